@@ -197,5 +197,7 @@ predicates! {
         has_late_usage,
         /// A slave has enough open epochs for several agents whose hosts have the same name.
         allows_shared_slave_ids,
+        /// The idempotency keys of reports have their own table, and busy accounts lose their keys before the others.
+        protects_idempotency_keys,
     }
 }

@@ -86,7 +86,7 @@ fn limited(world: &World) -> Vec<(&str, Limit)> {
 }
 
 /// The journal alone, and a checkpoint alone, give the same counters.
-fn assert_is_restored(world: &World) {
+pub(crate) fn assert_is_restored(world: &World) {
     let (mut replayed, mut loader) = (Ledger::new(), Loader::default());
     for stored in &world.journal {
         assert_eq!(replayed.replay(stored.bytes.clone()).expect("it is well-formed").stored, *stored);
@@ -95,7 +95,7 @@ fn assert_is_restored(world: &World) {
     assert!(replayed.state == world.ledger.state && loader.finish().expect("it is well-formed") == world.ledger.state);
 }
 
-fn checkout() -> Command {
+pub(crate) fn checkout() -> Command {
     let (seat_type, address, client) = (Some("review".into()), "10.0.0.5".into(), "".into());
     let overflow_policy = OverflowPolicy::Refuse;
     Command::Seat(SeatCommand::Checkout {

@@ -13,6 +13,7 @@ mod domain;
 mod fair_use;
 mod gates;
 mod golden;
+mod idempotency;
 mod issues;
 mod job_arrays;
 mod late_usage;

@@ -194,6 +194,23 @@ fn deduplication_survives_setting_time_back() {
 }
 
 #[test]
+fn the_key_of_a_report_expires_a_day_after_time_is_set_back() {
+    let mut world = world();
+    world.now += YEARS;
+    let is_repeated = |world: &mut World| {
+        let key = IdempotencyKey { key: "k".into(), body: [1; 32] };
+        let command = Command::ReportUsage { reports: [report("keyed", 1, 1)].into() };
+        matches!(world.run_keyed(world.admin(), Some(key), command), Outcome::Repeated { .. })
+    };
+    assert!(!is_repeated(&mut world));
+
+    set(&mut world, START + HOUR, START / DAY_MS + 1);
+    assert!(is_repeated(&mut world));
+    world.now += 2 * DAY_MS;
+    assert!(!is_repeated(&mut world));
+}
+
+#[test]
 fn a_stale_stamp_does_not_restore_the_wrong_time() {
     let mut world = world();
     world.now += YEARS;

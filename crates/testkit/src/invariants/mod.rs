@@ -152,6 +152,7 @@ fn indexes(state: &State) {
     assert_eq!(rebuilt, state.accounts.tokens, "tokens are found by hash, owner and deadline, and are counted");
     assert!(state.accounts.tokens.is_consistent() && state.accounts.locks.is_consistent());
     assert!(state.replies.intents.is_consistent() && state.replies.keys.is_consistent());
+    assert!(state.replies.report_keys.is_consistent());
     assert!(state.report_ids.is_consistent() && state.placements.histories.is_consistent());
     assert!(
         state.accounts.tokens.by_id().values().all(|token| state.accounts.users.contains_key(&token.user)),

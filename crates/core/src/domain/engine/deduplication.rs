@@ -5,7 +5,7 @@
 use super::record::{Outcome, Record};
 use super::replies::KeyReply;
 use crate::domain::account::user::UserCommand;
-use crate::domain::command::{Class, Command, Intent, IntentId};
+use crate::domain::command::{Class, Command, CommandKind, Intent, IntentId};
 use crate::domain::event::Event;
 use crate::domain::limits::Limits;
 use crate::domain::name::Name;
@@ -27,10 +27,10 @@ const RECENT_INTENT_MS: u64 = 15_000;
 pub const MAX_RECENT_INTENTS: usize = 8 * MAX_INTENTS;
 /// How long an idempotency key is remembered. One day is the usual convention for HTTP APIs.
 pub const KEY_MEMORY_MS: u64 = 24 * 3_600_000;
-/// Maximum number of idempotency keys per account. This many keys take about 20 MB. Before rules version 8, the limit
-/// applied to the whole cluster.
+/// Maximum number of idempotency keys per account and table. This many keys take about 20 MB. Before rules version 8,
+/// the limit applied to the whole cluster.
 pub const MAX_KEYS_PER_ACCOUNT: usize = 100_000;
-/// Maximum number of idempotency keys in the cluster (since rules version 8). This leaves room for other accounts when
+/// Maximum number of idempotency keys in each table (since rules version 8). This leaves room for other accounts when
 /// one account is at its limit.
 pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
 /// Maximum number of entries that one record evicts from each table. This is more than a record adds, so the tables can
@@ -77,9 +77,18 @@ pub(in crate::domain) fn token_of_key(state: &State, intent: &Intent) -> Option<
     reply_for_key(state, &intent.actor.user, &intent.key.as_ref()?.key)?.token
 }
 
+/// Searches both tables, because a key may predate rules version 10, or be reused for another kind of request.
 fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
-    let (before, at) = state.replies.keys.get(user, key)?;
-    (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
+    [&state.replies.keys, &state.replies.report_keys].into_iter().find_map(|keys| {
+        let (before, at) = keys.get(user, key)?;
+        (at.plus_ms(KEY_MEMORY_MS) >= state.now).then_some(before)
+    })
+}
+
+/// Returns true for the commands that agents send on a schedule.
+const fn is_report(kind: CommandKind) -> bool {
+    use CommandKind::{CheckInAgent, DescribeSource, ReadSource, ReportLateUsage, ReportUsage};
+    matches!(kind, ReportUsage | ReportLateUsage | CheckInAgent | ReadSource | DescribeSource)
 }
 
 /// Remembers that this record holds the reply for its intent and idempotency key. The new entries are dated with
@@ -100,12 +109,18 @@ pub(in crate::domain) fn remember(state: &mut State, record: &Record) {
         Outcome::Done(events) => events.iter().find_map(created_id),
     };
 
+    let keys = if state.rules.protects_idempotency_keys() && is_report(record.kind) {
+        &mut state.replies.report_keys
+    } else {
+        &mut state.replies.keys
+    };
+
     let reply = KeyReply { seq: record.seq, body: key.body, token };
-    state.replies.keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
+    keys.insert((record.actor.user.clone(), key.key.clone()), reply, state.now);
     if state.rules.has_account_limits() {
-        state.replies.keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
+        keys.trim_user(&record.actor.user, MAX_KEYS_PER_ACCOUNT);
     }
-    debug_assert!(state.replies.keys.is_consistent(), "each key has one answer");
+    debug_assert!(keys.is_consistent(), "each key has one answer");
 }
 
 /// Returns the id of the token, session or queue entry that an event creates or renews.
@@ -150,13 +165,20 @@ pub(in crate::domain) fn trim(state: &mut State) {
         intents.remove_oldest();
     }
 
-    let keys = &mut state.replies.keys;
-    for _ in 0..MAX_EVICTIONS_PER_RECORD {
-        let Some(at) = keys.oldest() else { break };
-        if keys.len() <= limits.idempotency_keys && at.plus_ms(KEY_MEMORY_MS) >= now {
-            break;
+    for keys in [&mut state.replies.keys, &mut state.replies.report_keys] {
+        for _ in 0..MAX_EVICTIONS_PER_RECORD {
+            let Some(at) = keys.oldest() else { break };
+            let has_expired = at.plus_ms(KEY_MEMORY_MS) < now;
+            if !has_expired && keys.len() <= limits.idempotency_keys {
+                break;
+            }
+
+            if has_expired || !state.rules.protects_idempotency_keys() {
+                keys.remove_oldest();
+            } else {
+                keys.make_room();
+            }
         }
-        keys.remove_oldest();
     }
 
     state.report_ids.forget_stale(now, MAX_EVICTIONS_PER_RECORD);

@@ -8,6 +8,9 @@ use crate::domain::command::IntentId;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
+/// Maximum number of keys in a table for which an account does not count as busy.
+const MAX_KEYS_OF_QUIET_ACCOUNT: usize = 1_000;
+
 /// Recent replies, remembered so that no request is executed twice.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replies {
@@ -15,6 +18,9 @@ pub struct Replies {
     pub intents: IntentReplies,
     /// Replies by idempotency key, so that a client can safely retry a request.
     pub keys: IdempotencyKeys,
+    /// Like `keys`, for the reports that agents send all day. Empty before rules version 10.
+    #[serde(skip)]
+    pub report_keys: IdempotencyKeys,
 }
 
 /// Journal positions of the replies to intents. A checkpoint stores the fields in this order.
@@ -31,9 +37,11 @@ impl Replies {
         for (seq, at, id) in intents.take_while(|(_, at, _)| *at > after).collect::<Vec<_>>() {
             self.intents.by_seq.insert(seq, (date(at), id));
         }
-        let keys = self.keys.by_seq.iter().rev().map(|(seq, reply)| (*seq, reply.clone()));
-        for (seq, (at, user, key)) in keys.take_while(|(_, (at, ..))| *at > after).collect::<Vec<_>>() {
-            self.keys.by_seq.insert(seq, (date(at), user, key));
+        for table in [&mut self.keys, &mut self.report_keys] {
+            let keys = table.by_seq.iter().rev().map(|(seq, reply)| (*seq, reply.clone()));
+            for (seq, (at, user, key)) in keys.take_while(|(_, (at, ..))| *at > after).collect::<Vec<_>>() {
+                table.by_seq.insert(seq, (date(at), user, key));
+            }
         }
     }
 }
@@ -100,6 +108,9 @@ pub struct IdempotencyKeys {
     /// The positions of each user's keys.
     #[serde(skip)]
     by_user: Map<Name, Set<u64>>,
+    /// The users who have more than [`MAX_KEYS_OF_QUIET_ACCOUNT`] keys.
+    #[serde(skip)]
+    busy_users: Set<Name>,
 }
 
 impl IdempotencyKeys {
@@ -133,12 +144,30 @@ impl IdempotencyKeys {
             own.remove(&before.seq);
         }
         own.insert(reply.seq);
+        if own.len() == MAX_KEYS_OF_QUIET_ACCOUNT + 1 {
+            self.busy_users.insert(user.clone());
+        }
         self.by_seq.insert(reply.seq, (at, user, key));
     }
 
     pub(in crate::domain) fn remove_oldest(&mut self) {
         if let Some((seq, _)) = self.by_seq.get_min() {
             self.remove(*seq);
+        }
+    }
+
+    /// Removes the oldest key of the busy accounts if they hold more than half of all keys, and otherwise the oldest key.
+    ///
+    /// Either way, half of the table is newer than the removed key. Equal shares would not ensure this: among thousands
+    /// of accounts, one that many machines share would lose its keys before their first retry.
+    pub(in crate::domain) fn make_room(&mut self) {
+        let busy = || self.busy_users.iter().filter_map(|user| self.by_user.get(user));
+        let held: usize = busy().map(|own| own.len()).sum();
+        let oldest = busy().filter_map(|own| own.get_min().copied()).min();
+
+        match oldest {
+            Some(seq) if held > self.len() / 2 => self.remove(seq),
+            Some(_) | None => self.remove_oldest(),
         }
     }
 
@@ -153,6 +182,9 @@ impl IdempotencyKeys {
         let Some((_, user, key)) = self.by_seq.remove(&seq) else { return };
         if let Some(own) = self.by_user.get_mut(&user) {
             own.remove(&seq);
+            if own.len() == MAX_KEYS_OF_QUIET_ACCOUNT {
+                self.busy_users.remove(&user);
+            }
             if own.is_empty() {
                 self.by_user.remove(&user);
             }

@@ -145,6 +145,8 @@ enum Chunk {
     Survey(Name, Arc<LastSurvey>),
     /// Counted and refused usage of final days (since rules version 10).
     LateUsage(Vec<accounting::late_usage::Entry>),
+    /// The idempotency keys of reports (since rules version 10).
+    ReportKeys(Vec<(Name, Name, KeyReply, Moment)>),
 }
 
 /// Seat data without the large collections.
@@ -221,7 +223,10 @@ fn reply_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let keys = chunked(state.replies.keys.iter(), |part| {
         Chunk::Keys(part.map(|((user, key), reply, at)| (user.clone(), key.clone(), reply, at)).collect())
     });
-    intents.chain(keys)
+    let report_keys = chunked(state.replies.report_keys.iter(), |part| {
+        Chunk::ReportKeys(part.map(|((user, key), reply, at)| (user.clone(), key.clone(), reply, at)).collect())
+    });
+    intents.chain(keys).chain(report_keys)
 }
 
 /// Returns the chunks for seats. `Chunk::Seats` comes first, because loading it replaces all seat data.
@@ -502,6 +507,11 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Unlocked(users) => users.iter().for_each(|(user, after)| state.accounts.locks.unlock(user, *after)),
         Chunk::Keys(keys) => {
             keys.into_iter().for_each(|(user, key, reply, at)| state.replies.keys.insert((user, key), reply, at));
+        }
+        Chunk::ReportKeys(keys) => {
+            for (user, key, reply, at) in keys {
+                state.replies.report_keys.insert((user, key), reply, at);
+            }
         }
         Chunk::UserGroups(groups) => {
             groups.iter().for_each(|(name, roles)| state.accounts.user_groups.put_roles(name, roles));
