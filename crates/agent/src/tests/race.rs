@@ -254,6 +254,20 @@ fn changes(rounds: &[(usize, Rotation)], shifts: bool) -> Vec<Change> {
     changes
 }
 
+#[test]
+fn a_copy_counts_once_if_its_truncated_log_takes_its_name_during_a_scan() {
+    let changes = changes(&[(265, Rotation::CopyTruncate), (64, Rotation::Rename)], true);
+    for at in 0..100 {
+        let mut fixture = watching("*.log", Existing::Count, None);
+        fixture.measure();
+
+        // The log and its empty copy exist first.
+        let waits = [0, 0, at, 1].into_iter().chain(std::iter::repeat(0));
+        race(&mut fixture, waits.zip(changes.clone()), false);
+        assert_eq!(fixture.finish(), 329, "operation {at}");
+    }
+}
+
 fn round() -> impl Strategy<Value = (usize, Rotation)> {
     let length = prop_oneof![5 => 64..900_usize, 5 => 900..6_000_usize, 1 => 60_000..140_000_usize];
     let rotation = prop_oneof![
