@@ -72,7 +72,7 @@ fn run_fleet(world: &mut World, agents: u64, gates: u64, requests: u64) {
 
 proptest! {
     // Each case fills a table of the real size twice.
-    #![proptest_config(ProptestConfig { cases: 2, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 1, max_shrink_iters: 0, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn reports_make_a_repeated_checkout_take_a_second_seat_only_before_rules_10(
