@@ -254,10 +254,7 @@ impl Tailer {
         }
         let Some(file) = self.open_files.reader(found.id, &found.path)? else { return Ok(true) };
         match self.compare(found.id, &file, Some(&before), scan.now_ms)? {
-            // an empty file cannot be recognized as a copy; now it can
-            Comparison::Grown(mark)
-                if mark.offset > before.mark.offset && (before.mark.offset == 0 || before.copy_of.is_some()) =>
-            {
+            Comparison::Grown(mark) if may_be_growing_copy(&before, &mark) => {
                 scan.put(found.id, tracked);
                 return Ok(false);
             }
@@ -339,7 +336,7 @@ impl Tailer {
     }
 
     /// Updates a file that no watch finds. It may only grow: if it was rewritten, it is another file with the same
-    /// inode, which is not watched. Returns it if it is a copy, of which only what the original does not have counts.
+    /// inode, which is not watched. Returns it if it may be a copy, of which only what the original does not have counts.
     fn update_open(
         &mut self,
         scan: &mut ScanResult<'_>,
@@ -348,11 +345,12 @@ impl Tailer {
         file: &File,
     ) -> io::Result<Option<FoundFile>> {
         match self.compare(id, file, Some(before), scan.now_ms)? {
-            Comparison::Grown(mark) if before.copy_of.is_some() && mark.offset > before.mark.offset => {
+            Comparison::Grown(mark) if may_be_growing_copy(before, &mark) => {
                 let watch = self.watches.iter().position(|watch| watch.covers(before.origin()));
                 let path = before.path().to_owned();
                 let stamp = Stamp::from_metadata(&file.metadata()?);
-                return Ok(watch.map(|watch| FoundFile { id, path, stamp, watch, rotated_from: None }));
+                let rotated_from = (before.origin() != path).then(|| before.origin().to_owned());
+                return Ok(watch.map(|watch| FoundFile { id, path, stamp, watch, rotated_from }));
             }
             Comparison::Grown(mark) => {
                 self.advance(scan, id, before.clone(), file, mark)?;
@@ -587,6 +585,11 @@ impl Tailer {
             |watch| watch.label(path),
         )
     }
+}
+
+/// Returns true if a file's new bytes may be another file's. A file that was empty could not be recognized as a copy yet.
+const fn may_be_growing_copy(before: &Tracked, mark: &Mark) -> bool {
+    mark.offset > before.mark.offset && (before.mark.offset == 0 || before.copy_of.is_some())
 }
 
 /// Returns true if this is a watch's first scan, and what its files hold does not count.

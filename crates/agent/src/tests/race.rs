@@ -255,7 +255,7 @@ fn changes(rounds: &[(usize, Rotation)], shifts: bool) -> Vec<Change> {
 }
 
 #[test]
-fn a_copy_counts_once_if_its_truncated_log_takes_its_name_during_a_scan() {
+fn a_copy_that_was_seen_empty_counts_once_if_it_is_renamed_during_a_scan() {
     let changes = changes(&[(265, Rotation::CopyTruncate), (64, Rotation::Rename)], true);
     for at in 0..100 {
         let mut fixture = watching("*.log", Existing::Count, None);
