@@ -53,6 +53,7 @@ DIFFERS = [
     (LEASES, r".*\.held_ms", "time has passed since the seats were taken"),
     (r"/api/v1/tokens(\?user=ann)?", r"\.items\[\d\]\.expires", "tokens of seats end with their leases"),
     (r"/api/v1/tokens.*", r"\.items\[\d\]\.last_used", "it has the newest rules, under which a token's use is recorded"),
+    (r"/api/v1/whoami", r"\.seat", "it has the newest rules, under which a seat's token is limited to that seat"),
     (r"/api/v1/seats/review/history.*", r"\.(items|total)", "the day's first lease begins its row"),
     (r"/svc/asyncFunctions.*", r".*\.(progress|updatedOn)", "they go on with time"),
     (r"/services/licenser/slaves\?count=2.*", r".*", "the node itself is listed by the cluster's id: on this page or not"),
