@@ -357,7 +357,8 @@ impl Tailer {
             }
             Comparison::Rewritten(_) => {
                 self.open_files.close(id);
-                scan.remember(id, before);
+                // The old content was never seen under the file's new name, which may have been that of its copy.
+                scan.remember(id, scan.state.files.get(&id).unwrap_or(before));
                 // The inode may now belong to the next copy of the log, which must still be found.
                 scan.present.remove(&id);
             }

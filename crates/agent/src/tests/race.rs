@@ -268,6 +268,22 @@ fn a_copy_that_was_seen_empty_counts_once_if_it_is_renamed_during_a_scan() {
     }
 }
 
+#[test]
+fn a_short_copy_counts_once_if_its_log_has_had_the_same_number() {
+    let rounds = [
+        (64, Rotation::Rename),
+        (64, Rotation::Copy),
+        (64, Rotation::Rename),
+        (65, Rotation::Rename),
+        (64, Rotation::Rename),
+    ];
+    let waits = [4, 11, 0, 2, 0, 4, 2, 5, 0, 4, 0, 0, 4, 0, 0, 0, 22, 21, 0, 0, 0, 20];
+
+    let mut fixture = Fixture::new();
+    race(&mut fixture, waits.into_iter().chain(std::iter::repeat(0)).zip(changes(&rounds, true)), false);
+    assert_eq!(fixture.finish(), 321);
+}
+
 fn round() -> impl Strategy<Value = (usize, Rotation)> {
     let length = prop_oneof![5 => 64..900_usize, 5 => 900..6_000_usize, 1 => 60_000..140_000_usize];
     let rotation = prop_oneof![
