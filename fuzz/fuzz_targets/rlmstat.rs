@@ -13,7 +13,8 @@ fuzz_target!(init: seed([SEED.to_vec()]), |bytes: &[u8]| {
     let Ok(status) = parse(&text) else { return };
     assert!(!status.features.is_empty());
     for feature in status.features.values() {
-        assert!(feature.used.is_some());
+        // A pool that is not understood makes its feature's use unknown.
+        assert!(feature.used.is_some() || !status.unclear.is_empty());
         let licensed = feature.expiries.values().try_fold(0_u64, |sum, seats| Some(sum.saturating_add((*seats)?)));
         assert!(feature.issued.is_none() || feature.issued == licensed, "{feature:?}");
     }
