@@ -54,7 +54,6 @@ mod released;
 mod retries;
 mod schedule;
 mod seat_bindings;
-mod seat_differential;
 mod seat_run;
 mod seats;
 mod secrets;

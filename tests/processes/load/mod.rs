@@ -2,4 +2,5 @@
 
 mod logins;
 mod overload;
+mod seat_differential;
 mod splunk;

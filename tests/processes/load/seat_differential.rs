@@ -1,14 +1,19 @@
 //! Compares shell scenarios with and without `seat run`. The scenarios are in Python, which has pseudo-terminals built in.
+//!
+//! Twelve sessions run at once. They need the machine to themselves, because `seat run` merges the copies of a signal only if
+//! they arrive within 100 ms.
 
 use std::path::Path;
 
 use quartermaster_testkit::{Command, require};
 
 use crate::node::BINARY;
+use crate::schedule::wait_for_turn;
 
 #[test]
 fn a_job_behaves_the_same_with_and_without_seat_run() {
     require!(Program("python3"));
+    wait_for_turn();
 
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/tools/seat_differential.py");
     Command::new("python3").arg(script).arg(BINARY).run().succeeds();
