@@ -19,5 +19,7 @@ fuzz_target!(init: seed([SEED.to_vec()]), |bytes: &[u8]| {
         assert!(feature.issued.is_none() || feature.issued == licensed, "{feature:?}");
     }
     let section = format!("a license pool status on b\n{text}\n");
-    assert_eq!(parse(&section.repeat(2)), parse(&section), "a server that is listed twice was counted twice");
+    // The message about a pool that is cut off quotes the next line, so only the features must be equal.
+    let features = |text: &str| parse(text).ok().map(|status| status.features);
+    assert_eq!(features(&section.repeat(2)), features(&section), "a server that is listed twice was counted twice");
 });
