@@ -256,7 +256,7 @@ impl<'a> Lookup<'a> {
             // The log was renamed and its program started a new one, unless an editor is writing the same content
             // again.
             let rotated = is_rotated(original.path(), original.origin());
-            // A file that has only got another number made room for the next rotated file, and not for a new log.
+            // If the file was only renumbered, its old name now belongs to another rotated file, not to a new log.
             let is_renumbered = rotated_log_path(original.path()) == rotated_log_path(original.origin());
             if rotated || !is_renumbered && (!whole_head || !self.distinct) {
                 return Ok(Known::Nothing);

@@ -50,7 +50,7 @@ impl Stopwatch {
 /// The reason why a node no longer has a seat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// Its lease may have expired, or the cluster was restored from a backup that lacks it.
+    /// Its lease may have expired, or the cluster was restored from a backup that does not contain the seat.
     Expired,
     /// An operator has released it, or has taken away its user's access.
     Released,
