@@ -69,6 +69,11 @@ pub(crate) fn random() -> Uuid {
     simulated(|machine| Uuid::from_u128(machine.random())).unwrap_or_else(Uuid::new_v4)
 }
 
+/// Returns a new name for an epoch or an agent.
+pub(crate) fn fresh_id() -> String {
+    quartermaster_client::short_id::from_uuid(random())
+}
+
 /// Runs `work` on a thread that may block. A simulation stays on its own thread, so that it can be replayed.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     if SIMULATED.with_borrow(Option::is_some) { Ok(work()) } else { tokio::task::spawn_blocking(work).await }

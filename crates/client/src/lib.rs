@@ -92,6 +92,8 @@ mod request;
 mod seat;
 mod send;
 mod server_name;
+#[doc(hidden)]
+pub mod short_id;
 mod statement;
 mod usage;
 

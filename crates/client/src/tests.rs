@@ -113,7 +113,7 @@ async fn the_error_says_whether_a_write_may_have_been_done() {
 
     let dropping = MockServer::scripted([Reaction::Close]);
     let error = client(&[&dropping.url], 2_000).send(Request::delete(["pools", "a"])).await.expect_err("no answer");
-    assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 36), "{error:?}");
+    assert!(matches!(error, ClientError::Unknown { ref key, .. } if key.len() == 11), "{error:?}");
     let error = client(&[&dropping.url], 2_000).send(Request::get(["pools"])).await.expect_err("no answer");
     assert!(matches!(error, ClientError::NotServed { .. }), "{error:?}");
 }

@@ -176,7 +176,9 @@ impl Client {
         self.deliver_usage(Request::report_late(reports), reports.len(), left).await
     }
 
-    async fn deliver_usage(
+    /// Like [`Client::deliver_reports`], for a request with this many reports.
+    #[doc(hidden)]
+    pub async fn deliver_usage(
         &self,
         mut request: Request,
         reports: usize,

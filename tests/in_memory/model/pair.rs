@@ -23,6 +23,7 @@ use quartermaster_core::domain::time::{Calendar, Moment, Stamp};
 use quartermaster_presentation::audit::report::verify;
 use quartermaster_replica::{Replica, next_calendar};
 use quartermaster_system::identity::CurrentSigner;
+use quartermaster_system::zone::zone_or_utc;
 use quartermaster_testkit::world::{self, issuer, system};
 
 use super::reference::{DAY, License, Model, Pool, SEATS, written};
@@ -78,7 +79,7 @@ impl Pair {
 
     /// Stamps an entry as a leader with this state does.
     fn tick(&self, state: &State, at: Moment, after_outage: bool) -> Arc<State> {
-        let calendar = next_calendar(state, at).unwrap_or(state.calendar);
+        let calendar = next_calendar(state, &zone_or_utc(&state.settings.zone), at).unwrap_or(state.calendar);
         self.cluster.in_memory.set_time(Stamp { at, calendar, times_set: 0, after_outage });
         self.cluster.in_memory.submit(system(), None, Command::Mark).view.state
     }

@@ -5,7 +5,7 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 
 use crate::config::AgentConfig;
 use crate::error::AgentError;
-use crate::meter::sending::fresh_name;
+use crate::machine::{fresh_id, random};
 use crate::spool::disk::Disk;
 use crate::spool::{self, Spool};
 
@@ -20,11 +20,11 @@ pub(super) fn open_spool(config: &AgentConfig) -> Result<(Spool, String), AgentE
     let mut slave = config.slave.as_deref();
     if slave.is_none() && spool::is_new(&disk) && names_a_machine(&config.host) {
         slave = Some(&config.host);
-        disk.replace(ID, fresh_name().as_bytes()).map_err(failed)?;
+        disk.replace(ID, fresh_id().as_bytes()).map_err(failed)?;
     }
 
     let id = disk.read(ID).map_err(failed)?;
-    let spool = Spool::open(disk, slave, fresh_name)?;
+    let spool = Spool::open(disk, slave, || random().to_string().to_uppercase())?;
     let id = id.map_or_else(|| spool.state().slave.clone(), |id| String::from_utf8_lossy(&id).into_owned());
     Ok((spool, id))
 }

@@ -12,7 +12,7 @@ use quartermaster_client::{BacklogReport, ClientError, Delivery, LeftClusters, R
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 
 use crate::error::AgentError;
-use crate::machine::random;
+use crate::machine::fresh_id;
 use crate::meter::Meter;
 use crate::meter::backlog::{LateUsage, TooOld};
 use crate::scan::result::row;
@@ -299,12 +299,7 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
 /// Returns a new epoch for a slave, in which a transient slave stays transient.
 fn next_epoch(slave: &AgentState) -> String {
     let prefix = if slave.epoch.starts_with(EPOCH_PREFIX) { EPOCH_PREFIX } else { "" };
-    format!("{prefix}{}", fresh_name())
-}
-
-/// Returns a new unique name for an epoch or a slave.
-pub(crate) fn fresh_name() -> String {
-    random().to_string().to_uppercase()
+    format!("{prefix}{}", fresh_id())
 }
 
 /// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier

@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_client::{ApiError, BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request};
+use quartermaster_client::{
+    ApiError, BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request, short_id,
+};
 use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
@@ -82,7 +84,7 @@ fn may_succeed_elsewhere(error: &ClientError) -> bool {
 
 /// Sends a request to the configured nodes, and then to the other members.
 async fn send_to_any(client: &Client, others: Option<Client>, request: Request) -> Result<(), ClientError> {
-    let request = request.key(uuid::Uuid::new_v4().to_string());
+    let request = request.key(short_id::random());
     match (client.send(request.clone()).await, others) {
         (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.send(request).await.or(Err(error)),
         (result, _) => result,

@@ -23,6 +23,7 @@ use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 use crate::error::AgentError;
+use crate::machine::fresh_id;
 use crate::spool::disk::Disk;
 use crate::spool::state::{AgentState, Step};
 
@@ -78,7 +79,7 @@ enum Read {
 
 impl Spool {
     /// Opens the directory's spool, or creates one. If `slave` is given, the spool must belong to it. `fresh` generates
-    /// unique names.
+    /// the id of a slave that has none.
     pub(crate) fn open(disk: Disk, slave: Option<&str>, fresh: impl Fn() -> String) -> Result<Spool, AgentError> {
         let lock = lock(&disk)?;
         let failed = |error: io::Error| AgentError::new(format!("cannot use {}: {error}", disk.path("").display()));
@@ -119,8 +120,8 @@ impl Spool {
                      usage that was measured but not yet reported is lost"
             );
         }
-        let slave = slave.map(str::to_owned).or(known).unwrap_or_else(&fresh);
-        let state = AgentState::new(slave, fresh(), lost.is_some());
+        let slave = slave.map(str::to_owned).or(known).unwrap_or_else(fresh);
+        let state = AgentState::new(slave, fresh_id(), lost.is_some());
         let bytes = encode_state(&state);
         let file = disk.replace(NAME, &bytes).map_err(failed)?;
         write_slave(&disk, &state.slave).map_err(failed)?;

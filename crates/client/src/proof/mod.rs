@@ -1,4 +1,5 @@
-//! Verifies that a seat is held under licenses issued by the program's vendor. `docs/vendors.md` describes the steps.
+//! Verifies that a seat is held under licenses issued by the program's vendor. `docs/reference/proofs.md` describes the
+//! steps.
 
 mod error;
 mod licenses;

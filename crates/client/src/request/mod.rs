@@ -188,7 +188,7 @@ impl Request {
     /// Gives a write a random idempotency key, unless it has one.
     pub(crate) fn ensure_key(&mut self) {
         if !self.is_read && self.key.is_none() {
-            self.key = Some(uuid::Uuid::new_v4().to_string());
+            self.key = Some(crate::short_id::random());
         }
     }
 

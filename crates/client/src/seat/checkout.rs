@@ -255,7 +255,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     /// Requests a seat. Returns `None` if it still has to be waited for or claimed.
     async fn request_seat(&mut self) -> Result<Option<SeatAnswer>, ClientError> {
         let was_unclear = self.key.is_some();
-        let key = self.key.get_or_insert_with(|| uuid::Uuid::new_v4().to_string()).clone();
+        let key = self.key.get_or_insert_with(crate::short_id::random).clone();
         let time_left = match self.request.wait {
             Some(_) => self.deadline.duration_since(Instant::now()).max(PAUSE),
             None => FOREVER,

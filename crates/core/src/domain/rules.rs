@@ -2,7 +2,7 @@
 //!
 //! Old log entries must be decided the same way forever, so a change of behavior applies only after the cluster has
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
-//! the table in this file compares version numbers. See `docs/formats.md` for how to add a change.
+//! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
 use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
 
@@ -199,5 +199,9 @@ predicates! {
         allows_shared_slave_ids,
         /// The idempotency keys of reports have their own table, and busy accounts lose their keys before the others.
         protects_idempotency_keys,
+        /// The record of a report keeps only the beginning of its request's hash.
+        shortens_report_hashes,
+        /// Nodes compute the digests of bulk records when they read them, instead of storing them.
+        computes_bulk_digests,
     }
 }

@@ -1,5 +1,5 @@
-//! Forecasts of when quotas, warnings, seats and licenses run out if current trends continue. See `docs/forecast.md`
-//! for the definitions.
+//! Forecasts of when quotas, warnings, seats and licenses run out if current trends continue. See
+//! `docs/reference/forecast.md` for the definitions.
 
 use std::collections::BTreeMap;
 

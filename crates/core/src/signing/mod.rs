@@ -103,12 +103,12 @@ impl LicenseError {
             LicenseError::BadClaims { .. } => "ask the issuer to correct the claim and sign the license again",
             LicenseError::OtherSite { .. } => "send the issuer the output of `quartermaster cluster site`",
             LicenseError::Vendor(Format::Redis) => {
-                "keep the license on its server and monitor that server as a source (docs/sources.md), or restate its \
-                 terms in a license that you sign: quartermaster license sign --format redis"
+                "keep the license on its server and monitor that server as a source (docs/guides/sources.md), or \
+                 restate its terms in a license that you sign: quartermaster license sign --format redis"
             }
             LicenseError::Vendor(_) => {
-                "keep the license on its server and monitor that server as a source (docs/sources.md), or sign its \
-                 terms with your own key: quartermaster license sign --format splunk|elastic --key KEY \
+                "keep the license on its server and monitor that server as a source (docs/guides/sources.md), or \
+                 sign its terms with your own key: quartermaster license sign --format splunk|elastic --key KEY \
                  --claims FILE"
             }
         }

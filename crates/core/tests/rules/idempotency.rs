@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
-use quartermaster_core::domain::engine::record::Outcome;
+use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::engine::replies::KeyReply;
 use quartermaster_core::domain::gate::GateCommand;
 use quartermaster_core::domain::gate::agent::CheckIn;
@@ -137,6 +137,23 @@ fn keys_from_before_and_after_the_upgrade_identify_their_requests() {
         }
     }
     assert_is_restored(&world);
+}
+
+#[test]
+fn only_reports_under_rules_10_are_recorded_with_a_short_hash() {
+    for (rules, command, kept) in [
+        (RULES_9, usage("idx", 1), 32),
+        (RULES_9, check_in("idx"), 32),
+        (RULES_10, usage("idx", 1), 8),
+        (RULES_10, check_in("idx"), 8),
+        (RULES_10, checkout(), 32),
+    ] {
+        let mut world = world(rules);
+        send(&mut world, "admin", "k", command);
+
+        let key = world.journal.iter().find_map(|stored| Record::decode(&stored.bytes).unwrap().key).unwrap();
+        assert_eq!(key.body.to_vec(), [vec![1_u8; kept], vec![0; 32 - kept]].concat());
+    }
 }
 
 /// Fills the table with this many keys of each account in turn, and sends one more request. Returns the indexes of the

@@ -44,29 +44,29 @@ pub enum Credential {
 /// A permission that a role can grant. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Right {
-    /// See groups, stacks, pools, slaves, messages, usage, licenses (without their text) and the cluster's status.
+    /// Read everything that is not covered by another permission.
     View,
-    /// Report usage for slaves.
+    /// Report usage, and read its headroom.
     ReportUsage,
-    /// Create, edit and delete pools; edit and remove slaves; activate groups.
+    /// Manage pools and slaves, and choose the active license group.
     EditPools,
-    /// Install and remove licenses, including built-in ones.
+    /// Install, remove and revoke licenses.
     InstallLicenses,
-    /// Read a license's text.
+    /// Read license documents. In the Redis Enterprise and Immuta APIs, `view` is enough for this.
     ReadLicenseText,
-    /// Manage users, roles and other people's tokens.
+    /// Manage users, user groups, roles and other users' tokens.
     ManageUsers,
-    /// Trust and distrust issuer keys: the highest right.
+    /// Decide which issuer keys are trusted.
     ManageTrust,
-    /// Manage nodes, tickets, settings, rules and leadership.
+    /// Manage nodes, join tickets, settings and upgrades. Backups also require `manage_users` and `read_license_text`.
     ManageCluster,
     /// Read the journal.
     ReadJournal,
-    /// Read metrics on the API listener.
+    /// Read `/metrics` on the API port.
     ReadMetrics,
     /// Take seats, wait for them, borrow them and return them.
     TakeSeats,
-    /// Release other people's seats, reserve seats, and change the rules of seat types.
+    /// Reserve seats, end other users' sessions, set the rules and limits of seat types, and bind them.
     ManageSeats,
 }
 

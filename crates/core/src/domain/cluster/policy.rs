@@ -14,8 +14,8 @@ pub enum Policy {
     /// Whether Elasticsearch's API accepts a signed basic license. The product's documentation says that it does, but
     /// the product rejects it.
     SignedBasic,
-    /// How a login through Nuix's API is handled if it requests more workers than are free. The product's documentation
-    /// grants the free ones.
+    /// Whether a login through Nuix's API that requests more workers than are free gets the free ones, as in the
+    /// product's documentation, or fails.
     WorkersBeyondFree,
 }
 

@@ -4,8 +4,9 @@
 
 use super::record::{Outcome, Record};
 use super::replies::KeyReply;
+use crate::codec::sha256::Hash;
 use crate::domain::account::user::UserCommand;
-use crate::domain::command::{Class, Command, CommandKind, Intent, IntentId};
+use crate::domain::command::{Class, Command, CommandKind, IdempotencyKey, Intent, IntentId};
 use crate::domain::event::Event;
 use crate::domain::limits::Limits;
 use crate::domain::name::Name;
@@ -36,6 +37,9 @@ pub const MAX_KEYS: usize = 2 * MAX_KEYS_PER_ACCOUNT;
 /// Maximum number of entries that one record evicts from each table. This is more than a record adds, so the tables can
 /// shrink, but few enough that eviction takes no noticeable time.
 const MAX_EVICTIONS_PER_RECORD: usize = 4;
+/// Number of bytes of a report's hash that are recorded. The hash only shows a client that it has reused one of its own
+/// keys, so nobody gains from finding a collision.
+const REPORT_HASH_BYTES: usize = 8;
 
 /// The result of looking up an intent's idempotency key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +65,9 @@ pub(in crate::domain) fn reply_seq(state: &State, id: IntentId) -> Option<u64> {
 pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus {
     let Some(key) = &intent.key else { return KeyStatus::New };
     let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
-    if before.body != key.body {
+
+    // A report from before rules version 10 has its whole hash.
+    if before.body != key.body && before.body != recorded_hash(state.rules, intent, key.body) {
         return KeyStatus::OtherRequest { key: key.key.clone() };
     }
 
@@ -70,6 +76,20 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
         Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout { .. })
     );
     if is_decided_again && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
+}
+
+/// Returns the intent's idempotency key as its record stores it.
+pub(in crate::domain) fn recorded_key(rules: u32, intent: &Intent) -> Option<IdempotencyKey> {
+    let key = intent.key.as_ref()?;
+    Some(IdempotencyKey { key: key.key.clone(), body: recorded_hash(rules, intent, key.body) })
+}
+
+fn recorded_hash(rules: u32, intent: &Intent, mut hash: Hash) -> Hash {
+    // The journal is compressed, so zeros save nearly as much as a new record format would.
+    if rules.shortens_report_hashes() && is_report(intent.command.kind()) {
+        hash[REPORT_HASH_BYTES..].fill(0);
+    }
+    hash
 }
 
 /// Returns the id of the token, session or queue entry that an earlier request with the same key created.

@@ -93,7 +93,7 @@ impl Ledger {
                     at: stamp.at,
                     actor: intent.actor.clone(),
                     intent: intent.id,
-                    key: intent.key.clone(),
+                    key: deduplication::recorded_key(self.state.rules, &intent),
                     kind: intent.command.kind(),
                     outcome,
                     details,
@@ -290,12 +290,13 @@ impl Ledger {
         apply::apply_reports(state, reports);
         observe(state, record, reports, slaves_before, bytes.len() as u64);
 
+        let follows = state.rules.computes_bulk_digests().then_some(state.heads);
         state.heads = state.heads.after(state.rules, class, &bytes);
         // Each day starts a new bulk chain, so that old days can be dropped. The `DayClosed` event keeps the old head.
         if closes_day {
             state.heads.bulk = Hash::default();
         }
-        Stored { seq: record.seq, class, bytes, digest: state.journal_digest() }
+        Stored { seq: record.seq, class, bytes, digest: state.journal_digest(), follows }
     }
 }
 

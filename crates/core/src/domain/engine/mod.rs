@@ -1,6 +1,7 @@
 //! The event-sourcing engine, which turns log entries into records and records into state.
 //!
-//! Start with [`ledger::Ledger::apply`]. `docs/engine.md` states the contract between the engine and the rules.
+//! Start with [`ledger::Ledger::apply`]. `docs/contributing/engine.md` states the contract between the engine and the
+//! rules.
 
 pub mod deadline;
 pub mod deduplication;

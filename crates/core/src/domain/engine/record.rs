@@ -116,7 +116,7 @@ pub struct Record {
 }
 
 /// A record as it is stored: its bytes, and the digest of the whole journal up to and including it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Stored {
     /// The record's position in the journal.
     pub seq: u64,
@@ -125,7 +125,19 @@ pub struct Stored {
     pub bytes: Bytes,
     /// [`Heads::digest`] after this record.
     pub digest: Hash,
+    /// The heads before this record, if the database may compute the digest from them. This is only a hint for writing
+    /// the record: it is `None` after reading, and comparisons ignore it.
+    pub follows: Option<Heads>,
 }
+
+impl PartialEq for Stored {
+    fn eq(&self, other: &Stored) -> bool {
+        let Stored { seq, class, bytes, digest, follows: _ } = self;
+        *seq == other.seq && *class == other.class && *bytes == other.bytes && *digest == other.digest
+    }
+}
+
+impl Eq for Stored {}
 
 impl Record {
     /// Returns the chain that the record belongs to.

@@ -93,7 +93,7 @@ impl IntentReplies {
 pub struct KeyReply {
     /// Journal position of the reply.
     pub seq: u64,
-    /// SHA-256 of the original request.
+    /// The hash of the original request, as its record stores it.
     pub body: Hash,
     /// The id of the token, session or queue entry that the request created, if any. A retry gives that token a new
     /// hash.

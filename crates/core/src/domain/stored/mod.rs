@@ -4,7 +4,7 @@
 //! gains a field, its stored enum therefore gains a variant, and the rules see one command with an optional field. A
 //! command that does not use the field is still stored in the old variant, which older nodes can decode.
 //!
-//! Any other type that derives `Serialize` is its own stored layout. `docs/formats.md` has the recipes.
+//! Any other type that derives `Serialize` is its own stored layout. `docs/contributing/formats.md` has the recipes.
 
 /// Converts between a stored enum and its model, in both directions.
 ///

@@ -1,15 +1,22 @@
 //! `POST /headroom`: tells a reporter how much of its pools' quotas is left.
 
+use std::sync::Arc;
+
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::check_name;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_core::domain::time::MAX_LATE_DAYS;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_core::projection::headroom::Headroom;
 
 use crate::native::handlers::{Call, Result, bad_body, gate};
 use crate::native::schema;
 use crate::native::schema::{MAX_HEADROOM_SLAVES, PoolHeadroom, QuotaState};
 use crate::response::Response;
+
+/// Maximum total number of slaves, pools and patterns for which the response is built on the connection's thread. Up to
+/// this size, moving the work to another thread would be a large part of its cost.
+const MAX_QUICK_ITEMS: usize = 200;
 
 pub(in crate::native) async fn get(call: &mut Call) -> Result {
     let (query, _) = call.json_or_none::<schema::HeadroomQuery>().await?;
@@ -18,8 +25,22 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         return Err(bad_body(format!("a request can name at most {MAX_HEADROOM_SLAVES} slaves")));
     }
     slaves.iter().try_for_each(|slave| check_name("slave", slave))?;
-    let state = &call.view().state;
-    let headroom = Headroom::of(state, &call.caller().actor.user, slaves);
+
+    let state = Arc::clone(&call.view().state);
+    let user = call.caller().actor.user.clone();
+    let now = call.cx.replica.now().unwrap_or_default().max(state.now);
+
+    let patterns = state.pools.patterns.within("").take(MAX_QUICK_ITEMS).count();
+    if slaves.len() + state.pools.by_name.len() + patterns > MAX_QUICK_ITEMS
+        && let Some(offload) = call.cx.offload.clone()
+    {
+        return Ok(offload.run(async move { respond(&state, &user, slaves, now) }).await);
+    }
+    Ok(respond(&state, &user, slaves, now))
+}
+
+fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Response {
+    let headroom = Headroom::of(state, user, slaves);
     let pools = headroom.pools(state).into_iter().map(|(name, DayUse { used_bytes, quota_bytes })| {
         let gate = Some(gate::view(state, &state.pools.by_name[name]));
         (
@@ -28,8 +49,8 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
         )
     });
     let slaves = headroom.slaves.into_iter().map(|(slave, pool)| (slave, pool.map(|pool| pool.name.to_string())));
-    Ok(Response::ok(&schema::Headroom {
-        now: call.cx.replica.now().unwrap_or_default().max(state.now).into(),
+    Response::ok(&schema::Headroom {
+        now: now.into(),
         day: state.calendar.today.into(),
         day_ends: state.calendar.ends.into(),
         pools: pools.collect(),
@@ -43,5 +64,5 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
             // Unlike this node's clock, the time of the last record cannot be ahead of any later record.
             unsent_at: state.now.into(),
         }),
-    }))
+    })
 }

@@ -2,21 +2,21 @@
 //!
 //! Each of them runs the real client with its own connections and TLS sessions, at the intervals that the cluster sets.
 
+mod agent;
+
 use std::cell::RefCell;
 use std::net::Ipv4Addr;
+use std::path::PathBuf;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_client::{
-    Client, ClientConfig, Credential, PLACE_EXPIRED, Pace, Report, Row, SeatError, SeatRequest, Simulation,
-};
+use quartermaster_client::{Client, ClientConfig, Credential, PLACE_EXPIRED, SeatError, SeatRequest, Simulation};
 use serde::Serialize;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
-use super::message::{REPORT_BYTES, write_guid};
+use self::agent::{Agent, Host};
 use super::{cpu_of, own_cpu};
 use crate::{Context, Failure, warnings};
 
@@ -24,13 +24,12 @@ use crate::{Context, Failure, warnings};
 const MAX_CLIENTS: i64 = 1_000_000;
 /// The first of the loopback addresses that clients connect from.
 const FIRST_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);
-/// How long an agent keeps resending its last report after the run, to learn whether it was counted.
-const MAX_FLUSH_TIME: Duration = Duration::from_secs(120);
 
 const EXAMPLES: &str = "\
 Examples:
   quartermaster bench fleet --jobs 22000 --type sim --measure 10m
   quartermaster bench fleet --agents 100000 --addresses 200 --old-clients
+  quartermaster bench fleet --agents 6000 --hosts hosts.txt --gates
 
 This command takes real seats and records real usage. Never run it against a production cluster.";
 
@@ -46,9 +45,18 @@ pub(crate) struct Fleet {
     /// Average time for which a job holds its seat, before a new job takes its place [default: until the end]
     #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration)]
     job_time: Option<Duration>,
-    /// Number of agents, each of which reports for one slave
+    /// Number of agents, each on its own host
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(..=MAX_CLIENTS))]
     agents: u32,
+    /// Give each agent a gate, and let it report for the teams web@HOST and shop@HOST instead of for its host
+    #[arg(long)]
+    gates: bool,
+    /// File with one line for each agent: its host name, a space, and the token of its account
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["accounts", "jobs"])]
+    hosts: Option<PathBuf>,
+    /// Behave like the agents of version 0.5, whose identifiers are UUIDs; implied by --old-clients
+    #[arg(long)]
+    old_agents: bool,
     /// Spread the clients over the users USER-0, USER-1 and so on, which all have the given password
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     accounts: Option<u32>,
@@ -83,6 +91,9 @@ struct Outcome {
     /// The reports that were counted during the measurement.
     measured_reports: u64,
     resent_reports: u64,
+    /// The requests for quotas and the check-ins that succeeded, and those that failed.
+    checks: u64,
+    failed_checks: u64,
     /// The CPU time of each watched process during the measurement.
     cpu_ms: Vec<u64>,
     own_cpu_ms: u64,
@@ -94,6 +105,8 @@ struct Outcome {
 struct Run {
     options: Fleet,
     config: ClientConfig,
+    /// The contents of `--hosts`, or empty.
+    hosts: Vec<Host>,
     start: Instant,
     end: Instant,
     outcome: RefCell<Outcome>,
@@ -108,11 +121,15 @@ impl Fleet {
         if self.accounts.is_some() && !matches!(config.credential, Credential::Basic { .. }) {
             return Err(Failure::usage("--accounts requires --user and a password"));
         }
+        let hosts = match &self.hosts {
+            Some(path) => agent::read_hosts(path, self.agents)?,
+            None => Vec::new(),
+        };
         quartermaster_system::open_files::raise_limit();
 
         let start = Instant::now();
         let end = start + self.warm_up + self.measure;
-        let run = Rc::new(Run { options: self, config, start, end, outcome: RefCell::default() });
+        let run = Rc::new(Run { options: self, config, hosts, start, end, outcome: RefCell::default() });
         // The clients would retry forever if the address were wrong.
         run.client(0)?.whoami().await?;
 
@@ -123,7 +140,7 @@ impl Fleet {
         }
         for number in 0..run.options.agents {
             let run = Rc::clone(&run);
-            tasks.spawn_local(async move { run.record(run.agent(number).await) });
+            tasks.spawn_local(async move { run.record(Agent::simulate(&run, number).await) });
         }
         tokio::join!(tasks, run.measure());
 
@@ -144,6 +161,9 @@ impl Run {
         let mut config = self.config.clone();
         if let (Some(accounts), Credential::Basic { user, .. }) = (self.options.accounts, &mut config.credential) {
             *user = format!("{user}-{}", number % accounts);
+        }
+        if let Some(host) = self.hosts.get(number as usize) {
+            config.credential = Credential::Bearer(host.token.clone());
         }
         let address =
             self.options.addresses.map(|count| Ipv4Addr::from(FIRST_ADDRESS.to_bits() + number % count).into());
@@ -203,52 +223,6 @@ impl Run {
         }
         Ok(())
     }
-
-    /// Reports at the pace that the cluster sets, as `agent` would.
-    async fn agent(&self, number: u32) -> Result<(), Failure> {
-        sleep_until(self.start + self.options.warm_up * number / self.options.agents).await;
-        let client = self.client(number)?.with_random_start();
-        let row = Row {
-            bytes: REPORT_BYTES,
-            sourcetype: Some("syslog".to_owned()),
-            host: Some(format!("host-{number}")),
-            source: Some("/var/log/syslog".to_owned()),
-            index: None,
-        };
-        let epoch = Some(uuid::Uuid::new_v4().to_string());
-        let mut report = Report { epoch, sequence: Some(1), rows: vec![row], ..Report::default() };
-        write_guid(&mut report.slave, self.options.run, number.into());
-
-        let mut pace = Pace::default();
-        let left = Arc::default();
-        loop {
-            let delivery = Box::pin(client.deliver_reports(std::slice::from_ref(&report), &left)).await;
-            let response = delivery.map(|delivery| delivery.response);
-            let next = Instant::now() + pace.after(&response);
-            match response {
-                Ok(response) if response.results[0].is_counted() => {
-                    report.sequence = report.sequence.map(|sequence| sequence + 1);
-                    let mut outcome = self.outcome.borrow_mut();
-                    outcome.reports += 1;
-                    outcome.reported_bytes += REPORT_BYTES;
-                    if next >= self.end {
-                        break;
-                    }
-                }
-                Ok(response) => {
-                    let reason = response.results[0].reason.as_deref().unwrap_or_default();
-                    return Err(Failure::refused(format!("a report was not counted: {reason}")));
-                }
-                Err(error) if error.is_denied() || next > self.end + MAX_FLUSH_TIME => return Err(error.into()),
-                Err(_) => self.outcome.borrow_mut().resent_reports += 1,
-            }
-            sleep_until(next).await;
-        }
-
-        // Dropping the client would close its connection earlier than a real agent does.
-        sleep_until(self.end).await;
-        Ok(())
-    }
 }
 
 impl Outcome {
@@ -258,8 +232,9 @@ impl Outcome {
         format!(
             "jobs: {granted_seats} seats granted, {lost_seats} seats lost, {lost_places} places lost\n\
              agents: {reports} reports of {reported_bytes} bytes in total, {resent_reports} sent again\n\
+             quota checks and check-ins: {} succeeded, {} failed\n\
              during the measurement: {} reports, {} ms of CPU time in the generator{watched}\n",
-            self.measured_reports, self.own_cpu_ms
+            self.checks, self.failed_checks, self.measured_reports, self.own_cpu_ms
         )
     }
 }
