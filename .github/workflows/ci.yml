@@ -1,4 +1,4 @@
-# See docs/development.md#releases.
+# See docs/contributing/development.md#releases.
 name: CI
 
 on:

@@ -29,7 +29,10 @@ class Mutant(NamedTuple):
 
 
 PURE = ["--test", "rules", "--test", "in_memory"]
-LOG = ["--lib", "log"]
+LOG = ["--lib", "--", "log", "--skip", "partitions"]
+# The simulator's random scenarios alone, without the hand-written ones.
+SEEDS = ["--lib", "tests::partitions::seeds::no_seed"]
+SEED_COUNT = 48
 
 MUTANTS = [
     Mutant(
@@ -55,10 +58,10 @@ MUTANTS = [
     ),
     Mutant(
         "polling the peers holds a state from one second to the next",
-        "crates/replica/src/node/background.rs",
-        "        shared.peer_statuses.begin_poll(&nodes);\n",
+        "crates/replica/src/node/report.rs",
+        "        shared.peer_reports.begin_poll(&nodes);\n",
         "        let _held = shared.published.newest();\n"
-        "        shared.peer_statuses.begin_poll(&nodes);\n",
+        "        shared.peer_reports.begin_poll(&nodes);\n",
         [["--lib", "tests::cluster::"]],
     ),
     Mutant(
@@ -148,7 +151,7 @@ MUTANTS = [
     Mutant(
         "purged entries stay for ever",
         "crates/replica/src/log/mod.rs",
-        "        self.writer.send(Job::Purge);\n",
+        "        self.writer.send(Job::Purge).await;\n",
         "",
         [LOG],
     ),
@@ -334,7 +337,14 @@ MUTANTS = [
         "crates/replica/src/log/writer.rs",
         "let result = self.make_durable(group.changes);",
         "let result = if group.changes.is_empty() { self.make_durable(group.changes) } else { Ok(()) };",
-        [LOG],
+        [SEEDS],
+    ),
+    Mutant(
+        "a record of the write-ahead log is written without a sync",
+        "crates/replica/src/store/wal.rs",
+        ".and_then(|()| host::sync_data(&self.file, &self.path))",
+        "",
+        [SEEDS],
     ),
     Mutant(
         "a vote is not synced",
@@ -381,11 +391,18 @@ MUTANTS = [
         [["--lib", "read::leadership"]],
     ),
     Mutant(
+        "a jump of the local clock counts as the peers' offset",
+        "crates/replica/src/cluster/clock.rs",
+        "self.wall.plus_ms(ms(self.monotonic.elapsed()))",
+        "wall()",
+        [["--lib", "tests::partitions::clocks"]],
+    ),
+    Mutant(
         "a read quorum is one node short",
         "crates/replica/src/read/leadership.rs",
         "(voters.len() / 2 + 1).saturating_sub(",
         "(voters.len() / 2).saturating_sub(",
-        [["--lib", "tests::partitions::a_leader_that_is_cut_off"]],
+        [SEEDS],
     ),
     Mutant(
         "whoever asks for a read counts as a follower",
@@ -396,10 +413,11 @@ MUTANTS = [
     ),
     Mutant(
         "the log is purged beyond what is flushed",
-        "crates/replica/src/node/purge.rs",
-        "purge_log(upto.min(flushed))",
-        "purge_log(upto.max(flushed))",
-        [["-p", "quartermaster-replica", "--lib"]],
+        # openraft never purges beyond a snapshot, so only a snapshot that claims too much can cause this.
+        "crates/replica/src/apply/flusher.rs",
+        "Some(self.shared.journal.write_tail()?);\n        self.flush()",
+        "Some(self.shared.journal.position());\n        self.flush()",
+        [SEEDS],
     ),
     Mutant(
         "a seat is claimed for a client that has gone",
@@ -428,7 +446,7 @@ def outcome(mutant, tree, target):
         for arguments in mutant.tests:
             done = subprocess.run(
                 [tree / "scripts/cargo", "test", "--locked", "--no-fail-fast", *arguments],
-                cwd=tree, env={**os.environ, "CARGO_TARGET_DIR": str(target)},
+                cwd=tree, env={**os.environ, "CARGO_TARGET_DIR": str(target), "QM_SEEDS": str(SEED_COUNT)},
                 capture_output=True, text=True, check=False, timeout=TEST_SECONDS,
             )
             if "test result: FAILED" in done.stdout:

@@ -243,18 +243,22 @@ fn commands_of(page: &str) -> Vec<Vec<String>> {
         }
         words
     };
-    let ends = |word: &String| !matches!(word.as_str(), "|" | ">" | "<" | "&" | "&&" | "#" | ";");
+    let ends = |word: &String| !matches!(word.as_str(), "|" | ">" | "<" | "&" | "&&" | "#" | ";" | "-->");
     lines.map(|line| words(line).into_iter().take_while(ends).collect()).collect()
 }
 
 #[test]
 fn every_command_in_the_docs_is_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let pages = ["docs", "docs/dialects"].map(|folder| std::fs::read_dir(root.join(folder)).expect("the manual"));
+    let folders = ["", "contributing", "dialects", "guides", "operate", "reference"];
+    let pages = folders.map(|folder| std::fs::read_dir(root.join("docs").join(folder)).expect("the manual"));
     let pages = pages.into_iter().flatten().map(|page| page.expect("a page").path());
+    // This page is generated from the parser, and has synopses such as `login [OPTIONS]`.
+    let pages = pages.filter(|path| !path.ends_with("reference/commands.md"));
     let mut seen = 0;
     for path in pages.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
-        for words in commands_of(&std::fs::read_to_string(&path).expect("a page").replace(" SEQ\n", " 1\n")) {
+        let page = std::fs::read_to_string(&path).expect("a page");
+        for words in commands_of(&page.replace(" SEQ\n", " 1\n").replace("$(date -u +%F)", "2026-01-31")) {
             seen += 1;
             let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().cloned());
             if let Err(error) = parse(args) {

@@ -6,12 +6,13 @@
 //! - `node` starts and stops a replica and connects its parts. [`Replica`] is the interface for other crates.
 //! - `write`, `read`, `apply` and `cluster` are the tasks of a running replica. They reach each other through
 //!   `node::shared::Shared`.
-//! - `log`, `peers`, `store`, `metrics` and `types` import nothing from the layers above them.
+//! - `log`, `peers`, `store`, `metrics`, `types` and `host` import nothing from the layers above them.
 //!
-//! `docs/architecture.md` has a diagram of the tasks, threads and channels.
+//! `docs/contributing/architecture.md` has a diagram of the tasks, threads and channels.
 
 pub mod apply;
 mod cluster;
+mod host;
 pub mod log;
 pub mod metrics;
 mod node;
@@ -25,22 +26,20 @@ mod write;
 
 pub use apply::backup::BackupFiles;
 pub use apply::flusher::FlushPolicy;
+pub use apply::rules_mark::RulesObserver;
 pub use cluster::calendar::next_calendar;
 pub use cluster::timing::Timing;
 pub use node::handle::Cluster;
 pub use node::obstacles::addresses::recall_addresses;
 pub use node::replica::Replica;
-pub use node::start::{Options, RulesObserver, StartError, create};
+pub use node::start::{Options, StartError, create};
 pub use node::stats::Stats;
 pub use node::status::{MemberStatus, Status};
 pub use node::{in_memory, offline};
-pub use peers::messages::Build;
 pub use read::as_of;
 pub use read::published_state::Readers;
 pub use read::view::View;
-pub use types::{
-    CertificateStatus, Consistency, NodeDetails, NodeHealth, Obstacles, Page, PageBack, Phase, ShortPast, Unavailable,
-};
+pub use types::{CertificateStatus, Consistency, NodeReport, Page, PageBack, Phase, ShortPast, Unavailable};
 pub use write::reply::Reply;
 pub use write::rules_version::{check_rules_version, needs_upgrade};
 

@@ -42,6 +42,12 @@ impl Space {
         if total == 0 { Space { free: u64::MAX, total: u64::MAX } } else { Space { free, total } }
     }
 
+    /// Returns `None` if the file system reports no size.
+    #[must_use]
+    pub fn known(self) -> Option<Space> {
+        (self.total != u64::MAX).then_some(self)
+    }
+
     /// Returns the space that a node keeps free, in addition to that for its next checkpoint.
     #[must_use]
     pub fn reserve(self) -> u64 {

@@ -117,8 +117,8 @@ fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failur
     let file = dir.join("ca.pem");
     const FIELDS: [Field; 1] = [("CA for clients and nodes", "/ca_file", Kind::Plain)];
     context.out.one(&json!({ "ca_file": file }), &FIELDS)?;
-    context
-        .out
-        .say(&format!("clients and nodes that use this file trust {trusted}; next steps: docs/operations.md#a-new-ca"));
+    context.out.say(&format!(
+        "clients and nodes that use this file trust {trusted}; next steps: docs/operate/certificates.md#a-new-ca"
+    ));
     Ok(())
 }

@@ -216,6 +216,7 @@ impl Prepare {
                     if let Some(lost) = lost {
                         wait_until_down(&client, lost).await?;
                         client.remove_member(lost.id).await?;
+                        context.out.say(&format!("removed node {} ({})", lost.id, lost.name));
                     }
                     (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
                 }

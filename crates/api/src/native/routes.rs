@@ -279,7 +279,8 @@ pub static ROUTES: &[Route] = &[
         .query(&[LIMIT, AFTER, ALL, SEARCH]),
     async_route("POST", "/api/v1/agents", REPORT_USAGE, |call| Box::pin(agent::check_in(call)))
         .operation("checkInAgent", "Report an agent's problems and the gates that it enforces")
-        .request(one::<schema::AgentCheckIn>()),
+        .request(one::<schema::AgentCheckIn>())
+        .quick(),
     async_route("DELETE", "/api/v1/agents/{name}", EDIT_POOLS, |call| Box::pin(agent::forget(call)))
         .operation("forgetAgents", "Forget the agents on the host with this name"),
     sync_route("GET", "/api/v1/slaves", VIEW, slave::list)
@@ -351,7 +352,8 @@ pub static ROUTES: &[Route] = &[
         .operation("getHeadroom", "Show the pools that your slaves are counted in, with today's usage and quotas")
         .read_only()
         .request(one::<schema::HeadroomQuery>())
-        .response(one::<schema::Headroom>()),
+        .response(one::<schema::Headroom>())
+        .quick(),
     async_route("PUT", "/api/v1/usage/adjustments", MANAGE_CLUSTER, |call| Box::pin(adjustment::put(call)))
         .operation("adjustUsage", "Correct a pool's usage on a day; requires the Quartermaster-Reason header")
         .request(one::<schema::NewAdjustment>()),

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use quartermaster_client::Request;
-use quartermaster_client::types::{Cluster, Member};
+use quartermaster_client::types::{Cluster, Member, MemberRole};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{from_clocks, time_problem, to_cluster_time};
 use serde_json::{Value, json};
@@ -69,6 +69,10 @@ pub(crate) fn difference(cluster: &Cluster) -> String {
         if cluster.members.iter().all(|member| member.clock_ahead_ms.is_none()) {
             return "no node reports its clock".to_owned();
         }
+        let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
+        if voters().filter(|member| member.clock_ahead_ms.is_some()).count() * 2 <= voters().count() {
+            return "too few nodes report their clocks to check it".to_owned();
+        }
         return "the nodes' clocks disagree, and no majority has the same time".to_owned();
     };
     let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
@@ -82,6 +86,16 @@ pub(crate) fn difference(cluster: &Cluster) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unknown_clocks_do_not_count_as_disagreeing() {
+        let describe = |clocks: [Option<i64>; 3]| {
+            let voter = |clock_ahead_ms| Member { role: MemberRole::Follower, clock_ahead_ms, ..Member::default() };
+            difference(&Cluster { members: clocks.map(voter).into(), ..Cluster::default() })
+        };
+        assert_eq!(describe([Some(0), None, None]), "too few nodes report their clocks to check it");
+        assert!(describe([Some(0), Some(3_600_000), None]).starts_with("the nodes' clocks disagree"));
+    }
 
     #[test]
     fn a_wrong_cluster_time_names_the_command_that_helps() {

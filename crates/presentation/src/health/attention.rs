@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
-use super::{backup_error, disk, furthest, is_rejected, next_upgrade_step, time_problem, why_not_working};
+use super::{
+    Voters, are_apart, backup_error, disk, furthest, is_catching_up, is_rejected, next_upgrade_step, time_problem,
+    why_not_working, working_voters,
+};
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
 /// always in flight.
@@ -16,6 +19,8 @@ const DAY_MS: u64 = 86_400_000;
 const CERTIFICATE_DAYS: u64 = 30;
 /// The last verified backup is too old after this many days.
 const MAX_BACKUP_AGE_DAYS: u64 = 7;
+
+const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";
 
 /// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
@@ -91,6 +96,7 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     items.extend(different_cas(cluster));
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
+    items.extend(broken_links(cluster));
     items.extend(shared_machine(cluster));
     items.extend(backup(cluster));
     items.extend(
@@ -106,9 +112,6 @@ pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
 
 fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     const START: &str = "start the node or repair its network; replace it only if its disk is lost";
-    const BUSY: &str = "check the disks of this node and the leader; if the problem persists, transfer leadership \
-        with `cluster transfer`";
-    const MAJORITY: &str = "start the nodes that are down, or repair the network between them";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
         items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members"));
@@ -116,13 +119,17 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if cluster.removed {
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
         add("node_removed", text, "remove it from the clients' address lists");
-    } else if let Some(ms) = cluster.quorum_lost_ms {
+        // Its former peers no longer respond to it, so it would report all of them as down.
+        return items;
+    }
+
+    if let Some(ms) = cluster.quorum_lost_ms {
         let text =
             format!("no majority has confirmed a leader for {} s: the cluster does not accept writes", ms / 1_000);
-        add("no_majority", text, MAJORITY);
+        add("no_majority", text, step_without_majority(cluster));
     } else if cluster.leader.is_none() {
         let text = "no leader is known: the cluster has no quorum, or an election is in progress".to_owned();
-        add("no_majority", text, MAJORITY);
+        add("no_majority", text, step_without_majority(cluster));
     }
     if let Some(text) = time_problem(cluster) {
         add("time_not_set", text, "check the nodes' clocks first");
@@ -146,11 +153,11 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
             );
         }
         // Without a quorum no node accepts writes, and the first item already says so.
-        let is_said =
-            member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && member.disk_hangs_ms.is_none();
+        let has_own_cause =
+            member.disk_hangs_ms.is_some() || member.snapshot_transfer.is_some() || member.snapshot_error.is_some();
+        let is_said = member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
         if let Some(text) = why_not_working(member).filter(|_| !is_said) {
-            let step = if member.busy { BUSY } else { "check the node's log, disk and network" };
-            add("node_not_working", text, step);
+            add("node_not_working", text, step_for_member(member));
         }
         match member.applied_seq.map(|seq| applied - seq) {
             None => add("node_down", format!("node {name} is not responding"), START),
@@ -164,12 +171,33 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     items
 }
 
+fn step_without_majority(cluster: &Cluster) -> &'static str {
+    let voters = Voters::of(cluster);
+    let awaits_voter =
+        cluster.members.iter().any(|member| member.role != MemberRole::Learner && is_catching_up(member));
+    if awaits_voter && voters.up * 2 > voters.all {
+        return WAIT_FOR_TRANSFER;
+    }
+    "start the nodes that are down, or repair the network between them"
+}
+
+fn step_for_member(member: &Member) -> &'static str {
+    if is_catching_up(member) {
+        return WAIT_FOR_TRANSFER;
+    }
+    if member.busy {
+        return "check the disks of this node and the leader; if the problem persists, transfer leadership with \
+            `cluster transfer`";
+    }
+    "check the node's log, disk and network"
+}
+
 /// Returns the kind, text and next step for each node whose data conflicts with that of the responding node.
 fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
     const RESTORE: &str = "stop the node and check its log; then restart it with its original disk and the \
         cluster's current version, or replace it";
     const CHOOSE: &str = "delete no data yet, because either side may hold the only copy of some writes; see \
-        \"Conflicting histories\" in docs/operations.md";
+        \"Conflicting histories\" in docs/operate/rollback.md";
 
     let mut found = Vec::new();
     for rejected in &cluster.rejected_nodes {
@@ -193,7 +221,25 @@ fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
 
 fn overload(member: &Member) -> AttentionItem {
     let text = format!("node {} is overloaded, and is telling some clients to come back later", member.name);
-    warning("node_overloaded", text).next("check the node's log, and see \"Overload\" in docs/sizing.md", "")
+    warning("node_overloaded", text)
+        .next("check the node's log, and see \"Overload\" in docs/reference/capacity.md", "")
+}
+
+/// Returns a warning for each pair of voters that both work, but not with each other.
+fn broken_links(cluster: &Cluster) -> Vec<AttentionItem> {
+    const STEP: &str = "run `status` against both nodes, and check the network between their peer ports";
+    let voters = working_voters(cluster);
+    let mut items = Vec::new();
+    for one in &voters {
+        for other in voters.iter().filter(|other| one.id < other.id && are_apart(one, other)) {
+            let text = format!(
+                "the link between nodes {} and {} is broken: the cluster tolerates fewer failures",
+                one.name, other.name
+            );
+            items.push(warning("broken_link", text).next(STEP, ""));
+        }
+    }
+    items
 }
 
 /// Returns a warning if several voters share a machine, and the others are not a majority.
@@ -206,7 +252,8 @@ fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
     }
 
     let text = format!("{count} of {} voters run on machine {machine}: the cluster stops if it fails", voters.len());
-    let step = "move nodes to other machines, one at a time; see \"Machines\" in docs/kubernetes.md";
+    let step =
+        "move nodes to other machines, one at a time; see \"Machines\" in docs/operate/kubernetes-maintenance.md";
     Some(warning("shared_machine", text).next(step, ""))
 }
 

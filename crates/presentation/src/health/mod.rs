@@ -10,6 +10,7 @@ pub use command::{option, with_name};
 pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
+use quartermaster_types::quantity::human;
 
 /// The kind of the attention item about agents that ignore the settings of gates.
 pub const OLD_AGENTS: &str = "old_agents";
@@ -18,22 +19,44 @@ pub const OLD_AGENTS: &str = "old_agents";
 pub struct Voters {
     pub all: usize,
     pub up: usize,
-    /// Voters that are up and acknowledge writes.
+    /// Voters that are up, acknowledge writes, and all reach each other.
     working: usize,
 }
 
 impl Voters {
     pub fn of(cluster: &Cluster) -> Voters {
         let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
-        let up = || voters().filter(|member| is_up(member));
-        let working = up().filter(|member| why_not_working(member).is_none() && !is_rejected(cluster, member)).count();
-        Voters { all: voters().count(), up: up().count(), working }
+
+        // Two voters that cannot reach each other both work through the leader, but could not replace it together.
+        let mut working = working_voters(cluster);
+        while let Some(worst) = least_connected(&working) {
+            working.retain(|member| member.id != worst);
+        }
+        Voters { all: voters().count(), up: voters().filter(|member| is_up(member)).count(), working: working.len() }
     }
 
     /// Returns how many more voters can fail without losing the majority.
     pub const fn can_lose(&self) -> usize {
         self.working.saturating_sub(self.all / 2 + 1)
     }
+}
+
+fn working_voters(cluster: &Cluster) -> Vec<&Member> {
+    let voters = cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
+    voters
+        .filter(|member| is_up(member) && why_not_working(member).is_none() && !is_rejected(cluster, member))
+        .collect()
+}
+
+fn are_apart(one: &Member, other: &Member) -> bool {
+    one.unreachable_peers.contains(&other.id) || other.unreachable_peers.contains(&one.id)
+}
+
+/// Returns the id of the member with the most broken links to the others, or `None` if no link is broken.
+fn least_connected(members: &[&Member]) -> Option<u64> {
+    let broken = |member: &Member| members.iter().filter(|other| are_apart(member, other)).count();
+    let (count, id) = members.iter().map(|member| (broken(member), member.id)).max()?;
+    (count > 0).then_some(id)
 }
 
 /// Returns true if the responding node knows of a leader that has a majority.
@@ -49,11 +72,23 @@ fn is_rejected(cluster: &Cluster, member: &Member) -> bool {
     cluster.rejected_nodes.iter().any(|rejected| rejected.id == member.id)
 }
 
+/// Returns true if the member is receiving a snapshot, and nothing is known to keep it from finishing.
+fn is_catching_up(member: &Member) -> bool {
+    is_up(member) && member.snapshot_transfer.is_some() && member.disk_hangs_ms.is_none()
+}
+
 /// Returns why a responding member does not acknowledge writes. Missing information is not treated as a problem.
 fn why_not_working(member: &Member) -> Option<String> {
     let name = &member.name;
     if let Some(ms) = member.disk_hangs_ms {
         return Some(format!("the disk of node {name} has been unresponsive for {}", duration::rough(ms / 1_000)));
+    }
+    if let Some(transfer) = &member.snapshot_transfer {
+        let received = human(transfer.received_bytes);
+        return Some(format!(
+            "node {name} is catching up from a snapshot: {}% ({received}) received",
+            transfer.percent
+        ));
     }
     if let Some(error) = &member.snapshot_error {
         return Some(format!("node {name} needs a snapshot but cannot receive it: {error}"));
@@ -114,6 +149,8 @@ pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_types::api::SnapshotTransfer;
+
     use super::*;
 
     fn member(id: u64) -> Member {
@@ -146,6 +183,44 @@ mod tests {
             let found = with(third);
             assert!(found.0 == can_lose && found.1.contains(words), "{found:?}");
         }
+    }
+
+    #[test]
+    fn voters_that_cannot_reach_each_other_do_not_both_count() {
+        for (voters, unreachable_peers, can_lose) in [(3, vec![3], 0), (5, vec![3], 1), (5, vec![3, 4, 5], 1)] {
+            let mut members: Vec<Member> = (1..=voters).map(member).collect();
+            members[1].unreachable_peers = unreachable_peers;
+            let cluster = Cluster { leader: Some(1), members, ..Cluster::default() };
+
+            assert_eq!(Voters::of(&cluster).can_lose(), can_lose);
+            assert_eq!(listed(&cluster), "");
+            let items = attention(&cluster, |time| time.to_string());
+            assert!(items.iter().any(|item| item.text.starts_with("the link between nodes n2 and n3")), "{items:?}");
+        }
+    }
+
+    #[test]
+    fn a_running_transfer_replaces_an_old_error_and_the_advice_is_to_wait() {
+        let receiver = Member {
+            takes_writes: Some(false),
+            snapshot_error: Some("no room".into()),
+            snapshot_transfer: Some(SnapshotTransfer { received_bytes: 1 << 20, percent: 40 }),
+            ..member(2)
+        };
+        let members = vec![member(1), receiver, Member { applied_seq: None, ..member(3) }];
+        let cluster = Cluster { quorum_lost_ms: Some(9_000), members, ..Cluster::default() };
+
+        let items = attention(&cluster, |time| time.to_string());
+        assert_eq!([&items[0].kind, &items[1].kind], ["no_majority", "node_not_working"]);
+        assert!(items[1].text.starts_with("node n2 is catching up from a snapshot: 40% ("), "{items:?}");
+        assert!(items[..2].iter().all(|item| item.next_step.starts_with("wait for the transfer")), "{items:?}");
+    }
+
+    #[test]
+    fn a_removed_node_does_not_report_its_former_peers_as_down() {
+        let members = vec![member(1), Member { applied_seq: None, ..member(2) }];
+        let cluster = Cluster { node: 1, removed: true, members, ..Cluster::default() };
+        assert_eq!(listed(&cluster), "node 1 was removed from the cluster: stop it and use another node");
     }
 
     #[test]

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use quartermaster_core::codec::sha256::Hash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::Unavailable;
 use crate::node::shared::Shared;
 use crate::types::remove_snapshot;
+use crate::{Unavailable, host};
 
 /// Maximum number of concurrent backups. Each one keeps files on disk that the node would otherwise delete.
 const MAX_CONCURRENT_BACKUPS: usize = 1;
@@ -84,7 +84,7 @@ impl Drop for BackupFiles {
 /// Copies the current state database. The copy runs in its own task, so that it is cleaned up even if the caller is
 /// cancelled.
 pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailable> {
-    let copied = tokio::spawn(copy_files(Arc::clone(shared))).await;
+    let copied = host::spawn(copy_files(Arc::clone(shared))).await;
     copied.unwrap_or_else(|error| Err(Unavailable::NotServing(error.to_string())))
 }
 
@@ -95,7 +95,7 @@ async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
     *shared.backups.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(dir.clone());
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
-    let last = shared.journal.get(position.seq).map_err(|error| failed(&error))?;
+    let last = shared.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;
     Ok(files)
 }

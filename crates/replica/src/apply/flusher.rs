@@ -1,19 +1,24 @@
 //! The flusher: a thread that writes applied records to the state database many times a second, flushes it every few
 //! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed starting at the last flush.
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::sync::mpsc::RecvTimeoutError;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use ::metrics::{gauge, histogram};
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use super::journal::{Position, Unreadable};
 use super::kept_checkpoints;
+use crate::host::{self, Receiver, SyncSender, sync_channel};
+use crate::log::LogId;
 use crate::node::shared::Shared;
 use crate::node::tasks::stop_on_panic;
+use crate::read::published_state::FrozenState;
+use crate::store::StateDb;
 use crate::types::Phase;
 use crate::{ignore, metrics};
 
@@ -29,6 +34,8 @@ const MIN_EXTRA_BYTES: u64 = 16 << 20;
 const MIN_EXTRA_RATIO: u64 = 32;
 /// Minimum time between extra checkpoints. Each one syncs the disk, which competes with the log under full load.
 const MIN_EXTRA_INTERVAL: Duration = Duration::from_secs(20);
+/// Maximum number of days whose first states wait in memory for their checkpoints. This exceeds the default retention.
+const MAX_WAITING_DAYS: usize = 64;
 
 /// Settings for writing, flushing and checkpointing, and for the retention of the log and the journal.
 #[derive(Debug, Clone, Copy)]
@@ -86,8 +93,10 @@ pub(crate) enum Order {
 
 /// A handle to the flusher thread.
 pub(crate) struct Flusher {
-    orders: Mutex<SyncSender<Order>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    orders: SyncSender<Order>,
+    thread: Mutex<Option<host::Thread>>,
+    /// The first state of each day that still needs its checkpoint, oldest first.
+    day_starts: Mutex<VecDeque<FrozenState>>,
     /// The index of the last log entry whose records are flushed to the database.
     pub flushed: watch::Sender<u64>,
 }
@@ -95,10 +104,27 @@ pub(crate) struct Flusher {
 impl Flusher {
     /// Creates a handle for a database flushed up to `position`, and the receiver to pass to [`Flusher::start`].
     #[must_use]
-    pub(crate) fn new(position: &Position) -> (Flusher, Receiver<Order>) {
+    pub(crate) fn new(position: &Position, day_starts: Vec<FrozenState>) -> (Flusher, Receiver<Order>) {
         let (orders, received) = sync_channel(MAX_QUEUED_ORDERS);
         let flushed = watch::Sender::new(position.log.map_or(0, |log| log.index));
-        (Flusher { orders: Mutex::new(orders), thread: Mutex::default(), flushed }, received)
+        let day_starts = Mutex::new(day_starts.into());
+        (Flusher { orders, thread: Mutex::default(), day_starts, flushed }, received)
+    }
+
+    fn day_starts(&self) -> MutexGuard<'_, VecDeque<FrozenState>> {
+        self.day_starts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues the first states of new days for checkpoints, at which as-of history starts once the earlier days are
+    /// dropped. Call this after their records are in the journal, and before a later state is published.
+    pub(crate) fn save_day_starts(&self, states: Vec<FrozenState>) {
+        for state in states {
+            let mut waiting = self.day_starts();
+            if waiting.len() >= MAX_WAITING_DAYS {
+                waiting.pop_front();
+            }
+            waiting.push_back(state);
+        }
     }
 
     /// Starts the thread.
@@ -115,6 +141,7 @@ impl Flusher {
             flush_policy,
             written: None,
             last_flush: Instant::now(),
+            flushed_membership: *shared.journal.position().membership.log_id(),
             last_checkpoint: Instant::now(),
             // All nodes apply the same entries, so without an offset they would all checkpoint and slow down at once.
             checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
@@ -125,7 +152,7 @@ impl Flusher {
 
         let supervised = Arc::clone(shared);
         let run = move || stop_on_panic(&supervised, "write-behind", || worker.run(&orders));
-        let thread = std::thread::Builder::new().name("write-behind".to_owned()).spawn(run)?;
+        let thread = host::spawn_thread("write-behind", run)?;
         *shared.flusher.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
         Ok(())
     }
@@ -143,9 +170,9 @@ impl Flusher {
         has_advanced
     }
 
-    /// Sends a request to the flusher. The request is ignored if the thread has exited.
+    /// Sends a request to the flusher, and blocks while its queue is full. It is ignored if the thread has exited.
     pub(crate) fn order(&self, order: Order) {
-        ignore(self.orders.lock().unwrap_or_else(PoisonError::into_inner).send(order));
+        ignore(self.orders.send(order));
     }
 
     /// Writes and flushes all applied records, copies the database to `dir`, and returns the copy's position.
@@ -154,7 +181,7 @@ impl Flusher {
     /// Fails on an I/O error, or when the journal is closed.
     pub(crate) async fn snapshot(&self, dir: PathBuf) -> Result<Position, Unreadable> {
         let (done, wait) = oneshot::channel();
-        self.order(Order::Snapshot(dir, done));
+        ignore(host::send(&self.orders, Order::Snapshot(dir, done)).await);
         wait.await.unwrap_or(Err(Unreadable::Closed))
     }
 
@@ -176,6 +203,8 @@ struct Worker {
     /// The position up to which records have been written to the database, though not necessarily flushed.
     written: Option<Position>,
     last_flush: Instant,
+    /// The log entry of the last membership change that is flushed.
+    flushed_membership: Option<LogId>,
     last_checkpoint: Instant,
     /// Offset added to this node's count of log bytes, so that nodes write their checkpoints at different times.
     checkpoint_offset: u64,
@@ -183,7 +212,7 @@ struct Worker {
     bytes_at_checkpoint: u64,
     extra: Extra,
     /// The thread that is writing, or wrote, the latest checkpoint.
-    checkpoint: Option<JoinHandle<()>>,
+    checkpoint: Option<host::Thread>,
 }
 
 /// The schedule of extra checkpoints. It is separate so that it does not shift the staggered regular checkpoints.
@@ -192,19 +221,16 @@ struct Extra {
     log_bytes: u64,
     /// The time of that checkpoint.
     at: Instant,
-    /// The position of the latest record that closed a day, as of that checkpoint.
-    day_closed: Option<u64>,
     /// The size of that checkpoint, once it is known.
     bytes: Option<u64>,
 }
 
 impl Extra {
     fn from_now(shared: &Shared) -> Extra {
-        let day_closed = shared.journal.position().days.last().map(|(_, seq)| *seq);
-        Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), day_closed, bytes: None }
+        Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), bytes: None }
     }
 
-    /// Returns true if the state is small and either a new day has begun or the log has grown enough.
+    /// Returns true if the state is small and the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
         if self.bytes.is_none() {
             self.bytes = newest_bytes(shared).ok();
@@ -216,7 +242,7 @@ impl Extra {
 
         let now = Extra::from_now(shared);
         let has_grown = now.log_bytes - self.log_bytes >= MIN_EXTRA_BYTES.max(MIN_EXTRA_RATIO * bytes);
-        now.day_closed != self.day_closed || (has_grown && now.at - self.at >= MIN_EXTRA_INTERVAL)
+        has_grown && now.at - self.at >= MIN_EXTRA_INTERVAL
     }
 }
 
@@ -251,16 +277,21 @@ impl Worker {
 
     /// Writes new records, then flushes the database and begins a checkpoint if these are due.
     fn tick(&mut self) {
-        let is_flush_due = self.last_flush.elapsed() >= self.flush_policy.flush;
+        // After a crash, the node needs its peers and its cluster's first record to check its history before it votes.
+        let has_new_members = *self.shared.journal.position().membership.log_id() != self.flushed_membership;
+        let is_flush_due = has_new_members || self.last_flush.elapsed() >= self.flush_policy.flush;
         let written = if is_flush_due { self.flush().map(drop) } else { self.write() };
         if let Err(error) = written {
             self.fail("cannot write the journal", error);
             return;
         }
 
+        let has_day_starts = !self.shared.flusher.day_starts().is_empty();
         match self.checkpoint_due() {
             Ok(true) => self.checkpoint(),
-            Ok(false) if !self.is_writing_checkpoint() && self.extra.is_due(&self.shared) => self.write_checkpoint(),
+            Ok(false) if self.is_writing_checkpoint() => {}
+            Ok(false) if self.extra.is_due(&self.shared) => self.start_checkpoints(write_newest),
+            Ok(false) if has_day_starts => self.start_checkpoints(write_day_starts),
             Ok(false) => {}
             Err(error) => self.fail("cannot read the last checkpoint", error),
         }
@@ -317,13 +348,12 @@ impl Worker {
         self.write()?;
 
         let started = Instant::now();
-        #[cfg(test)]
-        crate::store::slow_disk::wait(&self.shared.dirs.root);
-        self.shared.journal.with_db(|db| db.flush())?;
+        host::flush_database(|| self.shared.journal.with_db(|db| db.flush()))?;
         self.last_flush = Instant::now();
 
         // The Raft log may only be purged up to this position, because it has the only durable copy of later writes.
         let position = self.written.clone().unwrap_or_else(|| self.shared.journal.position());
+        self.flushed_membership = *position.membership.log_id();
         if self.shared.flusher.mark_flushed(&position) {
             histogram!(metrics::DB_FLUSH).record(started.elapsed());
         }
@@ -339,46 +369,66 @@ impl Worker {
 
         self.last_checkpoint = Instant::now();
         self.bytes_at_checkpoint = self.staggered_log_bytes();
-        self.write_checkpoint();
+        self.start_checkpoints(write_newest);
     }
 
-    /// Writes a checkpoint of the published state on a separate thread, because a large state takes seconds.
-    fn write_checkpoint(&mut self) {
+    /// Runs `write` on a separate thread, because the checkpoint of a large state takes seconds.
+    fn start_checkpoints(&mut self, write: fn(&Shared) -> Result<(), Unreadable>) {
         self.extra = Extra::from_now(&self.shared);
         let shared = Arc::clone(&self.shared);
-        let write = |shared: &Shared| {
-            let frozen = shared.published.newest();
-            if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
-                // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
-                return;
-            }
-
-            let seq = frozen.state.heads.seq;
-            // The checkpoint must not become valid until all the rows that it covers are in the database.
-            let done = shared.journal.write_tail().and_then(|position| {
-                shared.journal.with_db(|db| {
-                    let mut writer = db.begin_checkpoint(seq)?;
-                    super::state::chunks(&frozen, |chunk| writer.put(chunk))?;
-                    writer.finish()?;
-                    kept_checkpoints::thin_out(db, &position.days, &frozen.state.settings)
-                })
-            });
-
-            match done {
-                Ok(()) => {
-                    gauge!(metrics::SNAPSHOT_LAST_SUCCESS).set(metrics::value(crate::cluster::clock::wall().0 / 1000))
-                }
-                Err(Unreadable::Closed) => {}
+        let work = move || {
+            stop_on_panic(&shared, "checkpoint", || match write(&shared) {
+                Ok(()) | Err(Unreadable::Closed) => {}
                 Err(error) => shared.fail(&format!("cannot write a checkpoint: {error}")),
-            }
+            });
         };
 
-        let work = move || stop_on_panic(&shared, "checkpoint", || write(&shared));
-        match std::thread::Builder::new().name("checkpoint".to_owned()).spawn(work) {
+        match host::spawn_thread("checkpoint", work) {
             Ok(thread) => self.checkpoint = Some(thread),
             Err(error) => tracing::warn!(%error, "cannot start a thread for a checkpoint; will retry"),
         }
     }
+}
+
+/// Writes a checkpoint of the published state.
+fn write_newest(shared: &Shared) -> Result<(), Unreadable> {
+    let newest = shared.published.newest();
+    // Earlier days come first, because a restart only finds the missing ones after the newest checkpoint.
+    write_day_starts(shared)?;
+    write_checkpoint(shared, &newest)
+}
+
+fn write_day_starts(shared: &Shared) -> Result<(), Unreadable> {
+    let waiting = std::mem::take(&mut *shared.flusher.day_starts());
+    for start in waiting {
+        // The node can run without this checkpoint, so it must not fill the disk with it.
+        let space = shared.journal.with_db(StateDb::space)?;
+        if space.needed_for(newest_bytes(shared)?) > space.free {
+            tracing::warn!(day = %start.state.calendar.today, "not enough disk space for the first checkpoint of a day");
+            continue;
+        }
+        write_checkpoint(shared, &start)?;
+    }
+    Ok(())
+}
+
+fn write_checkpoint(shared: &Shared, frozen: &FrozenState) -> Result<(), Unreadable> {
+    if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
+        // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
+        return Ok(());
+    }
+
+    // The checkpoint must not become valid until all the rows that it covers are in the database.
+    let position = shared.journal.write_tail()?;
+    shared.journal.with_db(|db| {
+        let mut writer = db.begin_checkpoint(frozen.state.heads.seq)?;
+        super::state::chunks(frozen, |chunk| writer.put(chunk))?;
+        writer.finish()?;
+        kept_checkpoints::thin_out(db, &position.days, &frozen.state.settings)
+    })?;
+
+    gauge!(metrics::SNAPSHOT_LAST_SUCCESS).set(metrics::value(crate::cluster::clock::wall().0 / 1000));
+    Ok(())
 }
 
 #[cfg(test)]

@@ -13,9 +13,10 @@ use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::PageBack;
+use super::rules_mark::RulesMark;
 use crate::store::{Retention, Row, StateDb, StoreError, StoredRow};
 use crate::types::{TypeConfig, encoding};
+use crate::{PageBack, host};
 
 /// Maximum size of one database read. A larger page is truncated, and the caller requests the rest.
 pub(crate) const MAX_PAGE_BYTES: usize = 4 << 20;
@@ -72,6 +73,9 @@ pub enum Unreadable {
     /// A snapshot is being installed, or the node has stopped.
     #[error("the journal is temporarily closed")]
     Closed,
+    /// The rules version of new records cannot be stored.
+    #[error(transparent)]
+    RulesMark(std::io::Error),
 }
 
 /// Returns the retention class for a record class.
@@ -85,7 +89,12 @@ pub(crate) const fn retention(class: Class) -> Retention {
 
 /// Returns the database row for a record.
 pub(crate) fn row(stored: &Stored) -> Row<'_> {
-    Row { seq: stored.seq, retention: retention(stored.class), parts: [&stored.digest, &stored.bytes] }
+    Row {
+        seq: stored.seq,
+        retention: retention(stored.class),
+        follows: stored.follows,
+        parts: [&stored.digest, &stored.bytes],
+    }
 }
 
 /// Converts a database row to the record that it holds.
@@ -99,7 +108,7 @@ pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
         Retention::Bulk => Class::Bulk,
     };
     let digest: Hash = bytes.get(..DIGEST_BYTES).and_then(|head| head.try_into().ok()).ok_or(Unreadable::Row(seq))?;
-    Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..) })
+    Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..), follows: None })
 }
 
 /// Records that have been applied but not yet written to the database. They are stored as one chunk per group of
@@ -109,6 +118,8 @@ struct Tail {
     chunks: VecDeque<Arc<Chunk>>,
     bytes: usize,
     position: Position,
+    /// The digest of record 1, which every new connection to a peer needs.
+    first_digest: Option<Hash>,
 }
 
 /// A non-empty run of consecutive records.
@@ -119,10 +130,24 @@ struct Chunk {
 }
 
 impl Tail {
+    /// Returns the empty tail of a database that ends at `position`.
+    fn after(db: &StateDb, position: Position) -> Tail {
+        // A crash may have left rows beyond the journal's end.
+        let first = if position.seq == 0 { None } else { db.get(1).ok().flatten() };
+        let first_digest = first.and_then(|row| stored(row).ok()).map(|record| record.digest);
+        Tail { position, first_digest, ..Tail::default() }
+    }
+
+    fn get(&self, seq: u64) -> Option<Stored> {
+        self.rows_from(seq).next().filter(|stored| stored.seq == seq).cloned()
+    }
+
     fn push(&mut self, rows: Vec<Stored>) {
-        if rows.is_empty() {
-            return;
+        let Some(first) = rows.first() else { return };
+        if first.seq == 1 {
+            self.first_digest = Some(first.digest);
         }
+
         let bytes = rows.iter().map(|stored| stored.bytes.len() + DIGEST_BYTES).sum();
         self.bytes += bytes;
         self.chunks.push_back(Arc::new(Chunk { rows, bytes }));
@@ -160,32 +185,44 @@ pub(crate) struct Journal {
     last_seq: watch::Sender<u64>,
     /// Held while the tail is written, so that the database cannot be replaced at the same time.
     writing: Mutex<()>,
+    /// Held while [`Journal::fetch`] reads, so that a hung disk cannot use up the blocking threads.
+    fetching: Arc<tokio::sync::Mutex<()>>,
+    pub rules: RulesMark,
 }
 
 impl Journal {
     /// Creates a journal on an open database that ends at `position`.
     #[must_use]
-    pub(crate) fn new(db: StateDb, position: Position) -> Journal {
+    pub(crate) fn new(db: StateDb, position: Position, rules: RulesMark) -> Journal {
         let sender = watch::Sender::new(position.seq);
-        let tail = Mutex::new(Tail { position, ..Tail::default() });
-        Journal { db: RwLock::new(Some(db)), tail, last_seq: sender, writing: Mutex::default() }
+        let tail = Mutex::new(Tail::after(&db, position));
+        Journal {
+            db: RwLock::new(Some(db)),
+            tail,
+            last_seq: sender,
+            writing: Mutex::default(),
+            fetching: Arc::default(),
+            rules,
+        }
     }
 
     fn tail(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs `work` on the database, keeping it open for the duration.
+    /// Runs `work` on the database, keeping it open for the duration. This function blocks.
     ///
     /// # Errors
     /// Fails if `work` fails or the journal is closed.
     pub(crate) fn with_db<T>(&self, work: impl FnOnce(&StateDb) -> Result<T, StoreError>) -> Result<T, Unreadable> {
+        host::may_block();
         let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
         Ok(work(db.as_ref().ok_or(Unreadable::Closed)?)?)
     }
 
     /// Appends newly applied records. They are visible to readers immediately.
-    pub(crate) fn append(&self, records: Vec<Stored>, position: Position) {
+    pub(crate) fn append(&self, records: Vec<Stored>, position: Position, rules: u32) {
+        self.rules.require(rules);
         let seq = position.seq;
         {
             let mut tail = self.tail();
@@ -205,6 +242,8 @@ impl Journal {
             let tail = self.tail();
             (tail.chunks.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
         };
+        self.rules.store().map_err(Unreadable::RulesMark)?;
+
         let rows = chunks.iter().flat_map(|chunk| &chunk.rows).map(row);
         self.with_db(|db| db.append(rows, &[(POSITION_KEY, &position.encode())]))?;
         self.tail().forget(chunks.len());
@@ -305,11 +344,32 @@ impl Journal {
     /// # Errors
     /// Fails if the database cannot be read.
     pub(crate) fn get(&self, seq: u64) -> Result<Option<Stored>, Unreadable> {
-        let in_tail = self.tail().rows_from(seq).next().filter(|stored| stored.seq == seq).cloned();
+        let in_tail = self.tail().get(seq);
         if in_tail.is_some() {
             return Ok(in_tail);
         }
         self.with_db(|db| db.get(seq))?.map(stored).transpose()
+    }
+
+    /// Like [`Journal::get`], but uses a blocking thread unless the record is still in memory.
+    pub(crate) async fn fetch(self: &Arc<Self>, seq: u64) -> Result<Option<Stored>, Unreadable> {
+        let in_tail = self.tail().get(seq);
+        if in_tail.is_some() {
+            return Ok(in_tail);
+        }
+
+        let turn = Arc::clone(&self.fetching).lock_owned().await;
+        let journal = Arc::clone(self);
+        let read = host::spawn_blocking(move || {
+            let _turn = turn;
+            journal.get(seq)
+        });
+        read.await.unwrap_or(Err(Unreadable::Closed))
+    }
+
+    /// Returns the digest after the first record without accessing the disk.
+    pub(crate) fn first_digest(&self) -> Option<Hash> {
+        self.tail().first_digest
     }
 
     /// Closes the database, lets `swap` replace it, and switches to the new database with an empty tail.
@@ -322,8 +382,9 @@ impl Journal {
         drop(db.take());
         let (new, position) = swap()?;
         let seq = position.seq;
+        let tail = Tail::after(&new, position);
         *db = Some(new);
-        *self.tail() = Tail { position, ..Tail::default() };
+        *self.tail() = tail;
         drop(db);
         self.last_seq.send_replace(seq);
         Ok(())

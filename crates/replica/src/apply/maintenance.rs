@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use super::journal::Unreadable;
+use crate::host;
 use crate::node::shared::Shared;
 use crate::store::{Damage, Scrubbed, StateDb, StoreError};
 use crate::types::{Room, ShortPast};
@@ -121,7 +122,7 @@ async fn on_db<T: Send + 'static>(
     work: impl FnOnce(&StateDb) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, Unreadable> {
     let shared = Arc::clone(shared);
-    let done = tokio::task::spawn_blocking(move || {
+    let done = host::spawn_blocking(move || {
         shared.journal.with_db(|db| {
             let done = work(db);
             let damage = db.damage();

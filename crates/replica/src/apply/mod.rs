@@ -12,6 +12,7 @@ pub(crate) mod last_resort;
 pub(crate) mod maintenance;
 pub(crate) mod retention;
 pub(crate) mod room;
+pub(crate) mod rules_mark;
 pub(crate) mod snapshot;
 pub(crate) mod state;
 pub(crate) mod state_digests;

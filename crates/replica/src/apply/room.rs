@@ -1,12 +1,13 @@
 //! Keeps the disk from filling up. Warns if the retention settings require more space than the disk has, and as a last
 //! resort drops the oldest days of usage records early. Each node does this independently for its own disk.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
+use tokio::time::Instant;
 
 use super::flusher::Order;
 use super::forecast::Growth;

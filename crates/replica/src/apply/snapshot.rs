@@ -4,20 +4,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
 
 use ::metrics::histogram;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
 
 use super::journal::Position;
 use super::retention;
 use super::state::{self, AppliedState, Unloadable};
-use crate::metrics;
 use crate::node::shared::Shared;
 use crate::store::{StateDb, StoreError};
 use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
+use crate::{host, metrics};
 
 type Meta = SnapshotMetaOf<TypeConfig>;
 
@@ -130,7 +130,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let meta = current.1.clone();
     let mut files = SnapshotFiles::temporary(dir);
     files.delta = Some(super::delta::send);
-    let linked = tokio::task::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
+    let linked = host::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
     let snapshot = linked.await.map_err(io::Error::other)??;
     Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot }))
 }
@@ -165,7 +165,7 @@ pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
         }
     };
 
-    match tokio::task::spawn_blocking(read).await? {
+    match host::spawn_blocking(read).await? {
         Ok(true) => Ok(()),
         Ok(false) => Err(io::Error::other(format!("the snapshot does not contain this node's record {}", heads.seq))),
         Err(StoreError::Damaged { what, detail, .. }) => {
@@ -187,9 +187,10 @@ pub(crate) fn install(
 ) -> Result<(AppliedState, Position), Unloadable> {
     let begun = Instant::now();
     tracing::info!(snapshot = %files.dir.display(), "installing a snapshot because this node is too far behind");
+    let mut day_starts = Vec::new();
     let (loaded, position) = {
         let db = StateDb::open(&files.dir)?;
-        let (loaded, position, _) = state::load(&db, |_, _| {})?;
+        let (loaded, position, _) = state::load_with_day_starts(&db, |_, _| {}, |start| day_starts.push(start))?;
         // Replaying a record verifies the checkpoint before it, but there may have been none to replay.
         if db.get(position.seq)?.is_some_and(|row| !row.bytes.starts_with(&loaded.ledger.state.journal_digest())) {
             return Err(Unloadable::Damaged("the snapshot's state does not match its last record".to_owned()));
@@ -197,6 +198,9 @@ pub(crate) fn install(
         (loaded, position)
     };
     check(shared, expected, &loaded, &position)?;
+    shared.journal.rules.require(loaded.ledger.state.rules);
+    shared.journal.rules.store().map_err(Unloadable::RulesMark)?;
+
     let state = shared.dirs.state();
     shared.journal.replace(|| {
         StateDb::replace(&state, &files.dir)?;
@@ -204,6 +208,7 @@ pub(crate) fn install(
         Ok::<_, StoreError>((db, position.clone()))
     })?;
     shared.flusher.mark_flushed(&position);
+    shared.flusher.save_day_starts(day_starts);
     *lock(&shared.snapshots.installed) = position.log.map(|log| log.index);
     histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
     tracing::info!(seq = position.seq, took = ?begun.elapsed(), "snapshot installed");

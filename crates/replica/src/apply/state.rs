@@ -7,8 +7,10 @@ use quartermaster_core::codec;
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::Intent;
 use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
-use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks, is_about_slaves};
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::usage::squash;
@@ -61,6 +63,9 @@ pub(crate) enum Unloadable {
     /// The data is damaged, and the node must be replaced.
     #[error("{0}; {replace}", replace = REPLACE)]
     Damaged(String),
+    /// The rules version of a snapshot cannot be stored.
+    #[error(transparent)]
+    RulesMark(std::io::Error),
 }
 
 /// An error while replaying a journal row.
@@ -73,21 +78,28 @@ pub(crate) enum ReplayError {
 }
 
 impl AppliedState {
-    /// Decides the outcome of each intent and applies the resulting records, like [`Ledger::apply`].
+    /// Decides the outcome of each intent and applies the resulting records, like [`Ledger::apply`]. Returns the state
+    /// after each record that closed a day.
     pub(crate) fn apply(
         &mut self,
         stamp: &Stamp,
         intents: impl IntoIterator<Item = Intent>,
         mut each: impl FnMut(Applied),
-    ) {
+    ) -> Vec<FrozenState> {
         let AppliedState { ledger, usage } = self;
         let mut sums = Sums::default();
+        let mut day_starts = Vec::new();
         ledger.apply(stamp, intents, |state, applied, counted| {
             usage.fold_record(&applied.record, counted, &mut sums);
             usage.read_counters(&applied.record, state);
+            if closes_day(&applied.record) {
+                usage.add(&mut sums);
+                day_starts.push(day_start(state, usage));
+            }
             each(applied);
         });
         usage.add(&mut sums);
+        day_starts
     }
 
     /// Returns an immutable copy for readers.
@@ -137,6 +149,21 @@ impl AppliedState {
         self.usage.fold_record(&record, &reports, sums);
         self.usage.read_counters(&record, &self.ledger.state);
         Ok(())
+    }
+}
+
+fn closes_day(record: &Record) -> bool {
+    let Outcome::Done(events) = &record.outcome else { return false };
+    events.iter().any(|event| matches!(event, Event::DayClosed(_)))
+}
+
+/// Copies a state for a checkpoint, which does not store a log position.
+fn day_start(state: &State, usage: &UsageHistory) -> FrozenState {
+    FrozenState {
+        state: Arc::new(state.clone()),
+        usage: Arc::new(usage.clone()),
+        log: None,
+        membership: Arc::default(),
     }
 }
 
@@ -244,9 +271,16 @@ pub(crate) fn from_chunks(
 ///
 /// # Errors
 /// Fails if a row is missing, malformed or out of sequence.
-pub(crate) fn load(
+pub(crate) fn load(db: &StateDb, progress: impl FnMut(u64, u64)) -> Result<(AppliedState, Position, u64), Unloadable> {
+    load_with_day_starts(db, progress, drop)
+}
+
+/// Like [`load`], and passes the state after each replayed record that closed a day to `on_day_start`. Those days have
+/// no checkpoint yet, for example because the node stopped at midnight.
+pub(crate) fn load_with_day_starts(
     db: &StateDb,
     mut progress: impl FnMut(u64, u64),
+    mut on_day_start: impl FnMut(FrozenState),
 ) -> Result<(AppliedState, Position, u64), Unloadable> {
     let Some(position) = db.meta(POSITION_KEY)? else {
         return Ok((AppliedState::default(), Position::default(), 0));
@@ -267,6 +301,8 @@ pub(crate) fn load(
 
     let from = applied_state.ledger.state.heads.seq;
     let total = position.seq - from;
+    let days = Arc::clone(&position.days);
+    let mut day_ends = days.iter().map(|(_, end)| *end).filter(|end| *end > from).peekable();
     while applied_state.ledger.state.heads.seq < position.seq {
         let after = applied_state.ledger.state.heads.seq;
         progress(after - from, total);
@@ -276,6 +312,9 @@ pub(crate) fn load(
         }
         for row in rows.into_iter().filter(|row| row.seq <= position.seq) {
             applied_state.replay_row(row)?;
+            if day_ends.next_if(|end| *end <= applied_state.ledger.state.heads.seq).is_some() {
+                on_day_start(day_start(&applied_state.ledger.state, &applied_state.usage));
+            }
         }
     }
     progress(total, total);

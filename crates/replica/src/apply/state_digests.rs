@@ -8,6 +8,8 @@ use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::state::State;
 
+use crate::host;
+
 /// Number of digests to keep. This is enough to compare with a peer that lags by a few hours.
 const MAX_DIGESTS: usize = 8;
 
@@ -40,7 +42,7 @@ impl StateDigests {
                 known.digests.pop_first();
             }
         };
-        if let Err(error) = std::thread::Builder::new().name("state-digest".to_owned()).spawn(work) {
+        if let Err(error) = host::spawn_thread("state-digest", work) {
             tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
         }
     }

@@ -2,7 +2,6 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Instant;
 use std::{io, thread};
 
 use futures_util::{Stream, TryStreamExt};
@@ -16,16 +15,17 @@ use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Stamp};
+use tokio::time::Instant;
 
 use super::journal::Position;
 use super::snapshot::{self, Builder};
 use super::state::AppliedState;
-use crate::metrics;
 use crate::node::shared::Shared;
-use crate::read::published_state::StateUpdate;
+use crate::read::published_state::{FrozenState, StateUpdate};
 use crate::read::queue_watch::Departures;
 use crate::types::{Batch, Phase, SnapshotFiles, TypeConfig};
 use crate::write::pending::PendingProposals;
+use crate::{host, metrics};
 
 /// When applying many entries, the state is published after this many records, so that responses are not delayed.
 const PUBLISH_AFTER_RECORDS: usize = 4_096;
@@ -40,8 +40,12 @@ pub(crate) struct Machine {
     shared: Arc<Shared>,
     applied_state: AppliedState,
     position: Position,
-    /// The rules version that was last reported to `on_rules`.
-    rules: u32,
+}
+
+/// Published results that this node's callers are still waiting for.
+struct Replies {
+    own_records: Vec<Record>,
+    published: Arc<FrozenState>,
 }
 
 /// Results of applied entries that have not been published yet.
@@ -54,6 +58,8 @@ struct Unpublished {
     /// The position of the last [`Event::StateMarked`], and the state after the log entry that contains it. All nodes
     /// compare their digests of this state.
     marked_state: Option<(u64, Arc<State>)>,
+    /// The state after each record that closed a day.
+    day_starts: Vec<FrozenState>,
     log_bytes: u64,
     /// True if the settings, and therefore possibly the time zone, have changed.
     settings_changed: bool,
@@ -97,21 +103,7 @@ impl Machine {
     /// Returns a state machine that continues from the loaded state.
     #[must_use]
     pub(crate) fn new(shared: Arc<Shared>, applied_state: AppliedState, position: Position) -> Machine {
-        let rules = applied_state.ledger.state.rules;
-        Machine { shared, applied_state, position, rules }
-    }
-
-    /// Notifies the node when the rules have changed.
-    fn notify_rules(&mut self, rules: u32) -> io::Result<()> {
-        if self.rules == rules {
-            return Ok(());
-        }
-
-        self.rules = rules;
-        match &self.shared.on_rules {
-            Some(on_rules) => on_rules(rules).map_err(|error| self.fatal(&error.to_string())),
-            None => Ok(()),
-        }
+        Machine { shared, applied_state, position }
     }
 
     /// Replaces the state with that of an installed snapshot.
@@ -146,7 +138,6 @@ impl Machine {
         let decided = opened.and_then(|(stamp, intents)| self.apply_intents(&stamp, intents, unpublished));
         decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", at.index)))?;
 
-        self.notify_rules(self.applied_state.ledger.state.rules)?;
         self.position.seq = self.applied_state.ledger.state.heads.seq;
         if let Some(seq) = unpublished.mark_seq.take() {
             // The state after an entry is the same on every node, regardless of how entries are grouped when they are
@@ -163,7 +154,7 @@ impl Machine {
         intents: impl Iterator<Item = Result<Intent, Malformed>>,
         unpublished: &mut Unpublished,
     ) -> Result<(), EntryError> {
-        let Machine { shared, applied_state: state, position, rules: _ } = self;
+        let Machine { shared, applied_state: state, position } = self;
 
         // Intents are decoded as the ledger consumes them, so a decoding error can only be returned afterwards.
         let mut result = Ok(());
@@ -176,10 +167,11 @@ impl Machine {
         });
 
         // A panic in a rule would recur on every node and after every restart, so report the entry and stop.
-        catch_unwind(AssertUnwindSafe(|| {
-            state.apply(stamp, intents, |applied| unpublished.add(applied, &shared.waiters, &mut position.days));
+        let mut day_starts = catch_unwind(AssertUnwindSafe(|| {
+            state.apply(stamp, intents, |applied| unpublished.add(applied, &shared.waiters, &mut position.days))
         }))
         .map_err(|_panic| EntryError::Panic)?;
+        unpublished.day_starts.append(&mut day_starts);
         result
     }
 
@@ -187,10 +179,10 @@ impl Machine {
     fn apply_until_publish(
         &mut self,
         entries: &mut impl Iterator<Item = EntryResponder<TypeConfig>>,
-    ) -> io::Result<()> {
+    ) -> io::Result<Replies> {
         let shared = Arc::clone(&self.shared);
         // Yield to threads that were just woken: they may be queued on this CPU core even if another core is idle.
-        thread::yield_now();
+        host::yield_thread();
 
         let update = shared.published.begin_update();
         let mut unpublished = Unpublished::default();
@@ -205,24 +197,26 @@ impl Machine {
             }
         }
 
-        self.publish(unpublished, update);
+        let replies = self.publish(unpublished, update);
         for responder in responders {
             responder.send(());
         }
-        Ok(())
+        Ok(replies)
     }
 
-    fn publish(&self, unpublished: Unpublished, update: StateUpdate<'_>) {
-        let Unpublished { rows, own_records, marked_state, log_bytes, settings_changed, departures, .. } = unpublished;
+    fn publish(&self, unpublished: Unpublished, update: StateUpdate<'_>) -> Replies {
+        let Unpublished {
+            rows, own_records, marked_state, day_starts, log_bytes, settings_changed, departures, ..
+        } = unpublished;
         let published = Arc::new(self.applied_state.publish(&self.position));
         self.shared.clock.observe(&published.state);
         self.shared.outages.committed();
         self.shared.counters.applied(rows.len(), published.index(), log_bytes);
 
         // Append to the journal and publish before waking the callers, so that each caller can read its own write.
-        self.shared.journal.append(rows, self.position.clone());
+        self.shared.journal.append(rows, self.position.clone(), published.state.rules);
+        self.shared.flusher.save_day_starts(day_starts);
         update.publish(Arc::clone(&published));
-        self.shared.waiters.complete(own_records, &published);
         self.shared.queue_watch.wake(&departures);
 
         if settings_changed {
@@ -232,6 +226,12 @@ impl Machine {
         if let Some((seq, state)) = marked_state {
             self.shared.state_digests.compute(seq, state);
         }
+        Replies { own_records, published }
+    }
+
+    async fn store_rules(&self) -> io::Result<()> {
+        let journal = Arc::clone(&self.shared.journal);
+        host::file_io(move || journal.rules.store()).await.map_err(|error| self.fatal(&error.to_string()))
     }
 
     fn fatal(&self, reason: &str) -> io::Error {
@@ -307,7 +307,13 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     // Let the callers that were just woken run before more entries are applied.
                     tokio::task::yield_now().await;
                 }
-                self.apply_until_publish(&mut chunk)?;
+                let rules = self.applied_state.ledger.state.rules;
+                let Replies { own_records, published } = self.apply_until_publish(&mut chunk)?;
+                if published.state.rules != rules {
+                    // Once an upgrade is acknowledged, the previous version must no longer start here.
+                    self.store_rules().await?;
+                }
+                self.shared.waiters.complete(own_records, &published);
                 has_published = true;
             }
         }
@@ -337,10 +343,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
         });
 
         let wanted = meta.clone();
-        let installed = tokio::task::spawn_blocking(move || snapshot::install(&shared, &wanted, &snapshot));
+        let installed = host::spawn_blocking(move || snapshot::install(&shared, &wanted, &snapshot));
         let (loaded, position) = installed.await.map_err(io::Error::other)?.map_err(io::Error::other)?;
 
-        self.notify_rules(loaded.ledger.state.rules)?;
         self.shared.members_changed(&position.membership);
         self.restart_from(loaded, position);
         self.shared.propose_again();

@@ -7,6 +7,7 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 
 use super::room::Watch;
+use crate::host;
 use crate::node::shared::Shared;
 
 /// Interval between checks for expired bulk records.
@@ -27,7 +28,7 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
         }
         let shared = Arc::clone(&shared);
         let mut next = watch.clone();
-        let done = tokio::task::spawn_blocking(move || {
+        let done = host::spawn_blocking(move || {
             let _dropping = shared.maintenance.lock_dropping();
             let expired = if is_due {
                 shared.as_of.free_unused();

@@ -9,6 +9,7 @@ use std::path::Path;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::Heads;
 
 use super::journal::{POSITION_KEY, Position, Unreadable, stored};
@@ -162,6 +163,12 @@ impl Chains {
         self.heads.seq
     }
 
+    /// Returns [`Stored::follows`] for the next record, which has the position `seq`.
+    pub(super) fn heads_before(&self, seq: u64) -> Option<Heads> {
+        let are_known = self.bulk_head_known && self.heads.seq + 1 == seq;
+        (are_known && self.rules.computes_bulk_digests()).then_some(self.heads)
+    }
+
     /// Verifies the next record.
     pub(super) fn take(&mut self, stored: &Stored) -> Result<(), Broken> {
         let seq = stored.seq;
@@ -272,7 +279,7 @@ mod tests {
         if kind == CommandKind::CloseDay {
             heads.bulk = Hash::default();
         }
-        Stored { seq: record.seq, class: kind.class(), bytes, digest: heads.digest() }
+        Stored { seq: record.seq, class: kind.class(), bytes, digest: heads.digest(), follows: None }
     }
 
     fn check(journal: &[Stored], droppable: u64) -> Result<Chains, Broken> {

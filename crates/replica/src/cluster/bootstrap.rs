@@ -23,13 +23,13 @@ use tokio::time::Instant;
 
 use super::clock;
 use super::members::system;
-use crate::Unavailable;
 use crate::log::LogStore;
 use crate::node::purge;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::{ATTEMPT_TIMEOUT, StartError};
 use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
+use crate::{Unavailable, host};
 
 /// Format version of `init.bin` and `restore.bin`.
 const FORMAT: u8 = 1;
@@ -128,7 +128,9 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
     }
     // Sync the removal. If the file reappeared after a power failure, a later version would adopt its own rules without
     // consulting the other members.
-    let removed = std::fs::remove_file(&file).and_then(|()| durable::sync_dir(&shared.dirs.root));
+    let path = file.clone();
+    let root = shared.dirs.root.clone();
+    let removed = host::file_io(move || std::fs::remove_file(path).and_then(|()| durable::sync_dir(&root))).await;
     removed.map_err(|error| failed(format!("{}: {error}", file.display())))
 }
 

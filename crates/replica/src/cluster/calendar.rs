@@ -7,7 +7,6 @@ use jiff::{SignedDuration, Timestamp};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, MAX_LATE_DAYS, Moment};
-use quartermaster_system::zone::zone_or_utc;
 
 /// Maximum number of minutes to search for the start of a day whose midnight was skipped. This is longer than any gap
 /// in any zone's history (Apia skipped a whole day in 2011).
@@ -28,10 +27,10 @@ pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
 /// Returns the calendar at `moment` if the state's current day has ended. Since rules version 7, the next day opens
 /// even if a new zone further west is still on the previous date.
 #[must_use]
-pub fn next_calendar(state: &State, moment: Moment) -> Option<Calendar> {
+pub fn next_calendar(state: &State, zone: &TimeZone, moment: Moment) -> Option<Calendar> {
     let open = Day(state.calendar.today.0 + u32::from(state.rules.defers_zone_changes()));
     let has_ended = !state.cluster_id.is_empty() && moment >= state.calendar.ends;
-    has_ended.then(|| calendar(&zone_or_utc(&state.settings.zone), moment, open))
+    has_ended.then(|| calendar(zone, moment, open))
 }
 
 /// Returns the calendar after cluster time is set back to `moment`. A day that was closed early by a forward jump

@@ -4,16 +4,17 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
-use quartermaster_system::zone::zone_or_utc;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::calendar::calendar;
 use super::time::must_be_set;
+use crate::host;
 
 /// Maximum forward step that does not require a majority of wall clocks to agree. The limit prevents a single wrong
 /// clock from expiring licenses.
@@ -35,10 +36,8 @@ const PRECISION_MS: u64 = 3_000;
 
 /// Returns the wall clock time in milliseconds since the Unix epoch.
 #[must_use]
-#[expect(clippy::disallowed_methods, reason = "the only place that reads the wall clock, for the leader's stamps")]
 pub(crate) fn wall() -> Moment {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    Moment(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    Moment(ms(host::wall_time()))
 }
 
 /// The result of polling the voters' wall clocks.
@@ -62,6 +61,11 @@ pub(super) struct Reading {
 impl Reading {
     pub(super) fn now() -> Reading {
         Reading { monotonic: Instant::now(), wall: wall() }
+    }
+
+    /// Returns what the wall clock would show now if it had not been changed since this reading.
+    pub(super) fn extrapolated(self) -> Moment {
+        self.wall.plus_ms(ms(self.monotonic.elapsed()))
     }
 
     fn ms_since(self, earlier: Instant) -> u64 {
@@ -108,7 +112,8 @@ struct ClockState {
     asked: Option<(Clocks, Reading)>,
     /// The target time of the step in progress. It is cleared when a batch with that time is applied.
     stepping: Option<Moment>,
-    zone: Option<(String, TimeZone)>,
+    /// The name of the zone that `calendar` was computed for.
+    zone: String,
     calendar: Calendar,
 }
 
@@ -125,7 +130,7 @@ impl Clock {
             rules: 0,
             asked: None,
             stepping: None,
-            zone: None,
+            zone: String::new(),
             calendar: Calendar::default(),
         };
         Clock { inner: Mutex::new(inner), is_slow: AtomicBool::new(false), awaited: Notify::new() }
@@ -193,10 +198,10 @@ impl Clock {
 
     /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and current
     /// day.
-    pub(crate) fn stamp(&self, zone: &str, open: Day) -> Stamp {
+    pub(crate) fn stamp(&self, name: &str, zone: &TimeZone, open: Day) -> Stamp {
         let mut inner = self.lock();
         let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
-        Stamp { at, calendar: inner.calendar(zone, at, open), times_set: inner.times_set, after_outage: false }
+        Stamp { at, calendar: inner.calendar(name, zone, at, open), times_set: inner.times_set, after_outage: false }
     }
 
     /// Returns the current cluster time. Does not advance the clock.
@@ -343,19 +348,11 @@ impl ClockState {
     }
 
     /// Returns the calendar, using the zone data that was current when the day began.
-    fn calendar(&mut self, name: &str, at: Moment, open: Day) -> Calendar {
-        let known = self.zone.take().filter(|(known, _)| known == name);
-        if let Some(known) = known
-            && open == self.calendar.today
-            && at < self.calendar.ends
-        {
-            self.zone = Some(known);
-            return self.calendar;
+    fn calendar(&mut self, name: &str, zone: &TimeZone, at: Moment, open: Day) -> Calendar {
+        if self.zone != name || open != self.calendar.today || at >= self.calendar.ends {
+            self.calendar = calendar(zone, at, open);
+            name.clone_into(&mut self.zone);
         }
-
-        let zone = zone_or_utc(name);
-        self.calendar = calendar(&zone, at, open);
-        self.zone = Some((name.to_owned(), zone));
         self.calendar
     }
 }
@@ -375,6 +372,7 @@ fn ms(duration: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use quartermaster_core::domain::state::NEWEST_RULES;
+    use quartermaster_system::zone::zone_or_utc;
 
     use super::*;
 
@@ -484,7 +482,7 @@ mod tests {
         assert!(clock.now() >= Moment(5_000_000));
         clock.observe(&applied(1_000_000, 1));
         assert!(clock.now() < Moment(2_000_000), "an administrator set it back");
-        assert_eq!(clock.stamp("UTC", Day(0)).times_set, 1);
+        assert_eq!(clock.stamp("UTC", &TimeZone::UTC, Day(0)).times_set, 1);
     }
 
     #[test]
@@ -496,8 +494,8 @@ mod tests {
     #[test]
     fn a_stamp_carries_the_calendar_of_the_zone_it_is_asked_for() {
         let clock = Clock::new();
-        let utc = clock.stamp("UTC", Day(0));
-        let kiritimati = clock.stamp("Pacific/Kiritimati", Day(0));
+        let utc = clock.stamp("UTC", &TimeZone::UTC, Day(0));
+        let kiritimati = clock.stamp("Pacific/Kiritimati", &zone_or_utc("Pacific/Kiritimati"), Day(0));
         assert!(utc.calendar.starts[0] <= utc.at && utc.at < utc.calendar.ends);
         assert_ne!(utc.calendar.ends, kiritimati.calendar.ends);
     }

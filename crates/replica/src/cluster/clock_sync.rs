@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use quartermaster_core::domain::command::{Command, Intent};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::clock::{self, Clocks, FREE_STEP_MS, Reading, TimeStatus};
 use super::members::system;
 use super::time::{majority, must_be_set};
+use crate::host::FuturesUnordered;
 use crate::ignore;
 use crate::node::shared::Shared;
 use crate::node::stats;
@@ -56,7 +56,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let mut warned = None;
     loop {
         let when = Reading::now();
-        let (clocks, is_final) = ask(&shared).await;
+        let (clocks, is_final) = ask(&shared, when).await;
         let known = shared.clock.clocks();
         if known.is_some() || stats::quorum_lost(&shared).is_some() {
             waits_since = Instant::now();
@@ -100,9 +100,9 @@ fn is_due(last: &mut Option<Instant>, interval: Duration) -> bool {
 
 /// Polls the voters' clocks until a majority agrees. The returned flag is true if further responses cannot change the
 /// result.
-async fn ask(shared: &Shared) -> (Clocks, bool) {
+async fn ask(shared: &Shared, when: Reading) -> (Clocks, bool) {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node)).collect();
+    let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node, when)).collect();
     let mut clocks = vec![None; voters.len()];
     while let Some(clock) = responses.next().await {
         clocks[responses.len()] = clock;
@@ -115,15 +115,16 @@ async fn ask(shared: &Shared) -> (Clocks, bool) {
     (said, !clocks.is_empty() && !clocks.contains(&None))
 }
 
-/// Returns how far a node's wall clock is ahead of this node's.
-async fn clock_ahead_ms(shared: &Shared, node: u64) -> Option<i64> {
+/// Returns how far a node's wall clock is ahead of this node's reading `when`. The result is stored with that reading,
+/// so it must not include a jump of this node's clock in the meantime.
+async fn clock_ahead_ms(shared: &Shared, node: u64, when: Reading) -> Option<i64> {
     if node == shared.node {
         return Some(0);
     }
     let deadline = Instant::now() + TIMEOUT;
     let Ok(PeerReply::Status(status)) = shared.peers.call(node, PeerCall::Status, deadline).await else { return None };
     // A process that was suspended may find an outdated response when it resumes.
-    (Instant::now() <= deadline).then(|| status.wall_ms.saturating_sub_unsigned(clock::wall().0))
+    (Instant::now() <= deadline).then(|| status.wall_ms.saturating_sub_unsigned(when.extrapolated().0))
 }
 
 /// Makes the leader write a record, which reveals its time. An idle cluster would otherwise write none for an hour.

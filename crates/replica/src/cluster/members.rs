@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
-use openraft::{ChangeMembers, Instant as _};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::account::user::{Actor, Credential};
 use quartermaster_core::domain::cluster::node::{JoinNode, NodeAddress, NodeCommand};
@@ -17,12 +17,14 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::Unavailable;
+use super::joint::{self, Members};
+use super::successor::{self, Reason};
 use crate::node::health::commits;
 use crate::node::shared::{Raft, Shared};
 use crate::peers::messages::{MembersCall, PeerCall, PeerReply};
 use crate::types::{Member, SubmitWhen, TypeConfig};
 use crate::write::submit;
+use crate::{Unavailable, host};
 
 /// A learner that lags by more log entries than this is not promoted, because writes might wait for it.
 const MAX_PROMOTE_LAG: u64 = 1_000;
@@ -60,7 +62,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
             };
             // If the deadline ends this attempt, it may still take effect.
             let before = std::mem::replace(&mut maybe_done, true);
-            let done = tokio::select! {
+            let done = host::select! {
                 done = attempt => done,
                 // A leader whose disk hangs may never respond.
                 Ok(_) = leadership.wait_for(|now| now.leader.is_some() && now.leader != leader) => Err(Unavailable::Unknown),
@@ -124,6 +126,7 @@ async fn wait_for_earlier_change(shared: &Shared, raft: &Raft) -> Result<(), Una
 
 /// The voters, the learners, and each node's lag in log entries, as seen by the leader.
 struct MemberRoles {
+    members: Arc<Members>,
     voters: BTreeSet<u64>,
     learners: BTreeSet<u64>,
     lag: BTreeMap<u64, u64>,
@@ -139,8 +142,9 @@ fn member_roles(raft: &Raft) -> MemberRoles {
     };
     let replication = metrics.replication.iter().flatten();
     MemberRoles {
+        members: Arc::clone(&metrics.membership_config),
         voters: membership.voter_ids().collect(),
-        learners: membership.learner_ids().collect(),
+        learners: membership.non_write_voter_ids().collect(),
         lag: replication.map(|(&node, matched)| (node, lag(matched))).collect(),
     }
 }
@@ -160,7 +164,7 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let mut after = roles.voters.clone();
     after.insert(node);
     check_harmless(raft, Some(node), &roles.voters, &after).await?;
-    change_result(raft.change_membership(ChangeMembers::AddVoterIds(BTreeSet::from([node])), true).await)
+    joint::change_voters(raft, &roles.members, after).await
 }
 
 async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unavailable> {
@@ -173,15 +177,11 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
     if roles.voters.contains(&node) {
         let synced = check_harmless(raft, None, &roles.voters, &rest).await?;
         if node == shared.node {
-            let successor =
-                rest.intersection(&synced).copied().find(|&voter| can_be_elected(shared, voter, &roles.voters));
-            let successor =
-                successor.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
-            return hand_over(shared, raft, successor).await;
+            let next = successor::choose(shared, raft, Reason::Removed, &synced)
+                .ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
+            return hand_over(shared, raft, next).await;
         }
-    }
-    if roles.voters.contains(&node) {
-        change_result(raft.change_membership(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await)?;
+        joint::change_voters(raft, &roles.members, rest).await?;
     } else if roles.learners.contains(&node) {
         change_result(raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await)?;
     }
@@ -212,22 +212,6 @@ async fn check_harmless(
     };
     let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
     harm(&synced).map_or(Ok(synced), |why| Err(refused(why)))
-}
-
-/// Returns true unless the node is known to be cut off from a majority of the voters.
-fn can_be_elected(shared: &Shared, node: u64, voters: &BTreeSet<u64>) -> bool {
-    shared.peer_statuses.health(node).is_none_or(|health| health.reaches_majority(node, voters))
-}
-
-/// Returns true if a node has recently acknowledged a heartbeat or reported its status, and its disk is not hanging.
-pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
-    let recent = Duration::from_millis(2 * shared.timing.election_max_ms);
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let acked = metrics.heartbeat.as_ref().and_then(|acked| acked.get(&node).copied().flatten());
-    let responds = acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_statuses.is_live(node);
-    let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
-    node == shared.node || (responds && !hangs && shared.peers.history().allows_raft(node).is_ok())
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.
@@ -261,13 +245,13 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
         // This node already believes it is the leader. Commit an entry to confirm that.
         return change_result(raft.write_blank().await);
     }
-    if !is_live(shared, raft, node) {
+    if !successor::is_live(shared, raft, node) {
         return Err(refused(format!("node {node} is down, or its disk is unresponsive")));
     }
     check_harmless(raft, Some(node), &voters, &voters).await?;
     // A node that has just started may not have reached its peers yet, so give it time.
     let until = Instant::now() + MAX_STATUS_AGE;
-    while !can_be_elected(shared, node, &voters) {
+    while shared.peer_reports.current(node).is_cut_off(node, &voters) {
         if Instant::now() >= until {
             return Err(refused(format!("node {node} cannot reach a majority of the voters")));
         }
@@ -429,13 +413,25 @@ async fn add_or_update_learner(raft: &Raft, node: u64, member: Member) -> Result
 }
 
 fn change_result<T>(result: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> Result<(), Unavailable> {
-    match result {
-        Ok(_) => Ok(()),
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(Unavailable::NoLeader),
-        Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => Err(Unavailable::Unknown),
-        Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error))) => Err(refused(error.to_string())),
-        Err(RaftError::APIError(error)) => Err(refused(error.to_string())),
-        Err(RaftError::Fatal(fatal)) => Err(Unavailable::NotServing(fatal.to_string())),
+    result.map(drop).map_err(change_error)
+}
+
+/// Converts openraft's error. [`change`] retries after `NoLeader` and `Unknown`.
+pub(super) fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Unavailable {
+    let error = match error {
+        RaftError::APIError(error) => error,
+        RaftError::Fatal(fatal) => return Unavailable::NotServing(fatal.to_string()),
+    };
+
+    match error {
+        // A new leader must commit an entry of its own before it can change the members.
+        ClientWriteError::ForwardToLeader(_)
+        | ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_)) => {
+            Unavailable::NoLeader
+        }
+        // Another change came in between, possibly after the first step of this one.
+        ClientWriteError::LogEntryDiscarded(_) | ClientWriteError::PreconditionFailed(_) => Unavailable::Unknown,
+        error => refused(error.to_string()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Coordination between nodes: bootstrap, membership, elections, peer status, cluster time and the calendar.
+//! Coordination between nodes: bootstrap, membership, elections, the peers' reports, cluster time and the calendar.
 
 pub(crate) mod bootstrap;
 pub(crate) mod calendar;
@@ -9,6 +9,8 @@ pub(crate) mod history;
 pub(crate) mod joint;
 pub(crate) mod members;
 pub(crate) mod outages;
-pub(crate) mod peer_status;
+pub(crate) mod peer_reports;
+pub(crate) mod successor;
 pub(crate) mod time;
 pub(crate) mod timing;
+pub(crate) mod zone;

@@ -43,7 +43,7 @@ impl Replica {
 #[must_use]
 pub(crate) fn clock_ahead_ms(shared: &Shared, node: u64) -> Option<i64> {
     let own = shared.clock.behind_ms();
-    if node == shared.node { Some(own) } else { Some(own.saturating_add(shared.peer_statuses.skew_ms(node)?)) }
+    if node == shared.node { Some(own) } else { Some(own.saturating_add(shared.peer_reports.skew_ms(node)?)) }
 }
 
 /// Returns how far a majority of the voters' clocks are ahead of cluster time in milliseconds, or `None` if no

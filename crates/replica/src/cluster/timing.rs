@@ -118,6 +118,7 @@ impl Timing {
         let config = Config {
             cluster_name: cluster.to_owned(),
             enable_tick: false,
+            enable_elect: false,
             heartbeat_interval: self.heartbeat_ms.max(HEARTBEAT_TIMEOUT_MS),
             election_timeout_min: vote_timeout_ms,
             election_timeout_max: vote_timeout_ms + 1,
@@ -125,10 +126,8 @@ impl Timing {
             // This crate decides when to take snapshots and how much of the log to purge.
             install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
             snapshot_policy: SnapshotPolicy::Never,
-            replication_lag_threshold: u64::MAX / 2,
             max_in_snapshot_log_to_keep: u64::MAX / 2,
-            // A restarted leader must be elected again, as it could lack entries that it had acknowledged. Linearizable
-            // reads depend on this.
+            // Otherwise a restarted leader would campaign at once, without a pre-vote or the check for a lost disk.
             enable_leader_restore: Some(false),
             ..Config::default()
         };

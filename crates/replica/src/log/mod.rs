@@ -22,7 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fmt, io};
 
 use openraft::OptionalSend;
@@ -32,10 +32,11 @@ pub use reader::LogReader;
 use recovery::WalEntry;
 use state::SharedLog;
 pub use sync_times::SyncTimes;
+use tokio::time::Instant;
 pub(crate) use weak::WeakLog;
 use writer::{Change, Completion, Job, LogWriter};
 
-use super::types::TypeConfig;
+use super::types::{TypeConfig, undocumented};
 use crate::store::{LogDb, Shape, StoreError, Wal};
 
 /// A log id: leader and index.
@@ -179,10 +180,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.refuse_after_failure()?;
 
         let before = self.shared.view_mut().vote.replace(*vote);
-        // Marking an existing vote as committed need not be durable: it does not change which node this one voted for,
-        // and the leader announces its election again after a restart. Skipping the write saves each node two syncs
-        // before the new leader's first entry.
-        if vote.committed && before == Some(Vote { committed: false, ..*vote }) {
+        // Skipping the write saves each node two syncs before the new leader's first entry.
+        if !undocumented::must_be_durable(*vote, before) {
             return Ok(());
         }
 
@@ -230,7 +229,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
         // This node only counts toward a majority once the writer has synced the entries and called `callback`.
         let change = Change::Entries { last, entries: wal_entries };
-        self.writer.send(Job::Commit { change, done: Completion::Openraft(callback) });
+        self.writer.send(Job::Commit { change, done: Completion::Openraft(callback) }).await;
         Ok(())
     }
 
@@ -265,7 +264,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             // must be made durable first.
             self.writer.wait(|done| Job::Commit { change: Change::Snapshot(log_id), done }).await?;
         }
-        self.writer.send(Job::Purge);
+        self.writer.send(Job::Purge).await;
         Ok(())
     }
 }

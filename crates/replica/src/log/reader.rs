@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::{io, vec};
 
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::OptionalSend;
 use openraft::alias::LeaderIdOf;
 use openraft::errors::LeaderChanged;
@@ -14,6 +14,7 @@ use openraft::storage::{LeaderBoundedStreamError, RaftLogReader};
 
 use super::state::{SharedLog, gap, next_index};
 use super::{Entry, Vote};
+use crate::host;
 use crate::types::TypeConfig;
 
 /// Maximum size of a bounded read, and thus of one frame sent to a peer, unless the first entry alone is larger. The
@@ -33,9 +34,30 @@ impl LogReader {
         Self { shared }
     }
 
+    /// Like [`LogReader::read`], but uses a blocking thread unless the cache has the entries.
+    async fn fetch(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
+        if let Some(cached) = self.read_cached(start, end, all) {
+            return Ok(cached);
+        }
+
+        let reader = self.clone();
+        Box::pin(host::file_io(move || reader.read(start, end, all))).await
+    }
+
+    fn read_cached(&self, start: u64, end: u64, all: bool) -> Option<Vec<Entry>> {
+        let view = self.shared.view();
+        let start = start.max(view.first);
+        let end = end.min(next_index(view.last));
+        let cached = view.cache.read(start, end, MAX_READ_BYTES);
+
+        let is_complete = cached.len() as u64 == end.saturating_sub(start);
+        (is_complete || (!all && !cached.is_empty())).then_some(cached)
+    }
+
     /// Returns the entries in a range: all of them, or as many as fit into one read. Entries that are purged or not yet
-    /// appended are omitted, but a gap is an error.
+    /// appended are omitted, but a gap is an error. This function blocks.
     pub(super) fn read(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
+        host::may_block();
         loop {
             let (start, end, truncations) = {
                 let view = self.shared.view();
@@ -100,19 +122,17 @@ impl RaftLogReader<TypeConfig> for LogReader {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        stream::iter(self.walk(&range, Some(leader)))
+        self.walk(&range, Some(leader)).into_stream()
     }
 
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        stream::iter(self.walk(&range, None).map(|item| {
-            item.map_err(|error| match error {
-                LeaderBoundedStreamError::IoError(error) => error,
-                LeaderBoundedStreamError::LeaderChanged(error) => io::Error::other(error.to_string()),
-            })
-        }))
+        self.walk(&range, None).into_stream().map_err(|error| match error {
+            LeaderBoundedStreamError::IoError(error) => error,
+            LeaderBoundedStreamError::LeaderChanged(error) => io::Error::other(error.to_string()),
+        })
     }
 
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
@@ -120,7 +140,7 @@ impl RaftLogReader<TypeConfig> for LogReader {
         range: RB,
     ) -> io::Result<Vec<Entry>> {
         let (start, end) = bounds(&range);
-        self.read(start, end, true)
+        self.fetch(start, end, true).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -128,11 +148,11 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, false)
+        self.fetch(start, end, false).await
     }
 }
 
-/// An iterator over entries, which are read in chunks. It ends after the first error.
+/// A walk over entries, which are read in chunks. It ends after the first error.
 struct Walk {
     reader: LogReader,
     /// If set, iteration stops once this node's vote changes to another leader, because the log may then change.
@@ -153,9 +173,9 @@ impl Walk {
         }
     }
 
-    fn read_chunk(&mut self) -> Result<(), LeaderBoundedStreamError<TypeConfig>> {
+    async fn read_chunk(&mut self) -> Result<(), LeaderBoundedStreamError<TypeConfig>> {
         self.check_leader()?;
-        let chunk = self.reader.read(self.next, self.end, false)?;
+        let chunk = self.reader.fetch(self.next, self.end, false).await?;
         // Check again, because the vote may have changed during the read.
         self.check_leader()?;
         if self.begun && chunk.first().is_none_or(|first| first.log_id.index != self.next) {
@@ -164,17 +184,22 @@ impl Walk {
         self.chunk = chunk.into_iter();
         Ok(())
     }
-}
 
-impl Iterator for Walk {
-    type Item = Result<Entry, LeaderBoundedStreamError<TypeConfig>>;
+    fn into_stream(self) -> impl Stream<Item = Result<Entry, LeaderBoundedStreamError<TypeConfig>>> + Send {
+        // The state machine polls the stream again after its end.
+        stream::unfold(self, |mut walk| async move {
+            let entry = walk.next_entry().await?;
+            Some((entry, walk))
+        })
+        .fuse()
+    }
 
-    fn next(&mut self) -> Option<Self::Item> {
+    async fn next_entry(&mut self) -> Option<Result<Entry, LeaderBoundedStreamError<TypeConfig>>> {
         if self.chunk.len() == 0 {
             if self.next >= self.end && (self.begun || self.leader.is_none()) {
                 return None;
             }
-            if let Err(error) = self.read_chunk() {
+            if let Err(error) = self.read_chunk().await {
                 // End the walk, so that the next call does not repeat the failed read.
                 self.next = 0;
                 self.end = 0;

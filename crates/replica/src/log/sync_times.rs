@@ -1,7 +1,9 @@
 //! Measures the sync latency of the log's disk.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 /// Approximate number of recent syncs in the moving average.
 const AVERAGED: u32 = 8;

@@ -29,11 +29,21 @@ impl WeakLog {
         Some(LogEnd { vote: view.vote, last: view.last, elected })
     }
 
-    /// Returns whether the entry at the index of `id` has that id, or `None` if no entry can be read there. This
-    /// function may block.
+    /// Returns whether the entry at the index of `id` has that id, or `None` if that is unknown. This function may
+    /// block.
     pub(crate) fn holds(&self, id: Option<LogId>) -> Option<bool> {
         let id = id?;
-        let entries = LogReader::new(self.0.upgrade()?).read(id.index, id.index.saturating_add(1), true).ok()?;
+        let shared = self.0.upgrade()?;
+
+        // The id of the last purged entry is still known, and no earlier entry can have a greater one.
+        let purged = shared.view().purged;
+        if let Some(purged) = purged
+            && id.index <= purged.index
+        {
+            return (id.index == purged.index || id > purged).then_some(id == purged);
+        }
+
+        let entries = LogReader::new(shared).read(id.index, id.index.saturating_add(1), true).ok()?;
         Some(entries.first()?.log_id == id)
     }
 }

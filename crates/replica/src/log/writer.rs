@@ -6,18 +6,19 @@
 //! once the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::mpsc::SendError;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::{self, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{io, mem};
 
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::recovery::{WalEntry, WalRecord, bytes_of};
 use super::state::{self, COMMITTED, LSN, PURGED, SharedLog, VALUE_FORMAT, VOTE};
 use super::{LogId, LogOptions, SyncObserver, Vote};
+use crate::host::{self, Receiver, SyncSender};
 use crate::store::{LogBatch, LogDb, StoreError, Wal};
 use crate::types::{TypeConfig, encoding};
 
@@ -27,7 +28,7 @@ const RECORD_OVERHEAD_BYTES: usize = 512;
 /// Maximum bytes moved to the database in one step. Appends are blocked during a step.
 const DATABASE_WRITE_BYTES: usize = 4 << 20;
 
-/// Maximum number of queued jobs. This exceeds what openraft keeps in flight, so senders block only if the disk hangs.
+/// Maximum number of queued jobs. This exceeds what openraft keeps in flight, so senders wait only if the disk hangs.
 const MAX_QUEUED_JOBS: usize = 4096;
 
 /// A job for the log writer. Jobs run in the order of openraft's calls.
@@ -72,7 +73,7 @@ impl Completion {
 /// A handle to the log writer thread.
 pub(super) struct LogWriter {
     jobs: SyncSender<Job>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<host::Thread>>,
 }
 
 impl LogWriter {
@@ -82,13 +83,13 @@ impl LogWriter {
         last_record: WalRecord,
         options: LogOptions,
     ) -> Result<Self, StoreError> {
-        let (jobs, inbox) = mpsc::sync_channel(MAX_QUEUED_JOBS);
+        let (jobs, inbox) = host::sync_channel(MAX_QUEUED_JOBS);
         let path = wal.path().to_owned();
         let LogOptions { move_interval, on_sync, .. } = options;
         let mut worker =
             Worker { shared, wal, last_record, is_flushing: false, move_interval, moved: Instant::now(), on_sync };
 
-        let thread = thread::Builder::new().name("log-sync".to_owned()).spawn(move || worker.run(&inbox));
+        let thread = host::spawn_thread("log-sync", move || worker.run(&inbox));
         let thread = thread.map_err(|error| StoreError::Refused {
             doing: "start a thread for",
             what: "log",
@@ -98,8 +99,8 @@ impl LogWriter {
         Ok(Self { jobs, thread: Mutex::new(Some(thread)) })
     }
 
-    pub(super) fn send(&self, job: Job) {
-        if let Err(mpsc::SendError(job)) = self.jobs.send(job) {
+    pub(super) async fn send(&self, job: Job) {
+        if let Err(SendError(job)) = host::send(&self.jobs, job).await {
             match job {
                 Job::Commit { done, .. } | Job::Truncate { done, .. } => done.complete(Err(ended())),
                 Job::Purge | Job::Stop => {}
@@ -109,14 +110,15 @@ impl LogWriter {
 
     pub(super) async fn wait(&self, job: impl FnOnce(Completion) -> Job) -> io::Result<()> {
         let (done, result) = oneshot::channel();
-        self.send(job(Completion::Waiter(done)));
+        self.send(job(Completion::Waiter(done))).await;
         result.await.unwrap_or_else(|_| Err(ended().into()))
     }
 
     pub(super) fn shutdown(&self) {
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(thread) = thread else { return };
-        self.send(Job::Stop);
+        // Sending fails if the thread has already ended.
+        drop(self.jobs.send(Job::Stop));
         if thread.join().is_err() {
             tracing::error!("the log writer thread panicked");
         }

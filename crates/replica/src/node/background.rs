@@ -1,4 +1,4 @@
-//! A node's background tasks, which track the leader, advance cluster time and poll peer status.
+//! A node's background tasks, which track the leader, advance cluster time and give up leadership.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,25 +10,23 @@ use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::health::commits;
 use super::shared::{Leadership, Raft, Shared};
-use super::stats;
+use super::{report, stats};
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::election;
-use crate::cluster::members::{is_live, system};
+use crate::cluster::members::system;
+use crate::cluster::successor::{self, Reason};
 use crate::ignore;
-use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::{Phase, SubmitWhen};
 use crate::write::submit;
 
-/// Interval between status requests to each peer, and the timeout of such a request.
-const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// Time to wait for a majority to confirm the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which a majority is asked to confirm the leader.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay after a failed confirmation. It is short, because requests may be rejected until a confirmation succeeds.
 const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(10);
-/// If a peer has not polled this node's status for this long, it is assumed to be unable to connect. Peers poll at
-/// least every 2 seconds.
-const UNREACHED_AFTER: Duration = Duration::from_millis(2_250);
 /// Interval at which the leader checks that a majority can connect to it.
 const REACH_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval between checks that openraft is still running. If it has stopped, requests hang until the next check.
@@ -65,7 +63,7 @@ pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
 pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
     let mut was_lost = false;
     loop {
-        let has_failed = shared.reads.fresh(&shared, Instant::now() + STATUS_INTERVAL).await.is_err();
+        let has_failed = shared.reads.fresh(&shared, Instant::now() + CONFIRM_TIMEOUT).await.is_err();
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
         shared.outages.follows(!has_failed && lost.is_none() && !shared.leads());
@@ -109,6 +107,11 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
 
 /// Prepares for shutdown: waits for pending writes, then transfers leadership to a live voter.
 pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
+    // openraft has already stopped, so a transfer could only time out.
+    if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
+        return;
+    }
+
     shared.phase.send_if_modified(|phase| {
         let runs = phase.runs();
         if runs {
@@ -124,11 +127,7 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
     };
     ignore(timeout(HANDOVER_TIMEOUT, answered).await);
 
-    let published = shared.published.newest();
-    let successor = published.membership.voter_ids().find(|&node| node != shared.node && is_live(shared, raft, node));
-    if shared.leads()
-        && let Some(successor) = successor
-    {
+    if let Some(successor) = choose_successor(shared, raft, Reason::Stopping) {
         // If the transfer takes too long, the other nodes elect a leader.
         let moved = async {
             ignore(raft.trigger().transfer_leader(successor).await);
@@ -136,6 +135,12 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
         };
         ignore(timeout(HANDOVER_TIMEOUT + shared.network_delays().election(), moved).await);
     }
+}
+
+/// Chooses a successor without waiting for a new log entry. Returns `None` on a follower.
+fn choose_successor(shared: &Shared, raft: &Raft, reason: Reason) -> Option<u64> {
+    let applied = shared.published.newest().index();
+    successor::choose(shared, raft, reason, &commits::synced(raft, applied)?)
 }
 
 /// On the leader, proposes an empty batch whenever a deadline is due or the end of an outage must be recorded.
@@ -174,36 +179,6 @@ pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
     }
 }
 
-/// Polls every peer's status, and compares state digests.
-pub(crate) async fn poll_peers(shared: Arc<Shared>) {
-    loop {
-        let members = Arc::clone(&shared.published.newest().membership);
-        let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
-        let own_seq = shared.published.newest().state.heads.seq;
-        shared.peer_statuses.measure_disk(&shared.dirs.log());
-        shared.peer_statuses.begin_poll(&nodes);
-        shared.state_digests.keep(|node| nodes.contains(&node));
-        let requests = nodes.into_iter().map(|node| {
-            let shared = Arc::clone(&shared);
-            async move {
-                let reply = shared.peers.call(node, PeerCall::Status, Instant::now() + STATUS_INTERVAL).await;
-                if let Ok(PeerReply::Status(status)) = reply {
-                    shared.state_digests.compare(node, &status.states);
-                    let deadline = Instant::now() + STATUS_INTERVAL;
-                    let (build, health) = tokio::join!(
-                        shared.peers.build(node, deadline),
-                        shared.peers.call(node, PeerCall::Health, deadline)
-                    );
-                    let health = if let Ok(PeerReply::Health(health)) = health { Some(health) } else { None };
-                    shared.peer_statuses.update(node, status, build, health, own_seq);
-                }
-            }
-        });
-        futures_util::future::join_all(requests).await;
-        sleep(STATUS_INTERVAL).await;
-    }
-}
-
 /// Transfers leadership if this node can connect to a majority but a majority cannot connect to it. Its heartbeats
 /// still arrive, so no election would start, yet it would never receive forwarded requests.
 pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
@@ -214,19 +189,11 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
             since = Instant::now();
         }
         // After a partition, the others need time to connect again.
-        if since.elapsed() < STATUS_INTERVAL + shared.network_delays().election() {
+        if since.elapsed() < report::POLL_INTERVAL + shared.network_delays().election() {
             continue;
         }
         since = Instant::now();
-        let members = Arc::clone(&shared.published.newest().membership);
-        let live = members.voter_ids().filter(|&node| node != shared.node && is_live(&shared, &raft, node));
-        // Prefer a node that cannot reach this one, since one that can may be behind the same firewall. Among equal
-        // candidates, take turns.
-        let successor = live.min_by_key(|&node| {
-            let hangs = shared.peer_statuses.health(node).is_some_and(|health| health.disk_hangs().is_some());
-            (hangs, shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER), node < shared.node)
-        });
-        if let Some(successor) = successor {
+        if let Some(successor) = choose_successor(&shared, &raft, Reason::Unreachable) {
             let address = &shared.member.peer;
             tracing::warn!(%address, successor, "other nodes cannot connect to this node's peer address; transferring leadership");
             ignore(raft.trigger().transfer_leader(successor).await);
@@ -236,6 +203,6 @@ pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Ra
 
 fn is_reached_by_majority(shared: &Shared) -> bool {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let reaches = |node: u64| node == shared.node || shared.peer_statuses.is_reached_by(node, UNREACHED_AFTER);
+    let reaches = |node: u64| node == shared.node || shared.peer_reports.is_reached_by(node);
     voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
 }

@@ -3,7 +3,6 @@
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -21,23 +20,24 @@ use tokio::time::Instant;
 
 use super::shared::Shared;
 use super::start::{self, Options, Running};
-use super::stats;
 use super::stats::Stats;
 use super::tasks::panic_message;
+use super::{report, stats};
 use crate::apply::backup::{self, BackupFiles};
 use crate::apply::maintenance;
 use crate::cluster::clock::wall;
+use crate::cluster::peer_reports::LastReport;
 use crate::cluster::{members, time};
 use crate::log::LogHandle;
 use crate::peers::messages::MembersCall;
 use crate::store::{Damage, Scrubbed};
-use crate::types::{NodeHealth, Phase};
+use crate::types::Phase;
 use crate::write::submit;
-use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, ignore};
+use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, host, ignore};
 
 /// Maximum number of records in one page, which is held in memory.
 const MAX_PAGE_RECORDS: usize = 10_000;
-/// A member counts as down after this long without a status response. Members are polled every second.
+/// A member counts as down after this long without a report. Members are polled every second.
 const DOWN_MS: u64 = 4_000;
 /// Maximum time that hanging tasks may delay the exit of the replica's thread.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,7 +58,7 @@ pub struct Cluster {
     log: Mutex<Option<LogHandle>>,
     phase: Arc<watch::Sender<Phase>>,
     end: Mutex<Option<oneshot::Sender<End>>>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<host::Thread>>,
 }
 
 impl Cluster {
@@ -70,18 +70,10 @@ impl Cluster {
     pub fn start(options: Options, listener: std::net::TcpListener) -> io::Result<Arc<Cluster>> {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (end, ended) = oneshot::channel();
-        let cluster = Arc::new(Cluster {
-            node: options.node,
-            runtime: runtime.handle().clone(),
-            shared: OnceLock::new(),
-            log: Mutex::default(),
-            phase: Arc::new(watch::Sender::new(Phase::Opening)),
-            end: Mutex::new(Some(end)),
-            thread: Mutex::default(),
-        });
+        let (cluster, ended) = Cluster::new(options.node, runtime.handle().clone());
         let thread_cluster = Arc::clone(&cluster);
-        let thread = std::thread::Builder::new().name("replica".to_owned()).spawn(move || {
+        let thread = host::spawn_thread("replica", move || {
+            let listener = runtime.block_on(async { host::TcpListener::from_std(listener) });
             let done = runtime.block_on(thread_cluster.run(options, listener, ended));
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
             if let Some(done) = done {
@@ -92,15 +84,42 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Like [`Cluster::start`], but returns the replica as a future for a simulation to run.
+    #[cfg(test)]
+    pub(crate) fn simulated(options: Options, listener: host::TcpListener) -> (Arc<Cluster>, impl Future<Output = ()>) {
+        let (cluster, ended) = Cluster::new(options.node, Handle::current());
+        let running = Arc::clone(&cluster);
+        let replica = async move {
+            if let Some(done) = Box::pin(running.run(options, Ok(listener), ended)).await {
+                ignore(done.send(()));
+            }
+        };
+        (cluster, replica)
+    }
+
+    fn new(node: u64, runtime: Handle) -> (Arc<Cluster>, oneshot::Receiver<End>) {
+        let (end, ended) = oneshot::channel();
+        let cluster = Arc::new(Cluster {
+            node,
+            runtime,
+            shared: OnceLock::new(),
+            log: Mutex::default(),
+            phase: Arc::new(watch::Sender::new(Phase::Opening)),
+            end: Mutex::new(Some(end)),
+            thread: Mutex::default(),
+        });
+        (cluster, ended)
+    }
+
     /// Runs the replica until it is told to stop. Returns the sender to notify once the runtime has shut down.
     async fn run(
         &self,
         options: Options,
-        listener: std::net::TcpListener,
+        listener: io::Result<host::TcpListener>,
         ended: oneshot::Receiver<End>,
     ) -> Option<oneshot::Sender<()>> {
         let phase = Arc::clone(&self.phase);
-        let running = match tokio::net::TcpListener::from_std(listener) {
+        let running = match listener {
             Ok(listener) => {
                 let starting = AssertUnwindSafe(Box::pin(start::start(options, listener, phase, &self.shared)));
                 starting.catch_unwind().await.unwrap_or_else(|panic| {
@@ -149,7 +168,7 @@ impl Cluster {
         }
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(thread) = thread
-            && tokio::task::spawn_blocking(move || thread.join()).await.is_err()
+            && host::spawn_blocking(move || thread.join()).await.is_err()
         {
             tracing::error!("the replica thread did not shut down cleanly");
         }
@@ -367,7 +386,7 @@ impl Cluster {
 async fn blocking<T: Send + 'static>(
     read: impl FnOnce() -> Result<T, crate::apply::journal::Unreadable> + Send + 'static,
 ) -> Result<T, Unavailable> {
-    let read = tokio::task::spawn_blocking(read).await;
+    let read = host::spawn_blocking(read).await;
     read.map_err(|error| Unavailable::NotServing(error.to_string()))?
         .map_err(|error| Unavailable::NotServing(error.to_string()))
 }
@@ -378,17 +397,17 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
         None => Arc::clone(&shared.published.newest().membership),
     };
     let voters: Vec<u64> = membership.voter_ids().collect();
-    let furthest_peer = shared.peer_statuses.furthest();
+    let furthest_peer = shared.peer_reports.furthest();
     let traffic = shared.peers.traffic();
     let member = |(&id, member): (&u64, &crate::types::Member)| {
-        let last_status = shared.peer_statuses.get(id);
+        let last_report = shared.peer_reports.get(id);
         let own = id == shared.node;
         let role = match () {
             () if leader == Some(id) => MemberRole::Leader,
             () if voters.contains(&id) => MemberRole::Follower,
             () => MemberRole::Learner,
         };
-        let ago = |at: std::time::Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let ago = |at: Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
         MemberStatus {
             id,
             member: member.clone(),
@@ -396,34 +415,33 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
             applied_seq: if own {
                 Some(applied_seq)
             } else {
-                last_status.as_ref().map(|heard| heard.status.applied_seq)
+                last_report.as_ref().map(|heard| heard.report.status.applied_seq)
             },
             behind_records: if own {
                 Some(furthest_peer.saturating_sub(applied_seq))
             } else {
-                // A status is up to a second old, so compare it with the position that this node had when it sent the
+                // A report is up to a second old, so compare it with the position that this node had when it sent the
                 // request.
-                last_status.as_ref().map(|heard| {
+                last_report.as_ref().map(|heard| {
                     let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
-                    here.max(furthest_peer).saturating_sub(heard.status.applied_seq)
+                    here.max(furthest_peer).saturating_sub(heard.report.status.applied_seq)
                 })
             },
-            last_contact_ms: if own { Some(0) } else { last_status.as_ref().map(|heard| ago(heard.at)) },
-            down_since: (last_status.as_ref().map(|heard| heard.at))
-                .or_else(|| shared.peer_statuses.first_asked(id))
+            last_contact_ms: if own { Some(0) } else { last_report.as_ref().map(|heard| ago(heard.at)) },
+            down_since: (last_report.as_ref().map(|heard| heard.at))
+                .or_else(|| shared.peer_reports.first_asked(id))
                 .map(ago)
                 .filter(|ms| !own && *ms > DOWN_MS)
                 .map(|ms| wall().minus_ms(ms)),
             clock_ahead_ms: time::clock_ahead_ms(shared, id),
-            round_trip: if shared.peer_statuses.is_live(id) {
+            round_trip: if shared.peer_reports.is_live(id) {
                 traffic.get(&id).and_then(|traffic| traffic.round_trip_us).map(Duration::from_micros)
             } else {
                 None
             },
-            health: if own { Some(NodeHealth::own(shared)) } else { shared.peer_statuses.health(id) },
             state_differs: shared.differs_from(id),
-            obstacles: crate::types::Obstacles::of(shared, id),
-            build: if own { Some(shared.build()) } else { last_status.and_then(|heard| heard.build) },
+            unreachable_peers: last_report.as_ref().map(LastReport::unreachable_peers).unwrap_or_default(),
+            report: if own { report::own(shared) } else { shared.peer_reports.current(id) },
         }
     };
     membership.nodes().map(member).collect()

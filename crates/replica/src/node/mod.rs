@@ -11,6 +11,7 @@ mod open;
 mod peer_requests;
 pub(crate) mod purge;
 pub(crate) mod replica;
+pub(crate) mod report;
 pub(crate) mod shared;
 pub(crate) mod start;
 pub(crate) mod stats;

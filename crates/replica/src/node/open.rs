@@ -8,23 +8,28 @@ use tokio::sync::watch;
 use super::obstacles::addresses;
 use super::shared::Dirs;
 use super::start::{Options, StartError};
-use crate::apply::journal::Position;
+use crate::apply::journal::{Journal, Position};
 use crate::apply::room::Now;
+use crate::apply::rules_mark::RulesMark;
 use crate::apply::state::{self, AppliedState};
 use crate::apply::{last_resort, snapshot};
 use crate::cluster::bootstrap::FirstCommand;
 use crate::cluster::history;
+use crate::host;
 use crate::log::{LogOptions, LogStore};
+use crate::read::published_state::FrozenState;
 use crate::store::{Ballast, StateDb, StoreError, Wal};
 use crate::types::{Phase, remove_snapshot};
 
 /// The data of a node, as it was found on disk.
 pub(super) struct Opened {
     pub log: LogStore,
-    pub db: StateDb,
+    pub journal: Journal,
     pub applied_state: AppliedState,
     pub position: Position,
     pub replayed: u64,
+    /// The first state of each day that still needs its checkpoint.
+    pub day_starts: Vec<FrozenState>,
     pub first: Option<FirstCommand>,
 }
 
@@ -45,7 +50,9 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     let progress = |done, total| {
         phase.send_replace(Phase::Replaying { done, total });
     };
-    let (applied_state, position, replayed) = state::load(&db, progress).map_err(StartError::other)?;
+    let mut day_starts = Vec::new();
+    let loaded = state::load_with_day_starts(&db, progress, |start| day_starts.push(start));
+    let (applied_state, position, replayed) = loaded.map_err(StartError::other)?;
     let held = &applied_state.ledger.state.cluster_id;
     let expected = options.cluster.as_str();
     if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {
@@ -69,7 +76,12 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
         LogOptions { is_wal_marked: options.is_upgraded, on_sync: options.on_sync.clone(), ..LogOptions::default() },
     )?;
     snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
-    Ok(Opened { log, db, applied_state, position, replayed, first })
+
+    let rules = RulesMark::new(options.on_rules.clone());
+    rules.require(applied_state.ledger.state.rules);
+    rules.store().map_err(StartError::other)?;
+    let journal = Journal::new(db, position.clone(), rules);
+    Ok(Opened { log, journal, applied_state, position, replayed, day_starts, first })
 }
 
 /// Removes the temporary files of an earlier run. This comes first, because the disk may be full.
@@ -85,5 +97,5 @@ pub(super) async fn open_in_background(
     options: Options,
     phase: Arc<watch::Sender<Phase>>,
 ) -> Result<Opened, StartError> {
-    tokio::task::spawn_blocking(move || open(&options, &phase)).await.map_err(StartError::other)?
+    host::spawn_blocking(move || open(&options, &phase)).await.map_err(StartError::other)?
 }

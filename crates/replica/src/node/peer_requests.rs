@@ -9,20 +9,21 @@ use openraft::alias::SnapshotOf;
 use openraft::base::BoxStream;
 use tokio::sync::mpsc;
 
+use super::report;
 use super::shared::{Raft, Shared};
-use crate::Unavailable;
 use crate::apply::{delta, snapshot};
 use crate::cluster::election::Elections;
-use crate::cluster::{clock, clock_sync, history, members};
+use crate::cluster::{clock_sync, history, members};
 use crate::log::LogHandle;
 use crate::peers::messages::{
-    AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta, SnapshotResponse,
+    AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use crate::peers::{RequestHandler, Stopped};
 use crate::read::leadership;
-use crate::types::{DeltaBase, NodeDetails, NodeHealth, Obstacles, Phase, SnapshotFiles, TypeConfig};
+use crate::types::{DeltaBase, Phase, SnapshotFiles, TypeConfig};
 use crate::write::batcher::Attempt;
+use crate::{Unavailable, host};
 
 /// The handler of peer requests.
 pub(crate) struct PeerRequests {
@@ -47,16 +48,6 @@ impl PeerRequests {
 
     fn elections(&self) -> Result<Elections<'_>, Stopped> {
         Ok(Elections { shared: &self.shared, raft: self.raft()?, log: &self.log })
-    }
-
-    fn status(&self) -> PeerReply {
-        let newest = self.shared.published.newest();
-        PeerReply::Status(PeerStatus {
-            applied_seq: newest.state.heads.seq,
-            digest: newest.state.journal_digest(),
-            states: self.shared.state_digests.digests(),
-            wall_ms: i64::try_from(clock::wall().0).unwrap_or(i64::MAX),
-        })
     }
 
     fn not_leader(&self) -> PeerReply {
@@ -125,6 +116,8 @@ impl RequestHandler for PeerRequests {
     }
 
     fn followed_leader(&self) -> Option<LeaderId> {
+        // A node that is still checking its disk must not confirm a read, just as it does not vote.
+        self.shared.raft()?;
         self.log.voted_leader()
     }
 
@@ -179,8 +172,9 @@ impl RequestHandler for PeerRequests {
         self.raft()?.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Stopped(fatal.to_string()))
     }
 
-    fn check_room(&self, bytes: u64) -> io::Result<()> {
-        delta::check_room(&self.shared, bytes)
+    async fn check_room(&self, bytes: u64) -> io::Result<()> {
+        let shared = Arc::clone(&self.shared);
+        host::file_io(move || delta::check_room(&shared, bytes)).await
     }
 
     fn delta_base(&self) -> Option<DeltaBase> {
@@ -208,8 +202,12 @@ impl RequestHandler for PeerRequests {
             PeerCall::Join { .. } => PeerReply::Busy,
             PeerCall::Acknowledged => PeerReply::Acknowledged(self.shared.peers.acknowledged(from)),
             PeerCall::Status => {
-                self.shared.peer_statuses.reached_by(from);
-                self.status()
+                self.shared.peer_reports.reached_by(from);
+                PeerReply::Status(report::own_status(&self.shared))
+            }
+            PeerCall::Report => {
+                self.shared.peer_reports.reached_by(from);
+                PeerReply::Report(Box::new(report::own(&self.shared)))
             }
             PeerCall::Compare(theirs) => match self.shared.peers.history().compare(from, &theirs).await {
                 Some(own) => PeerReply::Compared(Box::new(own)),
@@ -218,10 +216,10 @@ impl RequestHandler for PeerRequests {
             PeerCall::Includes(theirs) => {
                 PeerReply::Includes(history::includes(&self.shared, &self.log, *theirs).await)
             }
-            PeerCall::Build => PeerReply::Build(self.shared.build()),
-            PeerCall::Health => PeerReply::Health(NodeHealth::own(&self.shared)),
-            PeerCall::Details => PeerReply::Details(NodeDetails::own(&self.shared)),
-            PeerCall::Obstacles => PeerReply::Obstacles(Obstacles::of(&self.shared, self.shared.node)),
+            PeerCall::Build => PeerReply::Build(report::own(&self.shared).into()),
+            PeerCall::Health => PeerReply::Health(report::own(&self.shared).into()),
+            PeerCall::Obstacles => PeerReply::Obstacles(report::own(&self.shared).into()),
+            PeerCall::Details => PeerReply::Details(report::own(&self.shared).into()),
             PeerCall::Members(change) => {
                 change_reply(members::change_as_leader(&self.shared, change).await, &self.shared)
             }

@@ -8,6 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::shared::{Raft, Shared};
 use crate::log::LogHandle;
+use crate::types::undocumented;
 
 /// Interval between checks of the log's size. Under full load, the log grows by tens of megabytes in this time.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -68,7 +69,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u
 /// Ends the streams that keep openraft from purging the log up to `upto`.
 async fn interrupt_slow_followers(shared: &Shared, raft: &Raft, upto: u64) {
     // Wait until openraft has seen the purge, or it would restart the streams from the same entries.
-    crate::ignore(raft.with_raft_state(|_| ()).await);
+    crate::ignore(undocumented::wait_for_triggers(raft).await);
 
     let progress = raft.metrics().borrow_watched().replication.clone().unwrap_or_default();
     for (node, matched) in progress {

@@ -1,5 +1,6 @@
 //! The interface through which the rest of the product reads and writes the replicated state.
 
+use std::collections::BTreeMap;
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::in_memory::InMemory;
+use super::stats;
 use crate::peers::messages::MembersCall;
 use crate::store::{Damage, Scrubbed};
 use crate::{
@@ -250,12 +252,21 @@ impl Replica {
         }
     }
 
-    /// Returns the values for the metrics, or `None` if they are not available yet.
+    /// Returns the values for the metrics, or `None` if they are not available yet. This can block on the databases.
     #[must_use]
     pub fn stats(&self) -> Option<Stats> {
         match self {
             Replica::InMemory(_) => None,
             Replica::Cluster(cluster) => cluster.stats(),
+        }
+    }
+
+    /// On the leader, returns the number of log entries by which each peer lags.
+    #[must_use]
+    pub fn peer_lag(&self) -> BTreeMap<u64, u64> {
+        match self {
+            Replica::InMemory(_) => BTreeMap::new(),
+            Replica::Cluster(cluster) => cluster.shared().map(|shared| stats::peer_lag(shared)).unwrap_or_default(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::alias::StoredMembershipOf;
@@ -10,10 +10,8 @@ use tokio::sync::watch;
 
 use super::counters::Counters;
 use super::health::commits::Commits;
-use super::obstacles::PeerObstacles;
 use super::obstacles::busy::Busy;
 use super::obstacles::overload::Overload;
-use super::start::RulesObserver;
 use super::stats;
 use crate::Unavailable;
 use crate::apply::backup::Turns;
@@ -25,17 +23,17 @@ use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
 use crate::cluster::clock::Clock;
 use crate::cluster::outages::Outages;
-use crate::cluster::peer_status::PeerStatuses;
+use crate::cluster::peer_reports::PeerReports;
 use crate::cluster::timing::{Delays, Timing};
+use crate::cluster::zone::ZoneCache;
 use crate::log::SyncTimes;
-use crate::peers::messages::Build;
 use crate::peers::{Conflict, Peers};
 use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable::Reads;
 use crate::read::published_state::PublishedState;
 use crate::read::queue_watch::QueueWatch;
-use crate::types::{CertificateStatus, Member, Phase, TypeConfig};
+use crate::types::{CertificateStatus, Disk, Member, Phase, TypeConfig};
 use crate::write::batcher::Proposals;
 use crate::write::pending::PendingProposals;
 
@@ -137,8 +135,8 @@ pub(crate) struct Shared {
     pub followers: Followers,
     /// The connections to the other nodes.
     pub peers: Peers,
-    /// The last known status of the other nodes.
-    pub peer_statuses: PeerStatuses,
+    /// The last report of each peer.
+    pub peer_reports: PeerReports,
     /// Snapshots for peers.
     pub snapshots: Snapshots,
     /// Limits the node to one backup at a time.
@@ -155,8 +153,8 @@ pub(crate) struct Shared {
     pub commits: Commits,
     /// Set while this node has a leader but cannot get writes committed.
     pub busy: Busy,
-    /// The obstacles that other nodes have reported.
-    pub peer_obstacles: PeerObstacles,
+    /// The size of this node's file system, as it was last measured.
+    pub disk: Mutex<Option<Disk>>,
     /// True if this node can make scheduled backups.
     pub has_backup_folder: bool,
     /// The name of the machine that this node runs on, if known.
@@ -181,8 +179,8 @@ pub(crate) struct Shared {
     pub first_zone: Option<String>,
     /// openraft, once it is running.
     pub raft: OnceLock<Raft>,
-    /// Called when the active rules version changes.
-    pub on_rules: Option<RulesObserver>,
+    /// The cluster's time zone.
+    pub zone_cache: ZoneCache,
     /// The state of this node's certificates; see [`crate::Options`].
     pub certificates: Arc<Mutex<CertificateStatus>>,
 }
@@ -192,18 +190,6 @@ impl Shared {
     #[must_use]
     pub(crate) fn raft(&self) -> Option<&Raft> {
         self.raft.get()
-    }
-
-    /// Returns the current state of this node's certificates.
-    #[must_use]
-    pub(crate) fn certificates(&self) -> CertificateStatus {
-        self.certificates.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// Returns the build information that this node reports to its peers.
-    #[must_use]
-    pub(crate) fn build(&self) -> Build {
-        Build { certificates_end: self.certificates().end, disk: self.peer_statuses.own_disk(), ..Build::own() }
     }
 
     /// Returns true if this node believes that it is the leader.

@@ -16,16 +16,16 @@ use super::counters::Counters;
 use super::health::commits::{self, Commits};
 use super::health::handover;
 use super::obstacles::overload::Overload;
-use super::obstacles::{self, PeerObstacles, busy};
+use super::obstacles::{addresses, busy};
 use super::open::{Opened, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared};
 use super::tasks::supervise;
-use super::{background, purge};
+use super::{background, purge, report};
 use crate::apply::backup::Turns;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
-use crate::apply::journal::Journal;
 use crate::apply::maintenance::{self, Maintenance};
+use crate::apply::rules_mark::RulesObserver;
 use crate::apply::snapshot::Snapshots;
 use crate::apply::state_digests::StateDigests;
 use crate::apply::state_machine::Machine;
@@ -33,9 +33,9 @@ use crate::cluster::bootstrap::{self, FirstCommand};
 use crate::cluster::clock::Clock;
 use crate::cluster::history;
 use crate::cluster::outages::Outages;
-use crate::cluster::peer_status::PeerStatuses;
+use crate::cluster::peer_reports::PeerReports;
 use crate::cluster::timing::Timing;
-use crate::ignore;
+use crate::cluster::zone::{self, ZoneCache};
 use crate::log::{LogHandle, LogStore, SyncObserver};
 use crate::peers::{Local, Peers, Security, ServeOptions, Timeouts, serve};
 use crate::read::as_of::AsOf;
@@ -47,14 +47,12 @@ use crate::store::{StateDb, StoreError};
 use crate::types::{CertificateStatus, Member, Phase};
 use crate::write::batcher;
 use crate::write::pending::PendingProposals;
+use crate::{host, ignore};
 
 /// Timeout of one attempt to catch up or to apply a bootstrap command.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval at which the replay progress is updated.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-
-/// A callback that receives the active rules version. If it fails, the node stops.
-pub type RulesObserver = Arc<dyn Fn(u32) -> std::io::Result<()> + Send + Sync>;
 
 /// Options for starting a replica.
 #[derive(Clone)]
@@ -84,7 +82,7 @@ pub struct Options {
     pub is_upgraded: bool,
     /// Called with the duration of each sync of the log.
     pub on_sync: Option<SyncObserver>,
-    /// Called with the active rules version before any result of those rules becomes visible.
+    /// Called with the active rules version before any record of those rules reaches the database.
     pub on_rules: Option<RulesObserver>,
     /// The state of this node's certificates, which the caller updates when it reloads them.
     pub certificates: Arc<Mutex<CertificateStatus>>,
@@ -133,8 +131,7 @@ pub(crate) struct Running {
     raft: Raft,
     /// A handle to the log.
     pub log: LogHandle,
-    ends: watch::Sender<bool>,
-    serving: tokio::task::JoinHandle<()>,
+    server: PeerServer,
     tasks: tokio::task::JoinSet<()>,
 }
 
@@ -144,13 +141,13 @@ pub(crate) struct Running {
 /// Fails if the node cannot start.
 pub(crate) async fn start(
     options: Options,
-    listener: tokio::net::TcpListener,
+    listener: host::TcpListener,
     phase: Arc<watch::Sender<Phase>>,
     hold: &OnceLock<Arc<Shared>>,
 ) -> Result<Running, StartError> {
     let config = options.timing.config(&options.cluster)?;
     let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
-    let Opened { mut log, db, applied_state, position, replayed, first } = opened;
+    let Opened { mut log, journal, applied_state, position, replayed, day_starts, first } = opened;
     let handle = log.handle();
     // A restore is pending as long as the records on disk still belong to the old cluster.
     let restores = first.as_ref().is_some_and(FirstCommand::restores)
@@ -161,28 +158,25 @@ pub(crate) async fn start(
 
     let (proposals, queue) = batcher::queue();
     let (reads, readers) = linearizable::queue();
-    let (flusher, orders) = Flusher::new(&position);
+    let (flusher, orders) = Flusher::new(&position, day_starts);
     let published = PublishedState::new(applied_state.publish(&position), options.readers);
-    if let Some(on_rules) = &options.on_rules {
-        on_rules(applied_state.ledger.state.rules).map_err(StartError::other)?;
-    }
     let shared = Arc::new(Shared {
         node: options.node,
         member: options.member.clone(),
         dirs: Dirs { root: options.dir.clone() },
         timing: options.timing,
-        journal: Arc::new(Journal::new(db, position.clone())),
+        journal: Arc::new(journal),
         as_of: AsOf::default(),
         published,
         queue_watch: QueueWatch::default(),
         overload: Overload::default(),
         clock: Clock::beginning(&applied_state.ledger.state, restores),
-        waiters: PendingProposals::new(options.node, fresh_run()),
+        waiters: PendingProposals::new(options.node, host::random()),
         proposals,
         reads,
         followers: Followers::default(),
         peers: peers(&options),
-        peer_statuses: PeerStatuses::default(),
+        peer_reports: PeerReports::default(),
         snapshots: Snapshots::default(),
         backups: Turns::default(),
         state_digests: StateDigests::default(),
@@ -191,7 +185,7 @@ pub(crate) async fn start(
         sync_times: handle.sync_times(),
         commits: Commits::default(),
         busy: busy::Busy::default(),
-        peer_obstacles: PeerObstacles::default(),
+        disk: Mutex::default(),
         has_backup_folder: options.has_backup_folder,
         machine: options.machine.clone(),
         drop_when_full: options.flush_policy.drop_when_full,
@@ -204,21 +198,23 @@ pub(crate) async fn start(
         phase,
         first_zone: first.as_ref().and_then(FirstCommand::zone),
         raft: OnceLock::new(),
-        on_rules: options.on_rules.clone(),
+        zone_cache: ZoneCache::default(),
         certificates: Arc::clone(&options.certificates),
     });
     if !restores {
         shared.members_changed(&position.membership);
     }
-    history::announce(&shared, &handle, fresh_run());
+    history::announce(&shared, &handle, host::random());
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
     ignore(hold.set(Arc::clone(&shared)));
 
     let raft = build_raft(&shared, config, log, Machine::new(Arc::clone(&shared), applied_state, position)).await?;
+    // Nodes that start together must answer each other's comparisons. Raft's messages are refused until `run`.
+    let mut server = PeerServer::start(&shared, &handle, listener);
     if !restores {
-        check_history(&shared).await?;
+        check_history(&shared, &mut server).await?;
     }
-    run(shared, raft, handle, listener, first, (queue, readers), options.flush_policy)
+    run(shared, raft, handle, server, first, (queue, readers), options.flush_policy)
 }
 
 fn peers(options: &Options) -> Peers {
@@ -234,15 +230,10 @@ async fn build_raft(
     machine: Machine,
 ) -> Result<Raft, StartError> {
     let last = log.handle().last().map_or(0, |last| last.index);
-    let showing = tokio::spawn(show_progress(Arc::clone(shared), last));
+    let showing = host::spawn(show_progress(Arc::clone(shared), last));
     let built = Raft::build(shared.node, config, shared.peers.clone(), log, machine).await;
     showing.abort();
     built.map_err(|fatal| StartError::Other(format!("the log is inconsistent with the stored state: {fatal}")))
-}
-
-/// Returns a random number that distinguishes this process from earlier runs of the node.
-fn fresh_run() -> u64 {
-    uuid::Uuid::new_v4().as_u64_pair().0
 }
 
 /// Reports replay progress while openraft starts up and applies the log entries that follow the loaded state.
@@ -256,10 +247,11 @@ async fn show_progress(shared: Arc<Shared>, last: u64) {
 }
 
 /// Gives the running peers a chance to show that this node has lost data, before it can vote.
-async fn check_history(shared: &Arc<Shared>) -> Result<(), StartError> {
+async fn check_history(shared: &Arc<Shared>, server: &mut PeerServer) -> Result<(), StartError> {
     history::poll::compare_with_peers(shared).await;
 
     let Phase::Failed(reason) = shared.phase.borrow().clone() else { return Ok(()) };
+    server.stop().await;
     shared.flusher.end(Order::Stop);
     shared.journal.close();
     Err(StartError::Other(reason))
@@ -269,23 +261,14 @@ fn run(
     shared: Arc<Shared>,
     raft: Raft,
     log: LogHandle,
-    listener: tokio::net::TcpListener,
+    server: PeerServer,
     first: Option<FirstCommand>,
     (queue, readers): (batcher::Queue, linearizable::Readers),
     flush_policy: FlushPolicy,
 ) -> Result<Running, StartError> {
     raft.run();
     ignore(shared.raft.set(raft.clone()));
-    let (ends, end) = watch::channel(false);
-    let serving = ServeOptions {
-        peers: shared.peers.clone(),
-        handler: Arc::new(PeerRequests::new(Arc::clone(&shared), log.clone())),
-        snapshots: shared.dirs.received(),
-        timeouts: Timeouts::default(),
-    };
     let node = || Arc::clone(&shared);
-    let serving = tokio::spawn(supervise(node(), "peer server", serve(listener, serving, end)));
-
     let peers = shared.peers.clone();
     let mut tasks = tokio::task::JoinSet::new();
     for (name, task) in [
@@ -298,9 +281,11 @@ fn run(
         ("linearizable read", linearizable::run(node(), log.clone(), readers).boxed()),
         ("leader confirmation", background::confirm_leader(node()).boxed()),
         ("clock sync", crate::cluster::clock_sync::run(node()).boxed()),
+        ("time zone", zone::refresh(node()).boxed()),
         ("deadline", background::advance_time(node()).boxed()),
         ("state digest", background::request_state_digests(node()).boxed()),
-        ("peer status", background::poll_peers(node()).boxed()),
+        ("peer reports", report::poll_peers(node()).boxed()),
+        ("disk space", report::measure_disk(node()).boxed()),
         ("reachability", background::give_up_unreachable_leadership(node(), raft.clone()).boxed()),
         ("log purge", purge::run(node(), raft.clone(), log.clone(), flush_policy.keep_log_bytes).boxed()),
         ("membership", crate::cluster::joint::finish(node(), raft.clone()).boxed()),
@@ -309,16 +294,17 @@ fn run(
         ("commit watch", commits::watch(node(), raft.clone(), log.clone()).boxed()),
         ("founding check", history::stop_on_conflict(node(), raft.clone(), log.clone()).boxed()),
         ("history comparison", history::poll::run(node()).boxed()),
-        ("obstacle", obstacles::run(node()).boxed()),
+        ("busy check", busy::watch(node()).boxed()),
+        ("name lookup", addresses::watch(node()).boxed()),
         ("handover", handover::run(node(), raft.clone()).boxed()),
         // This is the only task that is meant to finish.
         ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
     ] {
-        tasks.spawn(supervise(node(), name, task));
+        host::spawn_in(&mut tasks, supervise(node(), name, task));
     }
 
     shared.phase.send_replace(Phase::CatchingUp);
-    Ok(Running { shared, raft, log, ends, serving, tasks })
+    Ok(Running { shared, raft, log, tasks, server })
 }
 
 /// Bootstraps the cluster if necessary, catches up, and starts serving requests.
@@ -345,6 +331,34 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
     });
 }
 
+/// The task that accepts the peers' connections.
+struct PeerServer {
+    stop: watch::Sender<bool>,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl PeerServer {
+    fn start(shared: &Arc<Shared>, log: &LogHandle, listener: host::TcpListener) -> PeerServer {
+        let (stop, stopped) = watch::channel(false);
+        let options = ServeOptions {
+            peers: shared.peers.clone(),
+            handler: Arc::new(PeerRequests::new(Arc::clone(shared), log.clone())),
+            snapshots: shared.dirs.received(),
+            timeouts: Timeouts::default(),
+        };
+        let task = host::spawn(supervise(Arc::clone(shared), "peer server", serve(listener, options, stopped)));
+        PeerServer { stop, task }
+    }
+
+    /// Closes all connections. Call this only once.
+    async fn stop(&mut self) {
+        self.stop.send_replace(true);
+        if (&mut self.task).await.is_err() {
+            tracing::error!("the peer server did not shut down cleanly");
+        }
+    }
+}
+
 impl Running {
     /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub(crate) async fn stop(self) {
@@ -368,15 +382,12 @@ impl Running {
         if self.raft.shutdown().await.is_err() {
             tracing::error!("openraft did not shut down cleanly");
         }
-        self.ends.send_replace(true);
+        self.server.stop().await;
         self.tasks.shutdown().await;
-        if self.serving.await.is_err() {
-            tracing::error!("the peer server did not shut down cleanly");
-        }
         self.shared.waiters.clear();
         let shared = self.shared;
         let log = self.log;
-        let closed = tokio::task::spawn_blocking(move || {
+        let closed = host::spawn_blocking(move || {
             log.shutdown();
             shared.flusher.end(last);
             shared.journal.close();

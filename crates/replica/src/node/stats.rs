@@ -31,8 +31,6 @@ pub struct Stats {
     pub snapshot: Option<u64>,
     /// The last purged entry.
     pub purged: Option<u64>,
-    /// On the leader, the number of entries by which each peer lags.
-    pub lag: BTreeMap<u64, u64>,
     /// The last applied record.
     pub applied_seq: u64,
     /// Cluster time, in milliseconds since the Unix epoch.
@@ -130,7 +128,7 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         appended_bytes: count(&log.stats().bytes),
         log_bytes: log.live_bytes(),
         clock_behind_ms: shared.clock.behind_ms(),
-        clock_skew_ms: shared.peer_statuses.largest_skew_ms(),
+        clock_skew_ms: shared.peer_reports.largest_skew_ms(),
         age: age(shared),
         log_sizes: log.sizes(),
         state_sizes: shared.journal.with_db(|db| Ok(db.sizes())).unwrap_or_default(),
@@ -146,10 +144,18 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         stats.last_log = metrics.last_log_index;
         stats.committed = metrics.local_committed.map(|log| log.index);
         stats.purged = metrics.purged.map(|log| log.index);
-        let next = metrics.last_log_index.map_or(0, |index| index + 1);
-        let lag = |matched: Option<u64>| next.saturating_sub(matched.map_or(0, |index| index + 1));
-        let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != shared.node);
-        stats.lag = replication.map(|(&node, matched)| (node, lag(matched.map(|log| log.index)))).collect();
     }
     stats
+}
+
+/// On the leader, returns the number of entries by which each peer lags.
+pub(crate) fn peer_lag(shared: &Shared) -> BTreeMap<u64, u64> {
+    let Some(raft) = shared.raft() else { return BTreeMap::new() };
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+
+    let next = metrics.last_log_index.map_or(0, |index| index + 1);
+    let lag = |matched: Option<u64>| next.saturating_sub(matched.map_or(0, |index| index + 1));
+    let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != shared.node);
+    replication.map(|(&node, matched)| (node, lag(matched.map(|log| log.index)))).collect()
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quartermaster_core::codec::sha256::Hash;
+use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
 use crate::Unavailable;
 use crate::peers::Conflict;
-use crate::peers::messages::Build;
-use crate::types::{Member, NodeHealth};
+use crate::types::{Member, NodeReport};
 
 /// The status of a node and its cluster, as seen by this node.
 #[derive(Debug, Clone, Default)]
@@ -54,21 +54,22 @@ impl Status {
     /// # Errors
     /// Fails with the reason if this build supports rules newer than `current` but the cluster cannot adopt them.
     pub fn newest_common_rules(&self, current: u32) -> Result<u32, Unavailable> {
-        let newest_known = Build::own().newest_rules;
         let mut newest = u32::MAX;
         for member in &self.members {
             let name = &member.member.name;
-            let build = Some(member).filter(|member| member.is_recent()).and_then(|member| member.build.as_ref());
-            let build = build.ok_or_else(|| {
-                Unavailable::Membership(format!("node {name} has not responded recently: bring it back or remove it"))
-            })?;
-            if build.newest_rules <= current && newest_known > current {
+            let (true, Some(version), Some(rules)) =
+                (member.is_recent(), &member.report.version, member.report.newest_rules)
+            else {
+                return Err(Unavailable::Membership(format!(
+                    "node {name} has not responded recently: bring it back or remove it"
+                )));
+            };
+            if rules <= current && NEWEST_RULES > current {
                 return Err(Unavailable::NeedsUpgrade(format!(
-                    "node {name} runs {}, which does not support newer rules: upgrade it first",
-                    build.version
+                    "node {name} runs {version}, which does not support newer rules: upgrade it first"
                 )));
             }
-            newest = newest.min(build.newest_rules);
+            newest = newest.min(rules);
         }
         Ok(newest.max(current))
     }
@@ -90,25 +91,23 @@ pub struct MemberStatus {
     pub last_contact_ms: Option<u64>,
     /// The wall clock time at which the member stopped responding; `None` while it responds.
     pub down_since: Option<Moment>,
-    /// The build that the member runs; `None` if it has not reported one.
-    pub build: Option<Build>,
     /// The member's wall clock minus cluster time, in milliseconds; `None` if it has not responded recently.
     pub clock_ahead_ms: Option<i64>,
     /// The last round trip time to the member; `None` for this node itself and while the member is down.
     pub round_trip: Option<Duration>,
-    /// The member's health; `None` if it has not responded recently or its version does not report health.
-    pub health: Option<NodeHealth>,
     /// True if the member's journal or state is known to differ from this node's.
     pub state_differs: bool,
-    /// Other problems that the member has recently reported.
-    pub obstacles: crate::types::Obstacles,
+    /// The running members that this one cannot reach or has rejected. Empty for this node itself.
+    pub unreachable_peers: Vec<u64>,
+    /// The member's last report. Once that is outdated, only lasting facts such as the version remain.
+    pub report: NodeReport,
 }
 
 impl MemberStatus {
     /// Returns true unless the member is known to be unable to acknowledge a write.
     #[must_use]
     pub fn can_sync(&self) -> bool {
-        self.down_since.is_none() && self.health.as_ref().is_none_or(|health| health.disk_hangs().is_none())
+        self.down_since.is_none() && self.report.disk_hangs().is_none()
     }
 
     /// Returns true if the member has responded recently.

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, Stream};
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
@@ -18,6 +18,7 @@ use super::framing::{Link, LinkError};
 use super::history::Conflict;
 use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
 use super::rollback_guard::proves_loss;
+use crate::host;
 
 /// Maximum number of requests in flight on one connection. The receiver's queue has the same size.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
@@ -99,7 +100,7 @@ impl Appender {
             self.peer.check_pause()?;
             let peer = Arc::clone(&self.peer);
             let local = self.peers.local().clone();
-            self.connecting = Some(tokio::spawn(async move { peer.connect(local, Purpose::Append).await }));
+            self.connecting = Some(host::spawn(async move { peer.connect(local, Purpose::Append).await }));
         }
         let Some(connecting) = &mut self.connecting else { return Err(LinkError::Closed) };
         let connected = connecting.await.map_err(|error| LinkError::Io(error.to_string()));
@@ -191,8 +192,8 @@ impl SentRequest {
                 }
                 None
             }
-            Err(StreamAppendError::Conflict(missing)) => Some(*missing),
-            Err(StreamAppendError::HigherVote(_)) => None,
+            Err(AppendError::Conflict { log_id, .. }) => Some(*log_id),
+            Err(AppendError::HigherVote(_)) => None,
         };
         missing.is_some_and(|missing| proves_loss(self.known, missing))
     }

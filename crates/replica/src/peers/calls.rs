@@ -9,11 +9,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
 use super::client::{CallFailed, Local, Peer, Peers, lock};
+use super::compat::REPORT_MESSAGES;
 use super::connect::connect;
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{
     MembersCall, PeerCall, PeerReply, Purpose, Request, RequestBody, Response, ResponseBody, WIRE_FORMAT,
 };
+use crate::host;
 
 /// Maximum number of requests queued for one connection. Further requests fail without being sent.
 const MAX_QUEUED_CALLS: usize = 1_024;
@@ -25,6 +27,7 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Returns the oldest message set that contains the request.
 const fn messages_needed(request: &RequestBody) -> u8 {
     match request {
+        RequestBody::Call(PeerCall::Report) => REPORT_MESSAGES,
         RequestBody::Call(PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::Details) => 5,
         RequestBody::Call(PeerCall::Obstacles) => 4,
         RequestBody::Call(PeerCall::Health | PeerCall::Join { .. }) => 3,
@@ -103,7 +106,7 @@ impl Peers {
     fn open_calls(&self, peer: &Arc<Peer>) -> Result<mpsc::Sender<Job>, LinkError> {
         peer.check_pause()?;
         let (open, jobs) = mpsc::channel(MAX_QUEUED_CALLS);
-        tokio::spawn(run(self.local().clone(), Arc::clone(peer), jobs));
+        host::spawn(run(self.local().clone(), Arc::clone(peer), jobs));
         Ok(open)
     }
 
@@ -158,7 +161,7 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
         Ok(Link { reader, writer, messages }) => {
             lock(&pending).messages = messages;
             peer.set_messages(messages);
-            let error = tokio::select! {
+            let error = host::select! {
                 error = send_requests(&pending, &mut jobs, writer) => error,
                 error = read_responses(&peer, &pending, reader) => error,
             };
@@ -185,7 +188,7 @@ async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>,
     let mut ping = interval(PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let request = tokio::select! {
+        let request = host::select! {
             job = jobs.recv() => match job {
                 Some(job) => lock(pending).register(job),
                 None => return LinkError::Closed,

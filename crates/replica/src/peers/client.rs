@@ -9,15 +9,15 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use super::calls::{Job, as_reply};
+use super::compat;
 use super::connect::{CONNECT_TIMEOUT, connect};
 use super::framing::{Bytecount, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
-use super::messages::{
-    Acknowledged, Build, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody,
-};
+use super::messages::{Acknowledged, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody};
 use super::presence::Presence;
 use super::rollback_guard::RollbackGuard;
-use crate::types::Member;
+use super::snapshot_progress::SnapshotProgress;
+use crate::types::{Member, NodeReport};
 
 /// Initial delay after a failed connection attempt. It is shorter than an election.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
@@ -139,7 +139,8 @@ struct Inner {
     /// Changes whenever a heartbeat is due.
     heartbeats: watch::Sender<()>,
     snapshots_cancelled: Notify,
-    replication_panicked: Notify,
+    incoming_snapshot: SnapshotProgress,
+    replication_panicked: Arc<Notify>,
     history: Arc<HistoryCheck>,
 }
 
@@ -154,7 +155,7 @@ pub(crate) struct Peer {
     pub(super) rollback_guard: Mutex<RollbackGuard>,
     /// Sends to the task that owns the call connection, if there is one.
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
-    /// The error of the last snapshot transfer, while it is being retried.
+    /// The error of the last snapshot transfer, until the peer accepts another one.
     pub(super) snapshot_error: Mutex<Option<String>>,
     /// The peer's liveness, as indicated by its incoming connections.
     pub(super) presence: watch::Sender<Presence>,
@@ -217,7 +218,8 @@ impl Peers {
                 peers: Mutex::default(),
                 heartbeats: watch::Sender::new(()),
                 snapshots_cancelled: Notify::new(),
-                replication_panicked: Notify::new(),
+                incoming_snapshot: SnapshotProgress::default(),
+                replication_panicked: Arc::default(),
                 history: Arc::default(),
             }),
         }
@@ -232,6 +234,11 @@ impl Peers {
     /// Returns the check that every connection to or from a peer must pass.
     pub(crate) fn history(&self) -> &HistoryCheck {
         &self.inner.history
+    }
+
+    /// Returns the progress of the snapshot that this node is receiving.
+    pub(crate) fn incoming_snapshot(&self) -> &SnapshotProgress {
+        &self.inner.incoming_snapshot
     }
 
     /// Applies a new membership: updates addresses and forgets nodes that are no longer members.
@@ -260,12 +267,15 @@ impl Peers {
         as_reply(node, self.request(&peer, RequestBody::Call(call), deadline).await?)
     }
 
-    /// Asks a member which build it runs. Returns `None` if it does not respond before `deadline`. Version 0.1 does not
-    /// support this call.
-    pub async fn build(&self, node: u64, deadline: Instant) -> Option<Build> {
-        match self.call(node, PeerCall::Build, deadline).await {
-            Ok(PeerReply::Build(build)) => Some(build),
-            Ok(_) | Err(_) => (self.messages(node)? == 1).then(Build::first_release),
+    /// Asks a member of any version for its report. Returns `None` if it does not respond before `deadline`.
+    pub async fn report(&self, node: u64, deadline: Instant) -> Option<NodeReport> {
+        // The peer's version is only known once a call has opened a connection.
+        match self.call(node, PeerCall::Report, deadline).await {
+            Ok(PeerReply::Report(report)) => Some(*report),
+            Err(failed) if failed.surely_not_sent() && self.messages(node)? < compat::REPORT_MESSAGES => {
+                compat::request_parts(self, node, deadline).await
+            }
+            Ok(_) | Err(_) => None,
         }
     }
 
@@ -296,7 +306,7 @@ impl Peers {
     }
 
     /// Notified when one of openraft's replication tasks has panicked.
-    pub(crate) fn replication_panicked(&self) -> &Notify {
+    pub(crate) fn replication_panicked(&self) -> &Arc<Notify> {
         &self.inner.replication_panicked
     }
 

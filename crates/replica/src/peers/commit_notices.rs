@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::messages::AppendRequest;
+use crate::host;
 
 /// Maximum time that a commit notice waits for entries. This is added to the lag of stale reads on a follower.
 const MAX_DELAY: Duration = Duration::from_millis(2);
@@ -22,8 +23,8 @@ const MAX_APPEND_BYTES: usize = 4 << 10;
 
 /// Holds back each commit notice until a newer request replaces it, `awaited` is notified, or [`MAX_DELAY`] passes.
 ///
-/// A replaced notice needs no response: openraft matches responses by log id, and the newer request continues from the
-/// same entry.
+/// A replaced notice needs no response: openraft lets a transport merge requests, and the newer request continues from
+/// the same entry.
 pub(super) fn coalesce(
     requests: impl Stream<Item = AppendRequest> + Unpin,
     awaited: Arc<Notify>,
@@ -34,7 +35,7 @@ pub(super) fn coalesce(
         let mut request = requests.next().await?;
         delay.as_mut().reset(Instant::now() + MAX_DELAY);
         while request.entries.is_empty() && last_bytes <= MAX_APPEND_BYTES {
-            tokio::select! {
+            host::select! {
                 biased;
                 newer = requests.next() => match newer {
                     Some(newer) => request = newer,

@@ -8,13 +8,13 @@ use std::time::Duration;
 use quartermaster_dns::{Failures, first_success, host_name, resolver};
 use quartermaster_system::identity::PeerName;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use super::client::{Local, Security};
 use super::framing::{Bytecount, Channel, Link, LinkError};
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, Welcome};
+use crate::host::TcpStream;
 
 /// Timeout for opening a connection to one address, including the greeting.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -19,6 +19,7 @@ use super::messages::{
 };
 use super::server::ServerState;
 use super::{RequestHandler, Stopped};
+use crate::host;
 
 /// Idle timeout of a connection. The peer reconnects when it needs to.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(600);
@@ -56,7 +57,7 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     let Link { reader, writer, messages: _ } = link;
     loop {
         let room = appends.waiting.len() < MAX_IN_FLIGHT;
-        tokio::select! {
+        host::select! {
             append = timeout(IDLE_TIMEOUT, reader.read::<Append>(WIRE_FORMAT)), if room => {
                 match append.unwrap_or(Err(LinkError::Slow("waiting for the next request")))? {
                     Some(append) => appends.forward(append, writer).await?,
@@ -179,7 +180,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
                 responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;
                 continue;
             };
-            working.spawn(async move {
+            host::spawn_in(&mut working, async move {
                 let limit = Duration::from_millis(request.within_ms.into()).min(MAX_CALL_TIME);
                 let answered = timeout(limit, handle_request(&state, from, purpose, request.body)).await;
                 // Send nothing after a timeout, because the caller has already given up.
@@ -200,7 +201,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
         }
         Ok(())
     };
-    tokio::select! {
+    host::select! {
         ended = read => ended,
         ended = write => ended,
     }

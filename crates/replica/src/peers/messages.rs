@@ -8,11 +8,11 @@ use bytes::Bytes;
 use openraft::alias;
 use openraft::errors::RPCError;
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::state::{FIRST_RULES, NEWEST_RULES};
 use serde::{Deserialize, Serialize};
 
+pub use super::compat::{Build, Details, Health, Obstacles};
 pub use super::history::{Applied, Summary};
-use crate::types::{DeltaBase, Member, NodeDetails, NodeHealth, Obstacles, TypeConfig, encoding};
+use crate::types::{DeltaBase, Member, NodeReport, PeerStatus, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
 pub const WIRE_FORMAT: u8 = 1;
@@ -26,7 +26,8 @@ pub const WIRE_FORMAT: u8 = 1;
 /// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::Details`] and [`SnapshotPart::BeginDelta`]. The
 ///   greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
 ///   [`SnapshotAnswer::Base`]
-pub const NEWEST_MESSAGES: u8 = 5;
+/// - 6: [`PeerCall::Report`], which replaces `Build`, `Health`, `Obstacles` and `Details`
+pub const NEWEST_MESSAGES: u8 = 6;
 /// The format number of the greeting. It never changes, so that any two releases can exchange the reason for a
 /// rejection.
 pub const GREETING_FORMAT: u8 = 1;
@@ -44,9 +45,7 @@ pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// Log entries for a follower; a heartbeat when there are none.
 pub type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
 /// A follower's response to one [`AppendRequest`].
-pub type AppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
-/// A candidate's request for a vote.
-pub type VoteRequest = openraft::raft::VoteRequest<TypeConfig>;
+pub type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 /// A voter's response.
 pub type VoteResponse = openraft::raft::VoteResponse<TypeConfig>;
 /// A leader's request that the receiver take over leadership.
@@ -173,6 +172,8 @@ pub enum PeerCall {
     Includes(Box<Applied>),
     /// Requests the receiver's load, machine and certificate status. Response: [`PeerReply::Details`].
     Details,
+    /// Requests the receiver's report about itself. Response: [`PeerReply::Report`].
+    Report,
 }
 
 /// A membership change requested by an operator. New variants must be added at the end.
@@ -206,6 +207,7 @@ impl fmt::Debug for PeerCall {
             PeerCall::Members(call) => write!(f, "{call:?}"),
             PeerCall::Build => f.write_str("Build"),
             PeerCall::Details => f.write_str("Details"),
+            PeerCall::Report => f.write_str("Report"),
             PeerCall::Obstacles => f.write_str("Obstacles"),
             PeerCall::Compare(summary) => write!(f, "Compare(record {})", summary.applied.seq),
             PeerCall::Includes(applied) => write!(f, "Includes(record {})", applied.seq),
@@ -250,7 +252,7 @@ pub enum PeerReply {
     /// The peer's build.
     Build(Build),
     /// The peer's health.
-    Health(NodeHealth),
+    Health(Health),
     /// The peer's obstacles.
     Obstacles(Obstacles),
     /// The peer's summary.
@@ -258,46 +260,23 @@ pub enum PeerReply {
     /// True if the peer's history is known to pass through the position.
     Includes(bool),
     /// The peer's load, machine and certificate status.
-    Details(NodeDetails),
+    Details(Details),
+    /// The peer's report about itself.
+    Report(#[serde(with = "json")] Box<NodeReport>),
 }
 
-/// The build that a node runs, its certificate expiry and its disk usage.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Build {
-    pub version: String,
-    /// The newest rules version that the node supports.
-    pub newest_rules: u32,
-    /// The earliest expiry of the node's certificates from the cluster's CA, in Unix seconds; 0 if unknown.
-    pub certificates_end: u64,
-    /// The file system that holds the node's data.
-    pub disk: Option<Disk>,
-}
+/// Embeds a report as a JSON string, whose fields have names instead of positions.
+mod json {
+    use serde::{Deserialize as _, Deserializer, Serializer, de, ser};
 
-/// The size of a file system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Disk {
-    /// Free space available to the node.
-    pub free_bytes: u64,
-    /// Total size.
-    pub total_bytes: u64,
-}
+    use crate::types::NodeReport;
 
-impl Build {
-    /// Returns the information for this build.
-    #[must_use]
-    pub fn own() -> Build {
-        Build {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            newest_rules: NEWEST_RULES,
-            certificates_end: 0,
-            disk: None,
-        }
+    pub(super) fn serialize<S: Serializer>(report: &NodeReport, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&serde_json::to_string(report).map_err(<S::Error as ser::Error>::custom)?)
     }
 
-    /// Returns the information for version 0.1, which cannot report its build.
-    #[must_use]
-    pub fn first_release() -> Build {
-        Build { version: "0.1.0".to_owned(), newest_rules: FIRST_RULES, certificates_end: 0, disk: None }
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<NodeReport>, D::Error> {
+        serde_json::from_str(&String::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }
 
@@ -312,17 +291,23 @@ pub struct Acknowledged {
     pub last: LogId,
 }
 
-/// A node's own view of itself.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PeerStatus {
-    /// The last applied record.
-    pub applied_seq: u64,
-    /// The journal's digest at that record.
-    pub digest: Hash,
-    /// Digests of the state at the newest checkpoints, by their positions.
-    pub states: Vec<(u64, Hash)>,
-    /// The node's wall clock, in milliseconds since the Unix epoch.
-    pub wall_ms: i64,
+/// A candidate's request for a vote. Unlike openraft's type, the released layout does not name the leader that has
+/// transferred leadership.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VoteRequest {
+    #[serde(with = "encoding")]
+    pub vote: Vote,
+    #[serde(with = "encoding")]
+    pub last_log_id: Option<LogId>,
+    /// True if a leader has told the candidate to take over, so that no lease applies.
+    pub leadership_transfer: bool,
+}
+
+impl From<openraft::raft::VoteRequest<TypeConfig>> for VoteRequest {
+    fn from(request: openraft::raft::VoteRequest<TypeConfig>) -> VoteRequest {
+        let openraft::raft::VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+        VoteRequest { vote, last_log_id, leadership_transfer: leadership_transfer_from.is_some() }
+    }
 }
 
 /// A request on a call connection.
@@ -342,9 +327,9 @@ pub enum RequestBody {
     /// Checks that the peer is alive, asks which leader it follows, and measures the round trip.
     Ping,
     /// A candidate's request for a vote.
-    Vote(#[serde(with = "encoding")] VoteRequest),
+    Vote(VoteRequest),
     /// A candidate asks whether it would get the vote.
-    PreVote(#[serde(with = "encoding")] VoteRequest),
+    PreVote(VoteRequest),
     /// The leader asks the peer to take over leadership.
     Transfer(#[serde(with = "encoding")] TransferRequest),
     /// A request that is not part of Raft.
@@ -354,10 +339,12 @@ pub enum RequestBody {
 impl RequestBody {
     /// Returns true if the request is allowed between nodes whose histories conflict.
     pub(super) const fn is_diagnostic(&self) -> bool {
-        use PeerCall::{Acknowledged, Build, Compare, Details, Health, Includes, Obstacles, Status};
+        use PeerCall::{Acknowledged, Build, Compare, Details, Health, Includes, Obstacles, Report, Status};
         matches!(
             self,
-            RequestBody::Call(Acknowledged | Build | Compare(_) | Details | Health | Includes(_) | Obstacles | Status)
+            RequestBody::Call(
+                Acknowledged | Build | Compare(_) | Details | Health | Includes(_) | Obstacles | Report | Status
+            )
         )
     }
 }

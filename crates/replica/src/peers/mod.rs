@@ -10,6 +10,7 @@ mod append;
 mod calls;
 pub(crate) mod client;
 mod commit_notices;
+mod compat;
 mod connect;
 mod connection_limit;
 pub(crate) mod framing;
@@ -19,6 +20,7 @@ pub mod messages;
 mod presence;
 mod rollback_guard;
 mod server;
+pub(crate) mod snapshot_progress;
 pub(crate) mod snapshot_receive;
 mod snapshot_retry;
 pub(crate) mod snapshot_send;
@@ -37,7 +39,7 @@ use messages::{
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use openraft::base::BoxStream;
-pub use server::{ServeOptions, Timeouts, serve};
+pub(crate) use server::{ServeOptions, Timeouts, serve};
 use tokio::sync::mpsc;
 
 use super::types::{DeltaBase, SnapshotFiles};
@@ -84,8 +86,8 @@ pub trait RequestHandler: Send + Sync + 'static {
     ///
     /// # Errors
     /// Fails with the missing space.
-    fn check_room(&self, _bytes: u64) -> io::Result<()> {
-        Ok(())
+    fn check_room(&self, _bytes: u64) -> impl Future<Output = io::Result<()>> + Send {
+        async { Ok(()) }
     }
 
     /// Returns the position that an incremental snapshot can build on, or `None` to ask for a full snapshot.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_dns::{Failures, first_success, host_name, resolver};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::client::{Peer, Peers};
 use super::connect::CONNECT_TIMEOUT;
+use crate::host::TcpStream;
 use crate::ignore;
 
 /// Number of attempts to probe the port. An exiting process closes its sockets one by one, so the first probe may still

@@ -13,15 +13,18 @@ use openraft::network::{
     Backoff, NetBackoff, NetSnapshot, NetStreamAppend, NetTransferLeader, NetVote, RPCOption, RPCTypes,
     RaftNetworkFactory,
 };
+use openraft::raft::VoteRequest;
 use openraft::{OptionalSend, alias};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::messages::{
     AppendRequest, AppendResult, RequestBody, ResponseBody, RpcError, SnapshotResponse, TransferRequest,
-    TransferResponse, Vote, VoteRequest, VoteResponse,
+    TransferResponse, Vote, VoteResponse,
 };
 use super::snapshot_retry::Retries;
 use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT, commit_notices};
+use crate::host;
+use crate::types::undocumented::PanicAlarm;
 use crate::types::{Member, SnapshotFiles, TypeConfig};
 
 /// Initial backoff after openraft fails to reach a peer. It doubles each time.
@@ -38,15 +41,7 @@ pub struct Network {
     /// The retry state; set once a snapshot transfer has failed.
     retries: Option<Retries>,
     is_for_heartbeats: bool,
-}
-
-impl Drop for Network {
-    fn drop(&mut self) {
-        // openraft does not watch its replication tasks, but each of them owns a client.
-        if std::thread::panicking() {
-            self.peers.replication_panicked().notify_one();
-        }
-    }
+    _alarm: PanicAlarm,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
@@ -55,7 +50,8 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     async fn new_client(&mut self, target: u64, node: &Member) -> Network {
         let peer = self.get_or_add(target, node);
         let appender = Appender::new(self.clone(), Arc::clone(&peer));
-        Network { peers: self.clone(), peer, appender, retries: None, is_for_heartbeats: false }
+        let alarm = PanicAlarm(Arc::clone(self.replication_panicked()));
+        Network { peers: self.clone(), peer, appender, retries: None, is_for_heartbeats: false, _alarm: alarm }
     }
 
     // A separate client has a separate connection, so heartbeats never wait for entries.
@@ -109,6 +105,19 @@ impl Network {
         })
     }
 
+    /// Sends a heartbeat, and repeats it whenever another is due, until the first response arrives.
+    async fn send_heartbeat(&mut self, heartbeat: AppendRequest) -> Result<AppendResult, RpcError> {
+        let ends = self.ends();
+        let mut due = self.peers.heartbeats();
+        due.mark_changed();
+        let due = stream::unfold(due, |mut due| async move { due.changed().await.ok().map(|()| ((), due)) });
+        let repeated = due.map(move |()| heartbeat.clone()).boxed();
+
+        let mut session = self.appender.session(repeated).await.map_err(unreachable)?;
+        let response = session.next().await.unwrap_or(Err(LinkError::Closed));
+        response.map_err(|error| ends.broken(&error, RPCTypes::AppendEntries))
+    }
+
     async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Result<VoteResponse, RpcError> {
         match self.request(body, RPCTypes::Vote, option.hard_ttl()).await? {
             ResponseBody::Vote(response) => Ok(response),
@@ -117,6 +126,10 @@ impl Network {
             }
         }
     }
+}
+
+fn unreachable(error: LinkError) -> RpcError {
+    RPCError::Unreachable(Unreachable::new(&error))
 }
 
 fn unexpected() -> RpcError {
@@ -131,12 +144,12 @@ impl NetBackoff<TypeConfig> for Network {
 }
 
 impl NetVote<TypeConfig> for Network {
-    async fn vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
-        self.request_vote(RequestBody::Vote(rpc), &option).await
+    async fn vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.request_vote(RequestBody::Vote(rpc.into()), &option).await
     }
 
-    async fn pre_vote(&mut self, rpc: VoteRequest, option: RPCOption) -> Result<VoteResponse, RpcError> {
-        self.request_vote(RequestBody::PreVote(rpc), &option).await
+    async fn pre_vote(&mut self, rpc: VoteRequest<TypeConfig>, option: RPCOption) -> Result<VoteResponse, RpcError> {
+        self.request_vote(RequestBody::PreVote(rpc.into()), &option).await
     }
 }
 
@@ -156,29 +169,27 @@ impl NetStreamAppend<TypeConfig> for Network {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
             let ends = self.ends();
-            // openraft applies its backoff while producing the first request. Connecting before that request exists
-            // would busy-loop whenever a peer is down.
+            // Connect only once there is something to send.
             let mut input = input.peekable();
             let first = Pin::new(&mut input).peek().await;
-            let unreachable = |error: LinkError| RPCError::Unreachable(Unreachable::new(&error));
             let broken = move |error: LinkError| ends.broken(&error, RPCTypes::AppendEntries);
 
             if self.is_for_heartbeats
                 && let Some(heartbeat) = first.cloned()
             {
-                let due = stream::unfold(self.peers.heartbeats(), |mut due| async move {
-                    due.changed().await.ok().map(|()| ((), due))
-                });
-                let repeated = input.chain(due.map(move |()| heartbeat.clone())).boxed();
-                let session = self.appender.session(repeated).await.map_err(unreachable)?;
-                return Ok(session.take(1).map_err(broken).boxed());
+                // openraft leaves the timeout to the transport, and starts no other heartbeat until this one ends.
+                let limit = option.hard_ttl();
+                let response = timeout(limit, self.send_heartbeat(heartbeat)).await;
+                let response =
+                    response.map_err(|_elapsed| RPCError::Timeout(ends.timeout(RPCTypes::AppendEntries, limit)))?;
+                return Ok(stream::iter([response]).boxed());
             }
 
             let input = commit_notices::coalesce(input, Arc::clone(&self.peer.awaits_commit)).boxed();
@@ -219,7 +230,7 @@ impl NetSnapshot<TypeConfig> for Network {
                 }
             }
         };
-        tokio::select! {
+        host::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = attempt => sent,
         }

@@ -4,13 +4,12 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quartermaster_system::identity::{PeerName, peer_name};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::client::{Local, Peers, Security};
@@ -22,6 +21,7 @@ use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, R
 use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
 use super::{RequestHandler, Stopped};
+use crate::host::{self, TcpListener, TcpStream};
 
 /// Timeout for the TLS handshake and the greeting of a new connection.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ const REJECTION_LOG_PAUSE: Duration = Duration::from_secs(10);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The parameters of [`serve`].
-pub struct ServeOptions<I> {
+pub(crate) struct ServeOptions<I> {
     /// This node's identity and its per-peer state.
     pub peers: Peers,
     /// Handles the requests of peers.
@@ -48,7 +48,7 @@ pub struct ServeOptions<I> {
 
 /// The server's timeouts. Production uses the defaults; tests use shorter ones.
 #[derive(Debug, Clone, Copy)]
-pub struct Timeouts {
+pub(crate) struct Timeouts {
     /// Timeout for the TLS handshake and the greeting of a new connection.
     pub greeting: Duration,
     /// Timeout for the next part of a snapshot.
@@ -75,7 +75,7 @@ pub(super) struct ServerState<I> {
 }
 
 /// Serves peers until `stop` becomes true or its sender is dropped. Returns when the last connection has ended.
-pub async fn serve<I: RequestHandler>(
+pub(crate) async fn serve<I: RequestHandler>(
     listener: TcpListener,
     options: ServeOptions<I>,
     mut stop: watch::Receiver<bool>,
@@ -98,14 +98,15 @@ pub async fn serve<I: RequestHandler>(
     let mut connections = JoinSet::new();
     let stopping = stop.clone();
     loop {
-        let accepted = tokio::select! {
+        let accepted = host::select! {
             _ = stop.wait_for(|&stop| stop) => break,
             accepted = listener.accept() => accepted,
             Some(_) = connections.join_next() => continue,
         };
         match accepted.map(|accepted| (accepted, Arc::clone(&greetings).try_acquire_owned())) {
             Ok(((stream, from), Ok(permit))) => {
-                connections.spawn(handle_connection(Arc::clone(&state), stream, from, permit, stopping.clone()));
+                let connection = handle_connection(Arc::clone(&state), stream, from, permit, stopping.clone());
+                host::spawn_in(&mut connections, connection);
             }
             Ok(((_, from), Err(_))) => tracing::warn!(%from, "too many pending peer handshakes; closed a connection"),
             Err(error) => {
@@ -131,12 +132,12 @@ async fn handle_connection<I: RequestHandler>(
         drop(greeting);
         let _incoming = state.peers.incoming(hello.node);
         let slot = state.connection_limit.add(hello.node, hello.purpose);
-        tokio::select! {
+        host::select! {
             () = slot.evicted() => Err(LinkError::Replaced),
             ended = state.serve_purpose(&mut link, &hello) => ended,
         }
     };
-    tokio::select! {
+    host::select! {
         _ = stop.wait_for(|&stop| stop) => {}
         ended = connection => match ended {
             Ok(()) | Err(LinkError::Closed) => {}
@@ -170,7 +171,8 @@ impl<I: RequestHandler> ServerState<I> {
                 self.peers.history().allows_raft(hello.node)?;
                 let snapshots = &self.snapshots;
                 let turn = &self.snapshot_turn;
-                let receiver = SnapshotReceiver { snapshots, turn, timeout: self.timeouts.snapshot };
+                let progress = self.peers.incoming_snapshot();
+                let receiver = SnapshotReceiver { snapshots, turn, progress, timeout: self.timeouts.snapshot };
                 receiver.receive(link, &*self.handler, hello.node).await
             }
         }

@@ -2,20 +2,23 @@
 //! if the transfer does not complete.
 
 use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use quartermaster_core::codec::sha256::Hasher;
-use tokio::fs::{self, File, OpenOptions};
-use tokio::io::AsyncWriteExt as _;
+use quartermaster_system::durable;
 use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{interval, timeout};
 
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
+use super::snapshot_progress::SnapshotProgress;
 use super::snapshot_send::{CHUNK_BYTES, DELTA_MESSAGES, MAX_QUEUED_CHUNKS, total_bytes};
 use super::{RequestHandler, Stopped};
-use crate::types::{DeltaBase, SnapshotFiles};
+use crate::host;
+use crate::types::{DeltaBase, SnapshotFiles, remove_snapshot};
 
 /// Prefix of the directories of snapshots that are being received.
 const INCOMING: &str = "incoming-";
@@ -45,12 +48,15 @@ fn invalid(what: impl Into<String>) -> Refusal {
 
 /// Removes the snapshots that an earlier run of this node did not finish receiving.
 pub(crate) async fn remove_unfinished(snapshots: &Path) {
-    let Ok(mut entries) = fs::read_dir(snapshots).await else { return };
-    while let Ok(Some(entry)) = entries.next_entry().await {
-        if entry.file_name().to_string_lossy().starts_with(INCOMING) {
-            drop(Unfinished(Some(entry.path())));
+    let snapshots = snapshots.to_owned();
+    let remove = move || {
+        for entry in fs::read_dir(snapshots).into_iter().flatten().flatten() {
+            if entry.file_name().to_string_lossy().starts_with(INCOMING) {
+                remove_snapshot(&entry.path());
+            }
         }
-    }
+    };
+    crate::ignore(host::spawn_blocking(remove).await);
 }
 
 /// Allows one incoming snapshot at a time. A new transfer cancels one that is still arriving, whose sender may no
@@ -67,6 +73,7 @@ pub(super) struct SnapshotReceiver<'a> {
     pub snapshots: &'a Path,
     /// Shared by all connections.
     pub turn: &'a Turn,
+    pub progress: &'a SnapshotProgress,
     /// Receiving fails when the next part does not arrive within this time.
     pub timeout: Duration,
 }
@@ -82,6 +89,7 @@ impl SnapshotReceiver<'_> {
         self.turn.wanted.notify_waiters();
         let replaced = self.turn.wanted.notified();
         let _held = reporting(&mut link.writer, self.turn.held.lock()).await?;
+        let _transfer = self.progress.begin();
 
         let base = handler.delta_base();
         if link.messages >= DELTA_MESSAGES {
@@ -89,7 +97,7 @@ impl SnapshotReceiver<'_> {
         }
 
         let received = async {
-            tokio::select! {
+            host::select! {
                 biased;
                 () = replaced => Err(invalid("a newer snapshot transfer has started")),
                 received = self.receive_snapshot(&mut link.reader, handler, base) => received,
@@ -122,7 +130,7 @@ impl SnapshotReceiver<'_> {
         match (self.next(reader).await?, base) {
             (SnapshotPart::Begin { vote, meta, files }, _) => {
                 check_names(&files)?;
-                handler.check_room(total_bytes(&files)).map_err(Refusal::Unusable)?;
+                handler.check_room(total_bytes(&files)).await.map_err(Refusal::Unusable)?;
                 Ok((vote, meta, self.receive_files(reader, &files).await?))
             }
             (SnapshotPart::BeginDelta { vote, meta }, Some(base)) => {
@@ -142,6 +150,7 @@ impl SnapshotReceiver<'_> {
         let forward = async move {
             // The stream marks its own end. After any error, the handler finds it incomplete.
             while let Ok(SnapshotPart::Chunk(chunk)) = self.next(reader).await {
+                self.progress.add_bytes(chunk.len());
                 if stream.send(chunk).await.is_err() {
                     return;
                 }
@@ -149,7 +158,7 @@ impl SnapshotReceiver<'_> {
         };
 
         let mut building = std::pin::pin!(handler.receive_delta(base, chunks));
-        let built = tokio::select! {
+        let built = host::select! {
             built = &mut building => built,
             () = forward => building.await,
         };
@@ -157,23 +166,31 @@ impl SnapshotReceiver<'_> {
     }
 
     async fn receive_files(&self, reader: &mut Reader, files: &[FileHead]) -> Result<SnapshotFiles, Refusal> {
-        let dir = self.snapshots.join(format!("{INCOMING}{}", uuid::Uuid::now_v7()));
-        let guard = Unfinished(Some(dir.clone()));
-        fs::create_dir_all(self.snapshots).await?;
-        fs::create_dir(&dir).await?;
+        let dir = self.snapshots.join(format!("{INCOMING}{:016x}", host::random()));
+        // The blocking task owns the directory, so that it is removed even if this future is dropped.
+        let snapshot = SnapshotFiles::temporary(dir.clone());
+        let snapshot = host::file_io(move || fs::create_dir_all(&snapshot.dir).map(|()| snapshot)).await?;
 
+        let bytes = total_bytes(files);
+        tracing::info!(bytes, "receiving a full snapshot");
         for file in files {
-            self.receive_file(reader, &dir.join(&file.name), file).await?;
+            self.receive_file(reader, dir.join(&file.name), file, bytes).await?;
         }
-        File::open(&dir).await?.sync_all().await?;
-        File::open(self.snapshots).await?.sync_all().await?;
+        for changed in [dir, self.snapshots.to_owned()] {
+            host::file_io(move || durable::sync_dir(&changed)).await?;
+        }
 
-        guard.finished();
-        Ok(SnapshotFiles::temporary(dir))
+        Ok(snapshot)
     }
 
-    async fn receive_file(&self, reader: &mut Reader, path: &Path, head: &FileHead) -> Result<(), Refusal> {
-        let mut file = OpenOptions::new().write(true).create_new(true).open(path).await?;
+    async fn receive_file(
+        &self,
+        reader: &mut Reader,
+        path: PathBuf,
+        head: &FileHead,
+        total: u64,
+    ) -> Result<(), Refusal> {
+        let mut file = host::file_io(move || File::create_new(path)).await?;
         let mut digest = Hasher::default();
         let mut left = head.length;
         let name = &head.name;
@@ -185,41 +202,20 @@ impl SnapshotReceiver<'_> {
                         .checked_sub(bytes.len() as u64)
                         .ok_or_else(|| invalid(format!("{name} is longer than announced")))?;
                     digest.update(&bytes);
-                    file.write_all(&bytes).await?;
+                    let received = self.progress.add_bytes(bytes.len());
+                    self.progress.set_share(received, total);
+                    file = host::file_io(move || file.write_all(&bytes).map(|()| file)).await?;
                 }
                 SnapshotPart::End { digest: expected } => {
                     if left != 0 || expected != digest.finish() {
                         return Err(invalid(format!("{name} was corrupted in transit")));
                     }
-                    file.flush().await?;
-                    return Ok(file.sync_all().await?);
+                    return Ok(host::file_io(move || file.sync_all()).await?);
                 }
                 SnapshotPart::Begin { .. } | SnapshotPart::BeginDelta { .. } => {
                     return Err(invalid("duplicate snapshot header"));
                 }
             }
-        }
-    }
-}
-
-/// Removes its directory when it is dropped, unless the snapshot is complete. This also works when the connection's
-/// task is cancelled.
-struct Unfinished(Option<PathBuf>);
-
-impl Unfinished {
-    fn finished(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Unfinished {
-    fn drop(&mut self) {
-        let Some(dir) = &self.0 else { return };
-        match std::fs::remove_dir_all(dir) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                tracing::warn!(dir = %dir.display(), %error, "cannot remove an incomplete snapshot");
-            }
-            _ => {}
         }
     }
 }
@@ -256,7 +252,7 @@ async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Res
     let mut working = interval(WORKING_EVERY);
     let mut sent = Ok(());
     loop {
-        tokio::select! {
+        host::select! {
             // An install must not stop halfway if the sender disconnects, so a send error is only returned now.
             done = &mut work => return sent.map(|()| done),
             _ = working.tick(), if sent.is_ok() => sent = writer.send(WIRE_FORMAT, &SnapshotAnswer::Working).await,

@@ -18,7 +18,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two such pings.
 const PING_PAUSE: Duration = Duration::from_millis(100);
 
-/// The retry state of one transfer. Its last error appears in [`Peers::snapshot_errors`] until this is dropped.
+/// The retry state of one transfer. Its last error appears in [`Peers::snapshot_errors`] until this is dropped, or
+/// until the peer accepts another attempt.
 pub(super) struct Retries {
     peer: Arc<Peer>,
     pause: Duration,

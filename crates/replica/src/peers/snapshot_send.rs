@@ -1,24 +1,25 @@
 //! Sends snapshots in chunks over a dedicated connection: only what the peer lacks if it has data, and otherwise all
 //! files. The transfer has no overall time limit, but fails if it stalls.
 
+use std::fs::{self, File};
 use std::future::poll_fn;
-use std::path::Path;
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use quartermaster_core::codec::sha256::Hasher;
-use tokio::fs::File;
-use tokio::io::AsyncReadExt as _;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout};
 
 use super::client::{Peer, Peers, lock};
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{
-    Disk, FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
+    FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
 };
-use crate::types::{DeltaBase, DeltaSource, SnapshotFiles};
+use crate::host;
+use crate::types::{DeltaBase, DeltaSource, Disk, SnapshotFiles};
 
 /// The oldest message set that has incremental snapshots.
 pub(super) const DELTA_MESSAGES: u8 = 5;
@@ -32,6 +33,8 @@ const FREE_SPACE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const CHUNK_BYTES: usize = 512 << 10;
 /// A transfer fails if it makes no progress for this long.
 pub(super) const SNAPSHOT_STALL: Duration = Duration::from_secs(30);
+/// A peer that is still working after this long has accepted the transfer, so an earlier error no longer applies.
+const ACCEPTED_AFTER: Duration = Duration::from_millis(1_500);
 /// Time to wait for the rejection reason after the peer stops accepting data.
 const REJECTION_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -68,7 +71,8 @@ impl Peers {
         snapshot: &SnapshotFiles,
     ) -> Result<SnapshotResponse, SendError> {
         let dir = &snapshot.dir;
-        let files = list_files(dir).await.map_err(SendError::Files)?;
+        let listed = dir.clone();
+        let files = host::file_io(move || list_files(&listed)).await.map_err(SendError::Files)?;
         let Link { mut reader, writer, messages } =
             peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
 
@@ -96,11 +100,11 @@ impl Peers {
         };
 
         // The peer may reject the snapshot at any time, which ends the transfer early.
-        let response = tokio::select! {
-            answer = read_result(&mut reader, &progress) => answer?,
+        let response = host::select! {
+            answer = read_result(peer, &mut reader, &progress) => answer?,
             // A peer that rejects the snapshot closes the connection, but its reason may already have arrived.
             Err(error) = sending => {
-                return Err(match timeout(REJECTION_TIMEOUT, read_result(&mut reader, &progress)).await {
+                return Err(match timeout(REJECTION_TIMEOUT, read_result(peer, &mut reader, &progress)).await {
                     Ok(Err(refused @ SendError::Refused(_))) => refused,
                     Ok(_) | Err(_) => error,
                 });
@@ -120,8 +124,8 @@ impl Peers {
 
     /// Version 0.4 and older would fill their disk instead of refusing a snapshot.
     async fn check_room_of_old_version(&self, node: u64, files: &[FileHead]) -> Result<(), SendError> {
-        let build = self.build(node, Instant::now() + FREE_SPACE_TIMEOUT).await;
-        let Some(disk) = build.and_then(|build| build.disk).filter(|disk| disk.total_bytes > 0) else { return Ok(()) };
+        let report = self.report(node, Instant::now() + FREE_SPACE_TIMEOUT).await;
+        let Some(disk) = report.and_then(|report| report.disk) else { return Ok(()) };
         check_space(disk, total_bytes(files)).map_err(SendError::NoRoom)
     }
 }
@@ -157,11 +161,11 @@ async fn read_base(reader: &mut Reader) -> Result<Option<DeltaBase>, LinkError> 
     }
 }
 
-async fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
+fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
     let mut files = Vec::new();
-    let mut entries = tokio::fs::read_dir(dir).await?;
-    while let Some(entry) = entries.next_entry().await? {
-        let metadata = entry.metadata().await?;
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
         let name =
             entry.file_name().into_string().map_err(|_name| std::io::Error::other("a file name is not UTF-8"))?;
         if !metadata.is_file() {
@@ -173,6 +177,18 @@ async fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
     Ok(files)
 }
 
+/// Reads the next chunk of a file that should have `left` more bytes.
+fn read_chunk(mut file: &File, left: u64) -> std::io::Result<Vec<u8>> {
+    let mut chunk = vec![0; usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+    match file.read_exact(&mut chunk) {
+        Ok(()) => Ok(chunk),
+        Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
+            Err(std::io::Error::other("a file shrank while it was being sent"))
+        }
+        Err(error) => Err(error),
+    }
+}
+
 /// Resolves once the transfer has stalled.
 async fn stalled(progress: &Notify) {
     while timeout(SNAPSHOT_STALL, progress.notified()).await.is_ok() {}
@@ -180,10 +196,16 @@ async fn stalled(progress: &Notify) {
 
 /// Waits for the result. The peer's progress messages count as progress, because on a slow link the network buffers
 /// can hold minutes of data.
-async fn read_result(reader: &mut Reader, progress: &Notify) -> Result<SnapshotResponse, SendError> {
+async fn read_result(peer: &Peer, reader: &mut Reader, progress: &Notify) -> Result<SnapshotResponse, SendError> {
+    let started = Instant::now();
     loop {
         match reader.expect().await? {
-            SnapshotAnswer::Working => progress.notify_one(),
+            SnapshotAnswer::Working => {
+                progress.notify_one();
+                if started.elapsed() >= ACCEPTED_AFTER {
+                    *lock(&peer.snapshot_error) = None;
+                }
+            }
             SnapshotAnswer::Installed(response) => return Ok(response),
             SnapshotAnswer::Refused(reason) => return Err(SendError::Refused(reason)),
             SnapshotAnswer::Base(_) => return Err(LinkError::Unexpected.into()),
@@ -201,7 +223,7 @@ impl PartSender<'_> {
     async fn send_all(&mut self, begin: &SnapshotPart, dir: &Path, files: &[FileHead]) -> Result<(), SendError> {
         self.send(begin).await?;
         for file in files {
-            self.send_file(&dir.join(&file.name), file.length).await?;
+            self.send_file(dir.join(&file.name), file.length).await?;
         }
         Ok(poll_fn(|context| self.writer.poll_flush(context)).await?)
     }
@@ -218,7 +240,7 @@ impl PartSender<'_> {
         // If this future is dropped, the channel closes and the thread ends.
         let (stream, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let dir = dir.to_owned();
-        let reading = tokio::task::spawn_blocking(move || source(&dir, &base, &stream));
+        let reading = host::spawn_blocking(move || source(&dir, &base, &stream));
         while let Some(chunk) = chunks.recv().await {
             self.send(&SnapshotPart::Chunk(chunk)).await?;
         }
@@ -227,21 +249,16 @@ impl PartSender<'_> {
         Ok(poll_fn(|context| self.writer.poll_flush(context)).await?)
     }
 
-    async fn send_file(&mut self, path: &Path, length: u64) -> Result<(), SendError> {
-        let mut file = File::open(path).await.map_err(SendError::Files)?.take(length);
+    async fn send_file(&mut self, path: PathBuf, length: u64) -> Result<(), SendError> {
+        let file = Arc::new(host::file_io(move || File::open(path)).await.map_err(SendError::Files)?);
         let mut digest = Hasher::default();
-        loop {
-            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-            let full = CHUNK_BYTES as u64;
-            let read = (&mut file).take(full).read_to_end(&mut chunk).await.map_err(SendError::Files)?;
-            if read == 0 {
-                break;
-            }
+        let mut left = length;
+        while left > 0 {
+            let file = Arc::clone(&file);
+            let chunk = host::file_io(move || read_chunk(&file, left)).await.map_err(SendError::Files)?;
+            left -= chunk.len() as u64;
             digest.update(&chunk);
             self.send(&SnapshotPart::Chunk(Bytes::from(chunk))).await?;
-        }
-        if file.limit() != 0 {
-            return Err(SendError::Files(std::io::Error::other("a file shrank while it was being sent")));
         }
         Ok(self.send(&SnapshotPart::End { digest: digest.finish() }).await?)
     }

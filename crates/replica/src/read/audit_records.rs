@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use quartermaster_core::domain::engine::record::Stored;
 
-use crate::{Page, Replica, Unavailable};
+use crate::{Page, Replica, Unavailable, host};
 
 /// Number of records read at a time. A cancelled read stops at the end of the current page.
 const PAGE: usize = 4_000;
@@ -28,7 +28,7 @@ impl Replica {
             let Some(newest) = page.last() else { return Ok(sum) };
             after = newest.seq;
             let work = move || page.iter().try_for_each(|stored| add(&mut sum, stored)).map(|()| sum).map_err(failed);
-            sum = tokio::task::spawn_blocking(work).await.map_err(failed)??;
+            sum = host::spawn_blocking(work).await.map_err(failed)??;
         }
     }
 }

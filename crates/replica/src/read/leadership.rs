@@ -5,19 +5,19 @@
 //! To see why a quorum is sufficient, suppose that a newer leader acknowledged a write before the read began. A
 //! majority must already have elected that leader. Every quorum includes a node of that majority, which stored its vote
 //! before granting it. That node reports the newer leader, and the read is not served. The argument needs neither
-//! clocks nor leases. A restarted leader must be elected again (`enable_leader_restore` is off), because it could lack
-//! entries that it had acknowledged.
+//! clocks nor leases. A restarted leader could lack entries that it had acknowledged, but openraft requires it to be
+//! elected again.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use openraft::RaftState;
 use tokio::time::{Instant, sleep};
 
+use crate::host::{self, FuturesUnordered};
 use crate::node::shared::Shared;
 use crate::peers::messages::LeaderId;
 use crate::types::TypeConfig;
@@ -83,7 +83,7 @@ async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     let mut asked: FuturesUnordered<_> = others.by_ref().take(claim.missing(followers)).map(ask).collect();
     let mut late = pin!(sleep(ASK_ALL_AFTER));
     while claim.missing(followers) > 0 {
-        tokio::select! {
+        host::select! {
             biased;
             Some(peer) = asked.next() => followers.extend(peer),
             () = &mut late, if !late.is_elapsed() => asked.extend(others.by_ref().map(ask)),

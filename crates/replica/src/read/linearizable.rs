@@ -2,10 +2,9 @@
 //! started yet, because an earlier read index could miss a write that was acknowledged just before the request.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Duration, timeout, timeout_at};
+use tokio::time::{Duration, Instant, timeout, timeout_at};
 
 use super::leadership;
 use super::published_state::FrozenState;
@@ -14,7 +13,7 @@ use crate::log::LogHandle;
 use crate::node::shared::{Leadership, Shared};
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::write::gather::wait_to_fill;
-use crate::{Unavailable, ignore};
+use crate::{Unavailable, host, ignore};
 
 /// Delay before a failed barrier is retried. The retry happens immediately if the leader changes.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
@@ -43,11 +42,7 @@ impl Reads {
     ///
     /// # Errors
     /// Fails if no quorum confirms the read before `deadline`.
-    pub(crate) async fn fresh(
-        &self,
-        shared: &Shared,
-        deadline: tokio::time::Instant,
-    ) -> Result<Arc<FrozenState>, Unavailable> {
+    pub(crate) async fn fresh(&self, shared: &Shared, deadline: Instant) -> Result<Arc<FrozenState>, Unavailable> {
         let (ready, wait) = oneshot::channel();
         self.waiting.send(ready).map_err(|_gone| Unavailable::NotServing("it is stopping".to_owned()))?;
         match timeout_at(deadline, wait).await {
@@ -91,7 +86,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
 
 /// Waits until this node has applied every write acknowledged so far. Returns false if no leader confirms a read index.
 async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bool {
-    let deadline = tokio::time::Instant::now() + shared.barrier_timeout();
+    let deadline = Instant::now() + shared.barrier_timeout();
     let asked = read_index(shared, log, leadership.leader, deadline);
     let Ok(Some(index)) = timeout_at(deadline, asked).await else { return false };
     if shared.published.has_applied(index) {
@@ -99,7 +94,7 @@ async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bo
     }
     let mut applied = shared.published.applied();
     let mut changed = shared.leadership.subscribe();
-    tokio::select! {
+    host::select! {
         biased;
         applied = timeout(APPLY_TIMEOUT, applied.wait_for(|applied| *applied >= index)) => matches!(applied, Ok(Ok(_))),
         // A new leader's log may end before this index, so the index might never be applied.
@@ -108,12 +103,7 @@ async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bo
 }
 
 /// Gets an index from the leader that covers every write acknowledged so far.
-async fn read_index(
-    shared: &Shared,
-    log: &LogHandle,
-    leader: Option<u64>,
-    deadline: tokio::time::Instant,
-) -> Option<u64> {
+async fn read_index(shared: &Shared, log: &LogHandle, leader: Option<u64>, deadline: Instant) -> Option<u64> {
     let leader = leader?;
     if leader == shared.node {
         return leadership::read_index(shared, None).await;

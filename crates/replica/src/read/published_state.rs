@@ -5,12 +5,13 @@
 //! reference is dropped during an update, so that nothing is copied.
 
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::alias::{LogIdOf, StoredMembershipOf};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::UsageHistory;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::types::TypeConfig;
 

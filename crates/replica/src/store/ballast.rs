@@ -11,6 +11,8 @@ use quartermaster_system::space::Space;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
+use crate::host;
+
 /// The name of the file in the data directory. Its content has no meaning, and earlier releases ignore it.
 const FILE: &str = "ballast";
 /// The size of the file. A small disk uses a 64th of its size instead.
@@ -45,7 +47,7 @@ impl Ballast {
 
     /// Grows the file toward its full size, but leaves at least as much space free as it holds.
     pub(crate) fn fill(&self) {
-        if let Err(error) = Space::at(&self.dir).and_then(|space| self.fill_within(space)) {
+        if let Err(error) = host::space(&self.dir).and_then(|space| self.fill_within(space)) {
             tracing::debug!(%error, "cannot allocate the ballast file; will retry");
         }
     }
@@ -66,7 +68,7 @@ impl Ballast {
 
     /// Runs `work`. If the disk is nearly full, the ballast's space is free in the meantime.
     pub(crate) fn lend<T>(&self, work: impl FnOnce() -> T) -> T {
-        if Space::at(&self.dir).is_ok_and(|space| space.free < space.reserve())
+        if host::space(&self.dir).is_ok_and(|space| space.free < space.reserve())
             && let Err(error) = self.release()
             && error.kind() != ErrorKind::NotFound
         {

@@ -13,6 +13,7 @@ use rocksdb::{
 
 use super::error::StoreError;
 use super::tuning::{self, Sizes};
+use crate::host;
 
 const WHAT: &str = "log";
 /// Key prefix of the entries; the index follows.
@@ -145,7 +146,7 @@ impl LogDb {
     /// # Errors
     /// Fails if the flush cannot begin.
     pub fn begin_flush(&self) -> Result<(), StoreError> {
-        self.flush_and(false)
+        self.flush_and(!host::allows_background_work())
     }
 
     fn flush_and(&self, wait: bool) -> Result<(), StoreError> {
@@ -180,9 +181,7 @@ impl LogDb {
     /// # Errors
     /// Fails if the sync fails. It is then unknown what is durable.
     pub fn sync(&self) -> Result<(), StoreError> {
-        #[cfg(test)]
-        super::slow_disk::wait(self.dir());
-        self.db.flush_wal(true).map_err(|error| self.error("sync", &error))
+        host::sync_database(&self.dir, || self.db.flush_wal(true)).map_err(|error| self.error("sync", &error))
     }
 
     /// Compacts all entries into one file, as RocksDB does over time.

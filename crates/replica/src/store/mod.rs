@@ -1,5 +1,5 @@
 //! Storage on disk. This is the only module that uses RocksDB. It stores bytes by index or sequence number, and does
-//! not interpret them.
+//! not interpret them, except to compute the digests that `record_block` omits.
 //!
 //! A node has a write-ahead log and two RocksDB databases:
 //!
@@ -23,9 +23,6 @@ pub(crate) mod state_db;
 mod tables;
 mod tuning;
 mod wal;
-
-#[cfg(test)]
-pub(crate) mod slow_disk;
 
 pub(crate) use ballast::Ballast;
 pub use checksums::{Damage, Scrubbed};

@@ -94,7 +94,7 @@ mod tests {
         let bytes = vec![7; 1_000];
         // Several blocks of bulk rows, written at several times.
         for part in [1..=40, 41..=41, 42..=100] {
-            let rows = part.map(|seq| Row { seq, retention: retention(seq), parts: [&bytes, b"x"] });
+            let rows = part.map(|seq| Row { seq, retention: retention(seq), follows: None, parts: [&bytes, b"x"] });
             db.append(rows, &[]).expect("written");
         }
         let seqs = |before, limit, max_bytes, audit_only| {
@@ -121,7 +121,8 @@ mod tests {
         blake3::Hasher::new().finalize_xof().fill(&mut bytes);
         let retentions = [Retention::Audit, Retention::Bulk].into_iter().cycle();
         let rows = (1..).zip(retentions).zip(bytes.chunks(1_000));
-        db.append(rows.map(|((seq, retention), row)| Row { seq, retention, parts: [row, &[]] }), &[]).expect("written");
+        db.append(rows.map(|((seq, retention), row)| Row { seq, retention, follows: None, parts: [row, &[]] }), &[])
+            .expect("written");
         db.flush().expect("flushed");
         let half = db.bytes_between(250, 750);
         assert!((400_000..600_000).contains(&half), "{half}");

@@ -6,6 +6,7 @@ use rocksdb::{Range, ReadOptions};
 use super::error::StoreError;
 use super::state_db::{Retention, StateDb, WHAT, row_key};
 use super::tables::{Run, runs};
+use crate::host;
 
 impl StateDb {
     /// Measures the file system of the database.
@@ -13,7 +14,7 @@ impl StateDb {
     /// # Errors
     /// Fails if the file system cannot be queried.
     pub fn space(&self) -> Result<Space, StoreError> {
-        Space::at(self.dir())
+        host::space(self.dir())
             .map_err(|error| StoreError::system(WHAT, self.dir(), "measure the free space for", &error))
     }
 
@@ -74,7 +75,7 @@ mod tests {
         for seq in 1..=flushes * 16 {
             let mut bytes = vec![0; 1 << 16];
             random.fill(&mut bytes);
-            db.append([Row { seq, retention: Retention::Bulk, parts: [&bytes, b""] }], &[]).unwrap();
+            db.append([Row { seq, retention: Retention::Bulk, follows: None, parts: [&bytes, b""] }], &[]).unwrap();
             if seq % 16 == 0 {
                 db.flush().unwrap();
             }
@@ -107,7 +108,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let db = flushed(dir.path(), 20);
         for seq in 1_000..1_100 {
-            db.append([Row { seq, retention: Retention::Bulk, parts: [b"small", b""] }], &[]).unwrap();
+            db.append([Row { seq, retention: Retention::Bulk, follows: None, parts: [b"small", b""] }], &[]).unwrap();
             db.flush().unwrap();
             assert!(matches!(merge_all(&db, disk(10)), Ok(()) | Err(StoreError::NoRoom { .. })));
         }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use quartermaster_core::domain::state::Heads;
 use rocksdb::checkpoint::Checkpoint as Links;
 use rocksdb::{
     ColumnFamily, DB, DBIterator, Direction, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions,
@@ -69,6 +70,9 @@ pub struct Row<'a> {
     pub seq: u64,
     /// The row's retention class.
     pub retention: Retention,
+    /// The heads of the hash chains before this row, whose parts must then be a digest and a record. With them, a bulk
+    /// row takes less space.
+    pub follows: Option<Heads>,
     /// The row's bytes in two parts, which are stored concatenated.
     pub parts: [&'a [u8]; 2],
 }
@@ -237,7 +241,10 @@ impl StateDb {
         for row in rows {
             match row.retention {
                 Retention::Bulk => {
-                    block.add(row.seq, &row.parts);
+                    match &row.follows {
+                        Some(heads) => block.add_chained(heads, row.parts),
+                        None => block.add(row.seq, &row.parts),
+                    }
                     if block.is_full() {
                         self.put_block(&mut block, &mut batch);
                     }

@@ -2,6 +2,8 @@
 
 use rocksdb::{BlockBasedOptions, ColumnFamily, DB, DBCompressionType, DBRecoveryMode, LogLevel, Options};
 
+use crate::host;
+
 /// Size of one memtable. It is small, because its contents must be reread during crash recovery.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// Maximum number of memtables waiting for a flush before writers are stalled.
@@ -21,6 +23,9 @@ const MAX_OPEN_FILES: i32 = 256;
 const FILTER_BITS: f64 = 10.0;
 /// Number of flush and compaction threads per database. It is low because a node shares its cores with its clients.
 const BACKGROUND_JOBS: i32 = 2;
+/// Number of bytes of rows that are compressed together. Reports repeat each other's names, so they compress better than
+/// with the default of 4 KiB.
+const ROW_BLOCK_BYTES: usize = 16 << 10;
 /// RocksDB's default number of levels.
 const LEVELS: usize = 7;
 
@@ -55,17 +60,22 @@ impl Sizes {
     }
 }
 
-fn common(create: bool) -> Options {
+fn tables() -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_bloom_filter(FILTER_BITS, false);
     tables.set_format_version(6);
+    tables
+}
+
+fn common(create: bool) -> Options {
     let mut options = Options::default();
     options.create_if_missing(create);
     options.set_error_if_exists(create);
-    options.set_block_based_table_factory(&tables);
+    options.set_block_based_table_factory(&tables());
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_max_write_buffer_number(MAX_WRITE_BUFFERS);
     options.set_max_background_jobs(BACKGROUND_JOBS);
+    options.set_disable_auto_compactions(!host::allows_background_work());
     options.set_max_open_files(MAX_OPEN_FILES);
     // Each of the 16 default threads reserves 64 MB of address space, which may be limited.
     options.set_max_file_opening_threads(1);
@@ -102,7 +112,11 @@ pub(super) fn state(create: bool) -> Options {
 
 /// Options of the column families that hold rows. They are only compacted by [`super::StateDb::compact`].
 pub(super) fn rows(create: bool) -> Options {
+    let mut tables = tables();
+    tables.set_block_size(ROW_BLOCK_BYTES);
+
     let mut options = state(create);
+    options.set_block_based_table_factory(&tables);
     options.set_disable_auto_compactions(true);
     options
 }

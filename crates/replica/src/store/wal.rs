@@ -35,11 +35,11 @@ use std::path::{Path, PathBuf};
 
 use aws_lc_rs::rand;
 use crc32fast::hash as crc32;
-use quartermaster_system::space::Space;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 use super::error::StoreError;
+use crate::host;
 
 const WHAT: &str = "write-ahead log";
 /// Extension of the copy that [`Wal::marked`] writes.
@@ -167,7 +167,7 @@ impl Wal {
         let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
         Wal::remove_leftovers(old)?;
 
-        let space = Space::of(&self.file).map_err(error("measure the free space for"))?;
+        let space = host::space(old).map_err(error("measure the free space for"))?;
         if space.needed_for(self.live.iter().map(|segment| segment.used as u64).sum()) > space.free {
             tracing::warn!("not enough disk space to convert the write-ahead log; will retry at the next start");
             return Ok(self);
@@ -335,11 +335,8 @@ impl Wal {
     /// # Errors
     /// Fails if the WAL is full or the write fails. It is then unknown whether the record is durable.
     pub fn append(&mut self, end: u64, payload: impl FnOnce(&mut Vec<u8>)) -> Result<(), StoreError> {
-        #[cfg(test)]
-        super::slow_disk::wait(&self.path);
-
         // `O_DIRECT` with `O_DSYNC` was no faster.
-        let written = self.write(payload).and_then(|()| self.file.sync_data());
+        let written = self.write(payload).and_then(|()| host::sync_data(&self.file, &self.path));
         written.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
 
         self.lsn += 1;
@@ -367,7 +364,7 @@ impl Wal {
             self.pages.resize(newest.allocated - newest.used, 0);
         }
 
-        self.file.write_all_at(&self.pages, newest.offset + newest.used as u64)?;
+        host::write_at(&self.file, &self.path, &self.pages, newest.offset + newest.used as u64)?;
         newest.used += bytes;
         Ok(())
     }

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use super::durability::{manual_flush, reports, reports_and_purge};
 use super::fixture::{Fixture, Node, wait_until};
-use super::health::health;
 use crate::FlushPolicy;
 use crate::node::offline;
 
@@ -107,13 +106,13 @@ async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
     let table = flip(&one);
     let two = fixture.restart(&two);
     wait_until("the leader shows the refusal", || {
-        health(&one, one.id)
+        one.report_of(one.id)
             .snapshot_errors
             .get(&two.id)
             .is_some_and(|why| why.contains("damaged") && why.contains(&table))
     })
     .await;
-    wait_until("the leader finds its damage", || health(&one, one.id).damaged_files == [table.clone()]).await;
+    wait_until("the leader finds its damage", || one.report_of(one.id).damaged_files == [table.clone()]).await;
     assert_eq!(one.replica.stats().unwrap().damaged_files, 1);
     assert!(two.replica.status().failure.is_none() && two.applied_seq() < one.applied_seq());
     wait_until("nothing of it stays", || is_empty(&two.dir.join("snapshots/received"))).await;
@@ -122,7 +121,7 @@ async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
     assert_eq!(flip(&one), table);
     two.wait_until_serving().await;
     assert_eq!(two.used("s1").await, 500);
-    wait_until("the refusal is gone", || health(&one, one.id).snapshot_errors.is_empty()).await;
+    wait_until("the refusal is gone", || one.report_of(one.id).snapshot_errors.is_empty()).await;
     two.replica.stop().await;
     one.replica.stop().await;
 }
@@ -137,7 +136,7 @@ async fn a_leader_with_a_damaged_file_hands_over_and_every_node_shows_why() {
     let (scrubbed, damage) = one.replica.scrub(0).await.unwrap();
     assert!(scrubbed.next.is_none() && damage.keys().eq([&table]), "{damage:?}");
     wait_until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
-    wait_until("the others know", || health(&three, one.id).damaged_files == [table.clone()]).await;
+    wait_until("the others know", || three.report_of(one.id).damaged_files == [table.clone()]).await;
     reports(&one, 41..=50).await;
     for node in [one, two, three] {
         node.replica.stop().await;

@@ -3,16 +3,21 @@
 use std::sync::Arc;
 
 use quartermaster_core::domain::cluster::settings::Settings;
-use quartermaster_core::domain::time::Day;
+use quartermaster_core::domain::stored::batch::encode_batch;
+use quartermaster_core::domain::time::{Day, Stamp};
+use quartermaster_system::zone::zone_or_utc;
 use tokio_util::sync::CancellationToken;
 
 use crate::apply::journal::{Journal, Position};
+use crate::apply::rules_mark::RulesMark;
 use crate::apply::{retention, state};
 use crate::as_of::{Archive, AsOfError, Cache, MAX_HELD_STATES, Query, Scope, When};
+use crate::cluster::calendar::next_calendar;
 use crate::store::StateDb;
 use crate::tests::durability::{checkpoint, manual_flush, reports, reports_and_purge};
-use crate::tests::fixture::{Fixture, Node, used};
+use crate::tests::fixture::{Fixture, Node, used, wait_until};
 use crate::tests::released::released;
+use crate::types::Batch;
 use crate::{FlushPolicy, View};
 
 async fn view(node: &Node, seq: u64) -> Result<View, AsOfError> {
@@ -20,7 +25,7 @@ async fn view(node: &Node, seq: u64) -> Result<View, AsOfError> {
     node.replica.as_of(query).await
 }
 
-async fn used_at(node: &Node, seq: u64) -> Result<u64, AsOfError> {
+pub(super) async fn used_at(node: &Node, seq: u64) -> Result<u64, AsOfError> {
     view(node, seq).await.map(|view| used(&view, "s1"))
 }
 
@@ -51,12 +56,76 @@ async fn as_of_queries_work_on_a_node_that_joined_by_snapshot() {
     one.replica.stop().await;
 }
 
+/// Lets four days pass with a report of 10 bytes on each, and returns the records that closed them.
+async fn pass_days(leader: &Node) -> Vec<u64> {
+    let shared = leader.cluster.parts();
+    for sequence in 1..=4 {
+        let state = Arc::clone(&shared.published.newest().state);
+        let at = state.calendar.ends;
+        let calendar = next_calendar(&state, &zone_or_utc(&state.settings.zone), at).expect("the day has ended");
+        let stamp = Stamp { at, calendar, times_set: state.times_set, after_outage: false };
+        let raft = shared.raft().expect("a running node");
+        raft.client_write(Batch(encode_batch(&stamp, &[]))).await.expect("a committed entry");
+        reports(leader, sequence..=sequence).await;
+    }
+    shared.journal.position().days.iter().map(|(_, end)| *end).collect()
+}
+
+/// Drops one day after the other, and checks that history then starts with the record that closed it.
+async fn assert_history_starts_at(node: &Node, day_ends: &[u64]) {
+    assert_eq!(day_ends.len(), 4);
+    let shared = node.cluster.parts();
+    let today = shared.published.newest().state.calendar.today;
+    let position = shared.journal.position();
+    let last = node.applied_seq();
+
+    for (retention_days, &end) in [3, 2, 1, 0].into_iter().zip(day_ends) {
+        let settings = Settings { retention_days, ..Settings::default() };
+        shared.journal.with_db(|db| retention::sweep_db(db, &position, &settings, today)).expect("a journal");
+
+        let gone = used_at(node, end - 1).await;
+        assert!(matches!(gone, Err(AsOfError::Forgotten { kept_from }) if kept_from.seq == end), "{gone:?}");
+        assert_eq!(used_at(node, end).await, Ok(0));
+        let evening = day_ends.iter().find(|next| **next > end).map_or(last, |next| next - 1);
+        assert_eq!(used_at(node, evening).await, Ok(10));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_replays_several_days_from_the_log_has_the_history_of_each() {
+    let fixture = Fixture::new();
+    let one = fixture.first().await;
+    let day_ends = pass_days(&one).await;
+    let two = fixture.join(&one).await;
+
+    for node in [&two, &one] {
+        let checkpoints = || node.cluster.parts().journal.checkpoints().expect("a journal");
+        wait_until("the last day has its checkpoint", || checkpoints().contains(&day_ends[3])).await;
+        assert_history_starts_at(node, &day_ends).await;
+        node.replica.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_stops_before_it_has_saved_the_start_of_a_day_saves_it_after_its_restart() {
+    let fixture = Fixture::with(manual_flush());
+    let node = fixture.first().await;
+    let day_ends = pass_days(&node).await;
+    node.replica.stop().await;
+
+    let node = fixture.restart(&node);
+    node.wait_until_serving().await;
+    checkpoint(&node).await;
+    assert_history_starts_at(&node, &day_ends).await;
+    node.replica.stop().await;
+}
+
 #[test]
 fn as_of_queries_work_on_the_first_releases_journal_and_can_be_cancelled() {
     let folder = tempfile::tempdir().expect("a folder");
     let db = StateDb::open(&released(folder.path()).state()).expect("its state opens");
     let (today, position, _) = state::load(&db, |_, _| {}).expect("it loads");
-    let journal = Journal::new(db, position);
+    let journal = Journal::new(db, position, RulesMark::default());
     let today = today.ledger.state;
     let mut cache = Cache::default();
     let going = CancellationToken::new();

@@ -104,7 +104,7 @@ async fn an_idle_node_holds_no_extra_reference_to_the_state() {
     for node in &nodes {
         let shared = node.cluster.parts();
         let peer = nodes.iter().find(|other| other.id != node.id).expect("three nodes").id;
-        let last_response = || shared.peer_statuses.get(peer).map(|heard| heard.at);
+        let last_response = || shared.peer_reports.get(peer).map(|heard| heard.at);
         // After two polls of the peers, the periodic tasks have released the state.
         for _ in 0..2 {
             let before = last_response();

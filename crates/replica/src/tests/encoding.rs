@@ -1,20 +1,21 @@
-//! Checks that openraft's values are encoded exactly as versions 0.1 and 0.2 store and send them.
+//! Checks that openraft's values and the nodes' reports are encoded exactly as released versions store and send them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use openraft::alias::{EntryOf, StoredMembershipOf};
-use openraft::raft::{StreamAppendError, TransferLeaderError};
+use openraft::raft::{AppendError, TransferLeaderError};
 use openraft::{EntryPayload, Membership};
 use quartermaster_core::codec;
 
+use super::fixture::full_report;
 use crate::apply::journal::Position;
 use crate::peers::messages::{
     Acknowledged, Append, AppendRequest, Appended, LeaderId, LogId, PeerCall, PeerReply, RequestBody, ResponseBody,
     SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, TransferRequest, Vote, VoteRequest, VoteResponse,
 };
 use crate::types::encoding::{Encodable, decode, encode};
-use crate::types::{Batch, Member, TypeConfig};
+use crate::types::{Batch, Member, NodeReport, TypeConfig};
 
 const LEADER: LeaderId = LeaderId { term: 7, node_id: 2 };
 const LOG_ID: LogId = LogId { leader_id: LEADER, index: 300 };
@@ -83,7 +84,13 @@ fn the_position_of_a_state_or_backup_is_stored_as_released() {
 
 #[test]
 fn votes_are_sent_as_released() {
-    let request = |leadership_transfer| VoteRequest { vote: CANDIDATE, last_log_id: Some(LOG_ID), leadership_transfer };
+    let request = |is_transfer: bool| {
+        VoteRequest::from(openraft::raft::VoteRequest::<TypeConfig> {
+            vote: CANDIDATE,
+            last_log_id: Some(LOG_ID),
+            leadership_transfer_from: is_transfer.then_some(ELECTED),
+        })
+    };
     check(&RequestBody::Vote(request(false)), "01 CANDIDATE 01 LOG_ID 00");
     check(&RequestBody::Vote(request(true)), "01 CANDIDATE 01 LOG_ID 01");
     check(&RequestBody::PreVote(request(false)), "02 CANDIDATE 01 LOG_ID 00");
@@ -108,8 +115,8 @@ fn appends_are_sent_as_released() {
     check(&Append { session: 5, request }, "05 ELECTED 01 LOG_ID 03 LOG_ID 00 LOG_ID 01 02 aa bb LOG_ID 02 MEMBERS 00");
     let answer = |result| Appended { session: 5, result };
     check(&answer(Ok(Ok(Some(LOG_ID)))), "05 00 00 01 LOG_ID");
-    check(&answer(Ok(Err(StreamAppendError::Conflict(LOG_ID)))), "05 00 01 00 LOG_ID");
-    check(&answer(Ok(Err(StreamAppendError::HigherVote(CANDIDATE)))), "05 00 01 01 CANDIDATE");
+    check(&answer(Ok(Err(AppendError::Conflict { log_id: LOG_ID, hint: None }))), "05 00 01 00 LOG_ID");
+    check(&answer(Ok(Err(AppendError::HigherVote(CANDIDATE)))), "05 00 01 01 CANDIDATE");
     check(&answer(Err("no".to_owned())), "05 01 02 6e 6f");
 }
 
@@ -133,4 +140,26 @@ fn calls_name_leaders_as_released() {
 #[test]
 fn a_voter_that_is_not_a_member_is_malformed() {
     assert!(decode::<EntryOf<TypeConfig>>(1, &bytes("01 LOG_ID 02 01 01 01 00")).is_err());
+}
+
+#[test]
+fn an_empty_set_of_voters_is_malformed() {
+    assert!(decode::<EntryOf<TypeConfig>>(1, &bytes("01 LOG_ID 02 01 00 00")).is_err());
+}
+
+#[test]
+fn the_parts_of_a_report_are_sent_as_released() {
+    let status = format!("05 09 {} 00 08", "00 ".repeat(32));
+    check(&PeerReply::Status(full_report().status), &status);
+    check(&PeerReply::Build(full_report().into()), "0a 01 76 09 07 01 01 02");
+    check(&PeerReply::Health(full_report().into()), "0b 01 01 03 01 00 05 02 00 01 01 66 01 03 01 65 01 04 06");
+    check(&PeerReply::Obstacles(full_report().into()), "0c 01 01 01 68 01 65 01 01 03 08 01 00 01 01");
+    check(&PeerReply::Details(full_report().into()), "0f 01 01 01 6d 07 00 01 01 65");
+}
+
+#[test]
+fn a_report_may_lack_fields_and_have_unknown_ones() {
+    let sent = codec::encode(1, &(16_u32, r#"{"is_busy": true, "from_a_later_version": [1]}"#));
+    let expected = NodeReport { is_busy: true, ..NodeReport::default() };
+    assert_eq!(codec::decode::<PeerReply>(1, &sent), Ok(PeerReply::Report(Box::new(expected))));
 }

@@ -16,15 +16,17 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::slave::{Report, Row};
 use quartermaster_system::identity::{CertifiedKey, ClusterCa, NodeIdentity, peer_client, peer_server};
-use quartermaster_testkit::{free_address, noon_zone, wait_for_async};
+use quartermaster_testkit::{TIMEOUT, free_address, noon_zone};
 use quartermaster_types::api::MemberRole;
 use smallvec::smallvec;
 use tokio::time::{Instant, sleep, timeout};
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
-use super::partitions::network::{self, Network};
+use crate::host::Process;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::peers::{CallFailed, Local, Peers, Security};
-use crate::types::Member;
+use crate::types::{Member, NodeReport};
 use crate::{
     Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Reply, Timing, Unavailable, View, create,
 };
@@ -33,6 +35,8 @@ use crate::{
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 /// The pause before a request is sent again.
 const RETRY: Duration = Duration::from_millis(100);
+/// The pause between two checks of a condition.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const TICKET_SECRET: &str = "ticket-secret";
 pub(crate) const CLUSTER: &str = "0190a0e2-0000-7000-8000-000000000001";
 
@@ -50,9 +54,6 @@ pub(crate) struct Fixture {
     dir: tempfile::TempDir,
     ca: ClusterCa,
     flush_policy: FlushPolicy,
-    timing: Timing,
-    /// What the nodes connect through; `None`: they connect directly.
-    network: Option<Arc<Network>>,
 }
 
 /// A node under test.
@@ -70,26 +71,10 @@ impl Fixture {
     }
 
     pub(crate) fn with(flush_policy: FlushPolicy) -> Fixture {
-        // To see the nodes' log lines of a failed test, set RUST_LOG=quartermaster=debug.
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        crate::ignore(tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init());
+        init_logging();
         let dir = tempfile::tempdir().expect("a temporary directory");
         let ca = ClusterCa::create(CLUSTER).expect("an authority");
-        Fixture { dir, ca, flush_policy, timing: Timing::wide(), network: None }
-    }
-
-    /// Nodes with the default timers that connect through `network`.
-    pub(crate) fn on(network: Arc<Network>, flush_policy: FlushPolicy) -> Fixture {
-        Fixture { timing: Timing::default(), network: Some(network), ..Fixture::with(flush_policy) }
-    }
-
-    /// A new port for a node, and the address at which its peers reach it.
-    fn listen(&self, id: u64) -> (TcpListener, String) {
-        let listener =
-            TcpListener::bind(self.network.as_ref().map_or_else(free_address, |_| ([127, 0, 0, 1], 0).into()))
-                .expect("a port");
-        let port = listener.local_addr().expect("an address");
-        (listener, self.network.as_ref().map_or(port, |network| network.attach(id, port)).to_string())
+        Fixture { dir, ca, flush_policy }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -105,24 +90,16 @@ impl Fixture {
         let identity = NodeIdentity { ca: self.ca.certificate().to_owned(), node, api };
         Security::Tls {
             server: peer_server(&identity).expect("a server config").into(),
-            client: network::with_sender(&peer_client(&identity).expect("a client config"), id).into(),
+            client: peer_client(&identity).expect("a client config").into(),
             authority: self.ca.cluster().to_owned(),
         }
     }
 
     /// The first node of a new cluster, created and started.
     pub(crate) async fn first(&self) -> Node {
-        let (listener, address) = self.listen(1);
+        let (listener, address) = listen();
         let dir = self.path("n1");
-        let member = member(1, &address);
-        let first = InitCluster {
-            cluster_id: CLUSTER.into(),
-            name: "test".into(),
-            zone: noon_zone().into(),
-            node: NodeAddress { name: "n1".into(), peer: address.as_str().into(), api: member.api.as_str().into() },
-            admin: "admin".into(),
-            password: "$argon2id$".into(),
-        };
+        let first = first_command(&address, &noon_zone());
         create(&dir, Some(&first)).expect("a new node");
         let node = self.start_on(1, &dir, listener, &address);
         node.wait_until_serving().await;
@@ -137,7 +114,7 @@ impl Fixture {
         loop {
             let members = leader.replica.status().members;
             let asked = members.iter().find(|member| member.role == MemberRole::Leader).unwrap_or(&members[0]);
-            let reply = self.ask_to_join(&node, asked.id, &asked.member.peer, deadline).await;
+            let reply = node.ask_to_join(self.security(node.id), asked.id, &asked.member.peer, deadline).await;
             if matches!(reply, Ok(PeerReply::Joined { .. })) {
                 break;
             }
@@ -149,25 +126,11 @@ impl Fixture {
     }
 
     /// Creates and starts a node that has yet to join.
-    pub(crate) fn start_empty(&self, id: u64) -> Node {
-        let (listener, address) = self.listen(id);
+    fn start_empty(&self, id: u64) -> Node {
+        let (listener, address) = listen();
         let dir = self.path(&format!("n{id}"));
         create(&dir, None).expect("a new node");
         self.start_on(id, &dir, listener, &address)
-    }
-
-    /// Shows the ticket of `node` to the member `asked` at `address`.
-    pub(crate) async fn ask_to_join(
-        &self,
-        node: &Node,
-        asked: u64,
-        address: &str,
-        deadline: Instant,
-    ) -> Result<PeerReply, CallFailed> {
-        let id = node.id;
-        let peers = Peers::new(Local { node: id, cluster: CLUSTER.to_owned(), security: self.security(id) });
-        let call = PeerCall::Join { node: id, secret: TICKET_SECRET.to_owned(), member: member(id, &node.address) };
-        peers.join(asked, address, call, deadline).await
     }
 
     /// A new cluster of three voters.
@@ -182,35 +145,111 @@ impl Fixture {
 
     /// Starts a stopped node again, with its old directory and address.
     pub(crate) fn restart(&self, node: &Node) -> Node {
-        let listener = match self.network {
-            Some(_) => self.listen(node.id).0,
-            None => TcpListener::bind(&node.address).expect("its old port"),
-        };
+        let listener = TcpListener::bind(&node.address).expect("its old port");
         self.start_on(node.id, &node.dir, listener, &node.address)
     }
 
     fn start_on(&self, id: u64, dir: &Path, listener: TcpListener, address: &str) -> Node {
+        let defaults = default_options(id, dir, address);
         let options = Options {
-            dir: dir.to_owned(),
-            node: id,
-            cluster: CLUSTER.to_owned(),
-            member: member(id, address),
             security: self.security(id),
-            timing: self.timing,
+            timing: Timing::wide(),
             flush_policy: self.flush_policy,
-            has_backup_folder: false,
-            machine: None,
-            readers: Readers::SameThread,
-            is_upgraded: false,
-            on_sync: None,
-            on_rules: None,
-            certificates: Arc::default(),
-            peer_address: BTreeMap::new(),
+            ..defaults
         };
-        let cluster = Cluster::start(options, listener).expect("a thread");
-        let replica = Replica::Cluster(Arc::clone(&cluster));
-        Node { id, dir: dir.to_owned(), cluster, replica, address: address.to_owned() }
+        Node::new(id, dir, address, Cluster::start(options, listener).expect("a thread"))
     }
+}
+
+/// Begins a log line with the time. In a simulation, that is the simulated time, followed by the node.
+struct LogPrefix;
+
+impl FormatTime for LogPrefix {
+    fn format_time(&self, writer: &mut Writer<'_>) -> std::fmt::Result {
+        match Process::current() {
+            Some(process) => write!(writer, "{process}"),
+            None => SystemTime.format_time(writer),
+        }
+    }
+}
+
+/// Adds the nodes' errors to the output of a test. For more of their logs, set `RUST_LOG=quartermaster=debug`.
+pub(crate) fn init_logging() {
+    // The errors that simulated faults cause would bury the trace of a failure.
+    let filter = tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "off".into());
+    crate::ignore(
+        tracing_subscriber::fmt().with_timer(LogPrefix).with_env_filter(filter).with_test_writer().try_init(),
+    );
+}
+
+fn listen() -> (TcpListener, String) {
+    let listener = TcpListener::bind(free_address()).expect("a port");
+    let address = listener.local_addr().expect("an address").to_string();
+    (listener, address)
+}
+
+/// Returns the command that creates a cluster with node 1 at `address`.
+pub(crate) fn first_command(address: &str, zone: &str) -> InitCluster {
+    InitCluster {
+        cluster_id: CLUSTER.into(),
+        name: "test".into(),
+        zone: zone.into(),
+        node: NodeAddress { name: "n1".into(), peer: address.into(), api: member(1, address).api.as_str().into() },
+        admin: "admin".into(),
+        password: "$argon2id$".into(),
+    }
+}
+
+/// Returns the options of a node with the default settings and without TLS.
+pub(crate) fn default_options(id: u64, dir: &Path, address: &str) -> Options {
+    Options {
+        dir: dir.to_owned(),
+        node: id,
+        cluster: CLUSTER.to_owned(),
+        member: member(id, address),
+        security: Security::PlainLoopback,
+        timing: Timing::default(),
+        flush_policy: FlushPolicy::default(),
+        has_backup_folder: false,
+        machine: None,
+        readers: Readers::SameThread,
+        is_upgraded: false,
+        on_sync: None,
+        on_rules: None,
+        certificates: Arc::default(),
+        peer_address: BTreeMap::new(),
+    }
+}
+
+/// Returns a report without default values. It is written as JSON, so that the tests notice a renamed field.
+pub(crate) fn full_report() -> NodeReport {
+    let digest = [0_u8; 32];
+    let json = serde_json::json!({
+        "version": "v",
+        "newest_rules": 9,
+        "machine": "m",
+        "certificates": {"end": 7, "site": null, "error": "e"},
+        "lacks_backup_folder": true,
+        "status": {"applied_seq": 9, "digest": digest, "states": [], "wall_ms": 4},
+        "takes_writes": true,
+        "is_busy": true,
+        "is_overloaded": true,
+        "reaches": [3],
+        "lookups": [{"host": "h", "error": "e", "has_address": true}],
+        "snapshot_errors": {"3": "e"},
+        "snapshot_transfer": {"received_bytes": 1, "percent": 2},
+        "disk": {"free_bytes": 1, "total_bytes": 2},
+        "room": {
+            "fills_up": {"days_left": 3, "bytes_per_day": 8, "drops_records": true},
+            "skips_merges": false,
+            "dropped_for_room": true
+        },
+        "short_past": {"days": 4, "audit_bytes": 6},
+        "sync": {"secs": 0, "nanos": 5},
+        "pending_sync": {"secs": 2, "nanos": 0},
+        "damaged_files": ["f"]
+    });
+    serde_json::from_value(json).expect("a report")
 }
 
 fn member(id: u64, address: &str) -> Member {
@@ -218,6 +257,37 @@ fn member(id: u64, address: &str) -> Member {
 }
 
 impl Node {
+    pub(crate) fn new(id: u64, dir: &Path, address: &str, cluster: Arc<Cluster>) -> Node {
+        let replica = Replica::Cluster(Arc::clone(&cluster));
+        Node { id, dir: dir.to_owned(), cluster, replica, address: address.to_owned() }
+    }
+
+    /// Shows this node's ticket to the member `asked` at `address`.
+    pub(crate) async fn ask_to_join(
+        &self,
+        security: Security,
+        asked: u64,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<PeerReply, CallFailed> {
+        let node = self.id;
+        let peers = Peers::new(Local { node, cluster: CLUSTER.to_owned(), security });
+        let call = PeerCall::Join { node, secret: TICKET_SECRET.to_owned(), member: member(node, &self.address) };
+        Box::pin(peers.join(asked, address, call, deadline)).await
+    }
+
+    /// Returns what this node knows about a member.
+    pub(crate) fn report_of(&self, id: u64) -> NodeReport {
+        let member = self.replica.status().members.into_iter().find(|member| member.id == id);
+        member.map(|member| member.report).unwrap_or_default()
+    }
+
+    /// Returns the reason why the node has stopped itself, if it has.
+    pub(crate) fn failure(&self) -> Option<String> {
+        let Phase::Failed(reason) = self.cluster.phase().borrow().clone() else { return None };
+        Some(reason)
+    }
+
     pub(crate) async fn wait_until_serving(&self) {
         let mut phase = self.cluster.phase();
         let ended = timeout(LONG, phase.wait_for(|phase| phase.serves() || matches!(phase, Phase::Failed(_)))).await;
@@ -329,19 +399,17 @@ pub(crate) fn large_usage(number: u64, bytes: u64) -> Command {
     Command::ReportUsage { reports: [report].into() }
 }
 
-/// Like [`wait_for_async`], for a condition that yields no value.
+/// Waits for a condition. Unlike the test kit, this uses only Tokio's clock, so it also works in a simulation.
 pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    wait_for_async(what, || if holds() { Ok(()) } else { Err("the condition is false".to_owned()) }).await;
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        sleep(CHECK_INTERVAL).await;
+    }
 }
 
 /// Copies a directory tree. Unlike `std::fs::copy`, `cp` keeps the write-ahead log sparse.
 pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
     quartermaster_testkit::Command::new("cp").arg("-R").arg(from.join(".")).arg(to).run().succeeds();
-}
-
-/// Replaces the data directory of a stopped node with a copy.
-pub(crate) fn replace_disk(node: &Node, with: &Path) {
-    std::fs::remove_dir_all(&node.dir).expect("removed");
-    copy(with, &node.dir);
 }

@@ -26,14 +26,14 @@ pub(crate) fn released(to: &Path) -> Dirs {
     unpack("f014c14", to)
 }
 
-fn unpack(release: &str, to: &Path) -> Dirs {
+pub(super) fn unpack(release: &str, to: &Path) -> Dirs {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../../tests/released/{release}/node.tar.gz"));
     Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).run().succeeds();
     Dirs { root: to.join("node") }
 }
 
 /// All records, and the state after replaying them.
-fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
+pub(super) fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
     let mut journal = Vec::<Stored>::new();
     let mut applied_state = AppliedState::default();
     loop {

@@ -8,6 +8,8 @@ use quartermaster_core::domain::state::Heads;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use crate::host;
+
 openraft::declare_raft_types!(
     /// Quartermaster's openraft types. A log entry holds a batch of intents. Applying one returns nothing to openraft:
     /// each node responds to its own callers when it applies their intents.
@@ -16,6 +18,7 @@ openraft::declare_raft_types!(
         R = (),
         NodeId = u64,
         Node = Member,
+        AsyncRuntime = host::RaftRuntime,
 );
 
 /// One log entry's payload: a batch as `domain::ledger` encodes it. Cloning is cheap.
@@ -97,7 +100,7 @@ impl Drop for OwnedDir {
     fn drop(&mut self) {
         let dir = std::mem::take(&mut self.0);
         match tokio::runtime::Handle::try_current() {
-            Ok(runtime) => drop(runtime.spawn_blocking(move || remove_snapshot(&dir))),
+            Ok(_) => drop(host::spawn_blocking(move || remove_snapshot(&dir))),
             Err(_) => remove_snapshot(&dir),
         }
     }

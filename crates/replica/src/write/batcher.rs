@@ -14,13 +14,14 @@ use tokio::time::{Instant, timeout};
 
 use super::gather::wait_to_fill;
 use super::window::Window;
+use crate::cluster::calendar::next_calendar;
 use crate::cluster::clock::TimeStatus;
 use crate::cluster::outages::OUTAGE;
 use crate::cluster::{clock_sync, election};
 use crate::node::shared::Shared;
 use crate::peers::messages::{PeerCall, PeerReply};
 use crate::types::Batch;
-use crate::{Unavailable, ignore, next_calendar};
+use crate::{Unavailable, host, ignore};
 
 /// Maximum number of intents in one log entry. Large enough that many writes share a disk sync, and small enough that
 /// applying the entry takes well under 20 ms.
@@ -248,7 +249,7 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
         // Ticks and batches from other nodes are never forwarded: their senders retry with the new leader.
         Some(leader) if forwarded.is_empty() && !numbers.is_empty() => {
             let sent = forward_to_leader(shared, leader, intents);
-            tokio::select! {
+            host::select! {
                 attempt = sent => attempt,
                 Ok(_) = leadership.wait_for(|lead| lead.leader.is_some_and(|now| now != leader)) => Attempt::Unclear,
             }
@@ -284,15 +285,20 @@ async fn propose(shared: &Shared, pending: PendingBatch, time: TimeStatus) -> bo
 /// Stamps the batch with cluster time and appends it to the log as one entry. Runs on the leader.
 async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus) -> Attempt {
     let Some(raft) = shared.raft() else { return Attempt::NotProposed };
-    let Some(zone) = shared.zone() else { return Attempt::NotProposed };
+    let Some(zone_name) = shared.zone() else { return Attempt::NotProposed };
+    let Some(zone) = shared.zone_cache.get(&zone_name).await else { return Attempt::NotProposed };
     if !election::has_lease(shared, raft) {
-        return Attempt::NotProposed;
+        // This is rare, so boxing keeps the future of every other batch small.
+        ignore(Box::pin(timeout(RETRY_DELAY, election::wait_for_first_response(shared, raft))).await);
+        if !election::has_lease(shared, raft) {
+            return Attempt::NotProposed;
+        }
     }
 
     // The time is part of the entry, so that every node decides with the same timestamp, whatever its clock says.
     let Calendar { today, ends, .. } = shared.published.newest().state.calendar;
     let before = shared.clock.now();
-    let mut stamp = shared.clock.stamp(&zone, today);
+    let mut stamp = shared.clock.stamp(&zone_name, &zone, today);
 
     // Clients cannot renew their leases during an outage, so the stamp tells the ledger to extend them.
     if time == TimeStatus::MustBeSet || Duration::from_millis(stamp.at.0.saturating_sub(before.0)) >= OUTAGE {
@@ -302,7 +308,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     stamp.after_outage = outage.is_some() && shared.published.newest().state.rules.extends_leases_after_outage();
 
     if stamp.at >= ends {
-        stamp.calendar = next_calendar(&shared.published.newest().state, stamp.at).unwrap_or(stamp.calendar);
+        stamp.calendar = next_calendar(&shared.published.newest().state, &zone, stamp.at).unwrap_or(stamp.calendar);
     }
 
     let batch = encode_batch(&stamp, intents);

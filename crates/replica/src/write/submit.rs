@@ -1,5 +1,7 @@
 //! Submits one command: assigns it an id, proposes it, and waits until this node has applied it.
 
+use std::time::Duration;
+
 use ::metrics::counter;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
@@ -135,7 +137,25 @@ impl Proposed<'_> {
 
         drop(guard);
         shared.counters.waited.record(started.elapsed());
-        build_reply(shared, result?)
+        let (seq, intent) = match result? {
+            ProposalResult { record: Record { outcome: Outcome::Repeated { seq }, .. }, intent, .. } => (seq, intent),
+            ProposalResult { record, intent, published } => {
+                let view = View::new(&published, Duration::ZERO);
+                return Ok(Reply {
+                    seq: record.seq,
+                    at: record.at,
+                    outcome: record.outcome,
+                    repeated: false,
+                    view,
+                    intent,
+                });
+            }
+        };
+
+        // Repeats are rare, so boxing keeps the future of every other write small.
+        let first = Box::pin(original_record(shared, seq, deadline)).await?;
+        let view = View::new(&shared.published.newest(), Duration::ZERO);
+        Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
     }
 }
 
@@ -157,20 +177,14 @@ fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
     Err(Unavailable::NotServing(phase.to_string()))
 }
 
-fn build_reply(shared: &Shared, result: ProposalResult) -> Result<Reply, Unavailable> {
-    let ProposalResult { record, intent, published } = result;
-    let view = View::new(&published, std::time::Duration::ZERO);
-    let Outcome::Repeated { seq } = record.outcome else {
-        return Ok(Reply { seq: record.seq, at: record.at, outcome: record.outcome, repeated: false, view, intent });
-    };
-
-    // The command was already applied, so return the original record.
-    let stored = shared.journal.get(seq).map_err(|error| Unavailable::NotServing(error.to_string()))?;
+/// Returns the record of an earlier application of the same command.
+async fn original_record(shared: &Shared, seq: u64, deadline: Instant) -> Result<Record, Unavailable> {
+    let stored = timeout_at(deadline, shared.journal.fetch(seq)).await.map_err(|_elapsed| Unavailable::Unknown)?;
+    let stored = stored.map_err(|error| Unavailable::NotServing(error.to_string()))?;
     let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
-    let first = first.ok_or_else(|| {
+    first.ok_or_else(|| {
         Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored"))
-    })?;
-    Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
+    })
 }
 
 #[cfg(test)]

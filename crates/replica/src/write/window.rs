@@ -9,11 +9,11 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::time::{Instant, sleep_until};
 
 use super::batcher::MAX_BATCH_BYTES;
+use crate::host::{self, FuturesUnordered};
 
 /// Number of batches started during one long commit round (the time from proposal to commit), so that a request waits
 /// for only a small fraction of a round.
@@ -51,7 +51,7 @@ impl<'a> Window<'a> {
     pub(super) async fn meanwhile<T>(&mut self, other: impl Future<Output = T>) -> T {
         let mut other = pin!(other);
         loop {
-            tokio::select! {
+            host::select! {
                 biased;
                 Some(ended) = self.attempts.next() => self.note(ended),
                 value = &mut other => return value,
@@ -67,7 +67,7 @@ impl<'a> Window<'a> {
                 sleep_until(due?).await;
                 may_overlap().then_some(())
             };
-            tokio::select! {
+            host::select! {
                 biased;
                 Some(ended) = self.attempts.next() => self.note(ended),
                 Some(()) = is_due => return,

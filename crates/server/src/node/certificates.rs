@@ -29,7 +29,7 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 const ADOPTED: &str = "prepared.sha256";
 /// Renewal instructions for certificates from the cluster's CA.
 const RENEW: &str =
-    "with `quartermaster cluster prepare HOST` or `quartermaster cluster cert`; see docs/operations.md#certificates";
+    "with `quartermaster cluster prepare HOST` or `quartermaster cluster cert`; see docs/operate/certificates.md";
 
 /// An error that keeps the node from using new certificates. The old ones stay in use.
 #[derive(Debug, thiserror::Error)]

@@ -7,6 +7,7 @@ use ::metrics::{counter, gauge};
 use quartermaster_replica::metrics::{self, value};
 use quartermaster_replica::store::Sizes;
 use quartermaster_replica::{Replica, Stats};
+use quartermaster_system::space::Space;
 use tokio::task::JoinHandle;
 
 /// Update interval; scrapes typically happen every 15 seconds.
@@ -79,10 +80,11 @@ fn database(name: &'static str, sizes: &Sizes) {
 
 fn disk(data_dir: &Path) {
     // Free space comes first, because measuring the directory can take a while.
-    match rustix::fs::statvfs(data_dir) {
-        Ok(disk) => {
-            gauge!(metrics::DATA_DIR_FREE).set(value(disk.f_bavail * disk.f_frsize));
-            gauge!(metrics::DATA_DIR_TOTAL).set(value(disk.f_blocks * disk.f_frsize));
+    match Space::at(data_dir).map(Space::known) {
+        Ok(space) => {
+            // A gauge cannot be removed, and zero would raise the alert for a full disk.
+            gauge!(metrics::DATA_DIR_FREE).set(space.map_or(f64::NAN, |space| value(space.free)));
+            gauge!(metrics::DATA_DIR_TOTAL).set(space.map_or(f64::NAN, |space| value(space.total)));
         }
         Err(error) => tracing::warn!(%error, "cannot determine the free space of the data directory"),
     }

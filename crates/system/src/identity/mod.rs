@@ -60,7 +60,7 @@ pub enum IdentityError {
     /// The node cannot sign, for the given reason.
     #[error(
         "{0}, so the node cannot sign: if the clock is correct, renew the certificate with `quartermaster cluster \
-             cert`; see docs/operations.md#certificates"
+             cert`; see docs/operate/certificates.md"
     )]
     CannotSign(Box<IdentityError>),
     /// A host name that cannot be used in a certificate.

@@ -158,6 +158,9 @@ pub struct Member {
     /// The error that prevents the leader from sending the node a snapshot that it needs; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot_error: Option<String>,
+    /// Present while the node is receiving or installing a snapshot. Reported since version 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_transfer: Option<SnapshotTransfer>,
     /// Present if the node has dropped records from days that are still within `retention_days`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_past: Option<ShortPast>,
@@ -170,6 +173,21 @@ pub struct Member {
     /// True if the node's journal or state is known to differ from the responding node's; otherwise absent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub state_differs: bool,
+    /// The ids of running members that the node cannot reach or has rejected; absent if there are none, and for the
+    /// responding node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable_peers: Vec<u64>,
+}
+
+/// The progress of a snapshot from which a node is catching up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct SnapshotTransfer {
+    /// The bytes that have arrived so far.
+    pub received_bytes: u64,
+    /// The estimated share that has arrived. It stays at 99 until the snapshot is installed.
+    pub percent: u32,
 }
 
 /// A host name whose lookup fails or is slow.

@@ -1,4 +1,4 @@
-//! The proof that a seat is held under a vendor's licenses. `docs/vendors.md` explains how to verify one.
+//! The proof that a seat is held under a vendor's licenses. `docs/reference/proofs.md` explains how to verify one.
 
 use serde::{Deserialize, Serialize};
 

@@ -85,7 +85,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 /// is assumed to have a folder.
 fn no_backup_folder(call: &Call, state: &State) -> Option<AttentionItem> {
     let members = (state.backups.every_ms > 0).then(|| call.cx.replica.status().members)?;
-    (!members.is_empty() && members.iter().all(|member| member.obstacles.lacks_backup_folder)).then(|| {
+    (!members.is_empty() && members.iter().all(|member| member.report.lacks_backup_folder)).then(|| {
         item(
             Severity::Warn,
             Topic::Cluster,

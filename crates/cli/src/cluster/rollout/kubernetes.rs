@@ -39,7 +39,7 @@ impl Kubernetes {
         let host = std::env::var("KUBERNETES_SERVICE_HOST").ok().filter(|host| !host.is_empty());
         let port = std::env::var("KUBERNETES_SERVICE_PORT").ok().and_then(|port| port.parse::<u16>().ok());
         let (host, port) = host.zip(port).ok_or_else(|| {
-            Failure::usage("this command only runs in a Kubernetes pod").hint("see docs/kubernetes.md#upgrade")
+            Failure::usage("this command only runs in a Kubernetes pod").hint("see docs/operate/kubernetes.md#upgrade")
         })?;
         let namespace = account_file("namespace").map_err(Failure::usage)?;
         let ca = account_file("ca.crt").map_err(Failure::usage)?;

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::journal::Position;
+use crate::host;
 use crate::peers::framing::MAX_FRAME_BYTES;
 use crate::peers::snapshot_send::CHUNK_BYTES;
 
@@ -68,7 +69,7 @@ fn write_part(stream: &mpsc::Sender<Bytes>, part: &Part) -> io::Result<()> {
 
     while !rest.is_empty() {
         let chunk = rest.split_to(rest.len().min(CHUNK_BYTES));
-        stream.blocking_send(chunk).map_err(|_closed| interrupted())?;
+        host::block_on(stream.send(chunk)).map_err(|_closed| interrupted())?;
     }
     Ok(())
 }
@@ -90,7 +91,7 @@ impl PartReader {
 
     fn read_bytes(&mut self, count: usize) -> io::Result<BytesMut> {
         while self.buffer.len() < count {
-            self.buffer.extend_from_slice(&self.stream.blocking_recv().ok_or_else(interrupted)?);
+            self.buffer.extend_from_slice(&host::block_on(self.stream.recv()).ok_or_else(interrupted)?);
         }
         Ok(self.buffer.split_to(count))
     }

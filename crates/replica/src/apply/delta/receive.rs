@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use quartermaster_core::domain::cluster::settings::Settings;
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use super::{Header, Part, PartReader, SentRow, room};
 use crate::apply::journal::{self, POSITION_KEY};
 use crate::apply::retention::{self, Cause};
 use crate::apply::verify::Chains;
+use crate::host;
 use crate::node::shared::Shared;
+use crate::peers::snapshot_progress::SnapshotProgress;
 use crate::store::{Retention, StateDb, StoredRow};
 use crate::types::{DeltaBase, SnapshotFiles};
 
@@ -41,7 +42,7 @@ pub(crate) async fn receive(
     stream: mpsc::Receiver<Bytes>,
 ) -> io::Result<SnapshotFiles> {
     // The blocking task owns the directory, so that it is removed even if this future is dropped.
-    let task = tokio::task::spawn_blocking(move || {
+    let task = host::spawn_blocking(move || {
         let mut parts = PartReader { stream, buffer: BytesMut::new() };
         let Part::Header(header) = parts.read()? else { return Err(out_of_order()) };
         let settings = Settings::clone(&shared.published.newest().state.settings);
@@ -49,9 +50,9 @@ pub(crate) async fn receive(
 
         let mut files = SnapshotFiles::temporary(shared.snapshots.fresh_dir(&shared.dirs.received(), "incoming"));
         std::fs::create_dir_all(shared.dirs.received())?;
-        Handle::current().block_on(shared.flusher.snapshot(files.dir.clone())).map_err(io::Error::other)?;
+        host::block_on(shared.flusher.snapshot(files.dir.clone())).map_err(io::Error::other)?;
 
-        extend(&files.dir, &base, &header, &settings, &mut parts)?;
+        extend(&files.dir, &base, &header, &settings, &mut parts, shared.peers.incoming_snapshot())?;
         files.is_verified = true;
         Ok(files)
     });
@@ -69,13 +70,17 @@ fn extend(
     header: &Header,
     settings: &Settings,
     parts: &mut PartReader,
+    progress: &SnapshotProgress,
 ) -> io::Result<()> {
+    let records = header.position.seq.saturating_sub(base.heads.seq);
+    tracing::info!(records, bytes_on_disk = header.bytes, "receiving an incremental snapshot");
     let db = StateDb::open(dir)?;
     let mut chains = Chains::resume(base.heads, base.rules, header.dropped);
 
     let mut part = parts.read()?;
     while let Part::Rows(rows) = part {
         append(&db, &mut chains, rows)?;
+        progress.set_share(chains.seq().saturating_sub(base.heads.seq), records);
         part = parts.read()?;
     }
     if chains.seq() != header.position.seq {
@@ -113,7 +118,9 @@ fn append(db: &StateDb, chains: &mut Chains, rows: Vec<SentRow>) -> io::Result<(
     let mut records = Vec::with_capacity(rows.len());
     for SentRow { seq, is_audit, bytes } in rows {
         let retention = if is_audit { Retention::Audit } else { Retention::Bulk };
-        let record = journal::stored(StoredRow { seq, retention, bytes: bytes.into() }).map_err(io::Error::other)?;
+        let mut record =
+            journal::stored(StoredRow { seq, retention, bytes: bytes.into() }).map_err(io::Error::other)?;
+        record.follows = chains.heads_before(seq);
         if let Err(error) = chains.take(&record) {
             return Err(io::Error::other(format!("the records do not continue this node's journal: {error}")));
         }
@@ -121,4 +128,28 @@ fn append(db: &StateDb, chains: &mut Chains, rows: Vec<SentRow>) -> io::Result<(
     }
 
     Ok(db.append(records.iter().map(journal::row), &[])?)
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::state::Heads;
+
+    use super::*;
+    use crate::tests::mixed_records::{blocks, history, write};
+
+    #[test]
+    fn old_and_new_records_are_stored_as_the_sender_stores_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let sender = StateDb::create(&dir.path().join("sender")).unwrap();
+        write(&sender, &history().journal);
+        let rows = sender.range(0, usize::MAX, usize::MAX).unwrap().into_iter().map(|row| SentRow {
+            seq: row.seq,
+            is_audit: row.retention == Retention::Audit,
+            bytes: row.bytes.into(),
+        });
+
+        let receiver = StateDb::create(&dir.path().join("receiver")).unwrap();
+        append(&receiver, &mut Chains::resume(Heads::default(), 0, 0), rows.collect()).unwrap();
+        assert_eq!(blocks(&receiver), blocks(&sender));
+    }
 }

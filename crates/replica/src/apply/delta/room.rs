@@ -11,9 +11,9 @@ use crate::apply::drop_pause::DropPause;
 use crate::apply::retention::{self, Cause};
 use crate::apply::{kept_checkpoints, room};
 use crate::node::shared::Shared;
-use crate::peers::messages::Disk;
 use crate::peers::snapshot_send::check_space;
 use crate::store::{StateDb, StoreError, bytes_held_by};
+use crate::types::Disk;
 
 /// Fails unless the disk has room for a snapshot of this size.
 pub(crate) fn check_room(shared: &Shared, bytes: u64) -> io::Result<()> {

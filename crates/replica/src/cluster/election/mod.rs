@@ -1,6 +1,6 @@
 //! Heartbeats, election timeouts and leases.
 //!
-//! openraft derives all of these from three fixed timeouts, and discards responses that arrive later. Timeouts short
+//! openraft derives all of these from three fixed timeouts, which also limit the time for a response. Timeouts short
 //! enough to detect a dead leader quickly would stall a cluster with distant nodes or slow disks. openraft is therefore
 //! configured with generous timeouts, and this module tells it when to send heartbeats and when to campaign. Safety
 //! does not depend on these timers: openraft still decides every vote by term and log position.
@@ -16,12 +16,15 @@ use openraft::{Instant as _, RaftState, ServerState};
 use state::{ElectionState, Role, TURN};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+use super::history::may_elect;
 use super::timing::Delays;
+use crate::host;
 use crate::log::LogHandle;
 use crate::node::health::commits;
+use crate::node::report;
 use crate::node::shared::{Raft, Shared};
-use crate::peers::messages::{TransferRequest, VoteRequest, VoteResponse};
-use crate::types::{NodeHealth, TypeConfig};
+use crate::peers::messages::{VoteRequest, VoteResponse};
+use crate::types::{TypeConfig, undocumented};
 
 /// The error returned once openraft has stopped.
 type Ended = Fatal<TypeConfig>;
@@ -49,6 +52,12 @@ pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
     acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || shared.commits.overdue().is_some_and(is_recent))
 }
 
+/// Waits until a new leader has its first response from a majority. Writes often arrive a moment before that.
+pub(crate) async fn wait_for_first_response(shared: &Shared, raft: &Raft) {
+    let mut metrics = raft.metrics();
+    while acknowledged_ago(shared, raft).is_none() && metrics.changed().await.is_ok() {}
+}
+
 /// Returns the age of the newest message that a majority has acknowledged, or `None` if there is none yet.
 fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
     let metrics = raft.metrics();
@@ -62,21 +71,16 @@ fn acknowledged_ago(shared: &Shared, raft: &Raft) -> Option<Duration> {
 /// Returns true if a stalled commit can still succeed: this leader's disk works, and a majority of voters have working
 /// disks and have responded within the given time.
 fn can_commit(shared: &Shared, within: Duration) -> bool {
-    let syncs = |health: NodeHealth| health.disk_hangs().is_none();
     // A healthy follower may be waiting for a snapshot, which a leader with a hanging disk cannot make.
-    if !syncs(NodeHealth::own(shared)) {
+    if report::own(shared).disk_hangs().is_some() {
         return false;
     }
     let works = |node: u64| {
-        let last = shared.peer_statuses.get(node);
-        node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.health.is_none_or(syncs))
+        let last = shared.peer_reports.get(node);
+        node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.report.disk_hangs().is_none())
     };
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
     voters.iter().filter(|&&node| works(node)).count() * 2 > voters.len()
-}
-
-fn random() -> u64 {
-    uuid::Uuid::new_v4().as_u64_pair().1
 }
 
 impl Elections<'_> {
@@ -91,7 +95,7 @@ impl Elections<'_> {
         let mut leadership = self.shared.leadership.subscribe();
         loop {
             let leads = leadership.borrow_and_update().leader == Some(node);
-            tokio::select! {
+            host::select! {
                 _ = leadership.changed() => {}
                 ended = self.send_heartbeats(), if leads => return ended,
                 ended = self.campaign_after_silence(), if !leads => return ended,
@@ -127,26 +131,26 @@ impl Elections<'_> {
     /// returning from a partition cannot depose a healthy leader. openraft ignores a learner's campaign.
     async fn campaign_after_silence(self) -> Result<(), Ended> {
         let timing = self.shared.timing;
-        let mut picked = random();
+        let mut picked = host::random();
         loop {
             let state = self.state().await?;
             let left = state.until_campaign(picked);
             let vote = state.vote;
             if !left.is_zero() {
-                tokio::select! {
+                host::select! {
                     () = sleep(left) => {}
                     () = self.shared.peers.wait_until_gone(vote.leader_id.node_id), if state.role == Role::Follower => {}
                 }
                 continue;
             }
             if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
-                // End openraft's own, longer lease. A transfer from the leader to itself does that without electing
-                // anyone.
-                let release = TransferRequest::new(vote, vote.leader_id.node_id, None);
-                crate::ignore(self.raft.handle_transfer_leader(release).await?);
+                // openraft's own lease is longer, and also begins anew after a restart.
+                undocumented::end_lease(self.raft, vote).await?;
             }
-            self.raft.trigger().elect(true).await?;
-            picked = random();
+            if may_elect(self.shared, state.last_log) {
+                self.raft.trigger().elect(true).await?;
+            }
+            picked = host::random();
             let pause = match state.role {
                 // The other nodes may notice the leader's exit slightly later, so retry soon.
                 Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + state.delays.election(),
@@ -159,20 +163,20 @@ impl Elections<'_> {
     /// Handles a pre-vote request: reports whether the candidate would get this node's vote.
     pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
         let state = self.state().await?;
-        Ok(VoteResponse::new(state.vote, state.last_log, state.would_vote_for(&request)))
+        let is_granted = state.would_vote_for(&request) && may_elect(self.shared, request.last_log_id);
+        Ok(VoteResponse::new(state.vote, state.last_log, is_granted))
     }
 
     /// Handles a vote request.
     pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
-        if !request.leadership_transfer {
-            let state = self.state().await?;
-            if state.has_leader() {
-                return Ok(VoteResponse::new(state.vote, state.last_log, false));
-            }
+        let VoteRequest { vote, last_log_id, leadership_transfer } = request;
+        let state = self.state().await?;
+        if !may_elect(self.shared, last_log_id) || (state.has_leader() && !leadership_transfer) {
+            return Ok(VoteResponse::new(state.vote, state.last_log, false));
         }
-        // The lease was checked above. The flag only makes openraft skip its own lease check.
-        let answer = self.raft.vote(VoteRequest { leadership_transfer: true, ..request }).await;
-        answer.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))
+
+        let request = openraft::raft::VoteRequest::new(vote, last_log_id);
+        undocumented::vote_despite_lease(self.raft, state.vote, request).await
     }
 
     fn delays(self) -> Delays {
@@ -189,7 +193,8 @@ impl Elections<'_> {
 
     async fn state(self) -> Result<ElectionState, Ended> {
         let read = |state: &RaftState<TypeConfig>| {
-            (*state.vote_ref(), state.log_ids.last().copied(), state.vote_last_modified(), state.server_state)
+            let heard = state.last_leader_contact().or(state.vote_last_modified());
+            (*state.vote_ref(), state.log_ids.last().copied(), heard, state.server_state)
         };
         let (vote, last_log, heard, server_state) = self.raft.with_raft_state(read).await?;
         let role = match server_state {

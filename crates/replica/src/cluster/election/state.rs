@@ -97,7 +97,7 @@ mod tests {
     }
 
     fn candidate() -> VoteRequest {
-        VoteRequest::new(Vote::new(6, 3), Some(LAST))
+        VoteRequest { vote: Vote::new(6, 3), last_log_id: Some(LAST), leadership_transfer: false }
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn a_shorter_log_or_an_older_term_gets_no_pre_vote() {
         let voter = near(Role::Undecided, 9_000);
-        assert!(!voter.would_vote_for(&VoteRequest::new(Vote::new(6, 3), Some(LogId { index: 8, ..LAST }))));
-        assert!(!voter.would_vote_for(&VoteRequest::new(Vote::new(4, 3), Some(LAST))));
+        assert!(!voter.would_vote_for(&VoteRequest { last_log_id: Some(LogId { index: 8, ..LAST }), ..candidate() }));
+        assert!(!voter.would_vote_for(&VoteRequest { vote: Vote::new(4, 3), ..candidate() }));
     }
 }

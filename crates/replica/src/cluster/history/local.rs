@@ -1,7 +1,7 @@
 //! Describes this node's data to the peer transport, and compares it with that of a peer.
 
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::WatchReceiver as _;
@@ -9,28 +9,22 @@ use openraft::base::BoxFuture;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::rules::Rules;
 
-use crate::PageBack;
 use crate::log::WeakLog;
 use crate::node::shared::Shared;
 use crate::peers::history::{Applied, History, LocalData, Summary, index};
 use crate::types::TypeConfig;
+use crate::{PageBack, host};
 
 /// The data of a running replica. The references are weak, because [`Shared`] owns this value.
 pub(super) struct Data {
     pub shared: Weak<Shared>,
     pub log: WeakLog,
     pub run: u64,
-    pub bootstrap: OnceLock<Hash>,
 }
 
 impl LocalData for Data {
     fn history(&self) -> History {
         let Some(shared) = self.shared.upgrade() else { return History::default() };
-        if self.bootstrap.get().is_none()
-            && let Some(mark) = bootstrap_mark(&shared)
-        {
-            self.bootstrap.get_or_init(|| mark);
-        }
 
         // Use the metrics, because openraft does not respond while it saves a vote. They are empty right after startup.
         let newest = shared.raft().map(|raft| Arc::clone(&raft.server_metrics().borrow_watched().membership_config));
@@ -38,7 +32,7 @@ impl LocalData for Data {
         let newest = newest.filter(|newest| newest.log_id() >= applied.log_id()).unwrap_or(applied);
 
         let has_entries = self.log.end().is_some_and(|end| end.last.is_some());
-        history(&shared, has_entries, self.bootstrap.get().copied(), &newest)
+        history(&shared, has_entries, &newest)
     }
 
     fn requires_summaries(&self) -> bool {
@@ -51,10 +45,15 @@ impl LocalData for Data {
             let applied = applied(&shared);
             let end = self.log.end()?;
             let leads = end.elected == Some(shared.node);
-            let run = match end.vote {
+            let mut run = match end.vote {
                 Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
                 Some(_) | None => self.run,
             };
+            if let Some(snapshot) = shared.snapshots.installed()
+                && Some(snapshot) <= index(applied.log)
+            {
+                run ^= snapshot.rotate_left(u32::BITS);
+            }
 
             let mut own = Summary {
                 run,
@@ -95,7 +94,7 @@ pub(super) async fn read_journal<T: Send + 'static>(
 ) -> Option<T> {
     let turn = Arc::clone(&shared.history_reads).lock_owned().await;
     let shared = Arc::clone(shared);
-    let task = tokio::task::spawn_blocking(move || {
+    let task = host::spawn_blocking(move || {
         let _turn = turn;
         read(&shared)
     });
@@ -153,20 +152,8 @@ pub(super) fn includes(shared: &Shared, log: &WeakLog, own: &Applied, theirs: &A
     if record.is_some_and(|record| record.digest == digest) { None } else { Some(false) }
 }
 
-pub(super) fn bootstrap_mark(shared: &Shared) -> Option<Hash> {
-    if shared.published.newest().state.heads.seq == 0 {
-        return None;
-    }
-    shared.journal.get(1).ok().flatten().map(|first| first.digest)
-}
-
 /// `newest` is the last membership in the log, committed or not.
-pub(super) fn history(
-    shared: &Shared,
-    has_entries: bool,
-    bootstrap: Option<Hash>,
-    newest: &StoredMembershipOf<TypeConfig>,
-) -> History {
+pub(super) fn history(shared: &Shared, has_entries: bool, newest: &StoredMembershipOf<TypeConfig>) -> History {
     let published = shared.published.newest();
     let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
     // After a crash, a node's applied position may be lower than before. However, a final configuration with several
@@ -174,7 +161,7 @@ pub(super) fn history(
     // yet.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
-        bootstrap,
+        bootstrap: shared.journal.first_digest(),
         has_log: has_entries || published.log.is_some(),
         is_strict: published.state.rules.requires_founding_mark(),
         voters: newest.voter_ids().collect(),

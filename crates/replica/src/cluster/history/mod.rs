@@ -7,9 +7,10 @@ pub(crate) mod poll;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use local::{bootstrap_mark, history};
+use local::history;
 use quartermaster_system::durable;
 
 use crate::log::LogHandle;
@@ -22,7 +23,7 @@ use crate::types::Phase;
 
 /// Supplies this node's data to the peer transport. `run` identifies this process.
 pub(crate) fn announce(shared: &Arc<Shared>, log: &LogHandle, run: u64) {
-    let data = local::Data { shared: Arc::downgrade(shared), log: log.downgrade(), run, bootstrap: OnceLock::new() };
+    let data = local::Data { shared: Arc::downgrade(shared), log: log.downgrade(), run };
     shared.peers.history().set_data(data);
 }
 
@@ -31,6 +32,20 @@ pub(crate) async fn includes(shared: &Arc<Shared>, log: &LogHandle, theirs: Appl
     let own = local::applied(shared);
     let log = log.downgrade();
     local::read_journal(shared, move |shared| local::includes(shared, &log, &own, &theirs)).await == Some(Some(true))
+}
+
+/// Returns false if this node must not help to elect a candidate, even itself, whose log ends at `last_log`.
+///
+/// A candidate that lacks an entry which another voter has applied can only win with the vote of a rolled-back disk. A
+/// node cannot rule out that it has such a disk until it has caught up once. It is not stopped, because lacking the entry
+/// proves nothing: even the leader that wrote it may have lost power before its own sync.
+pub(crate) fn may_elect(shared: &Shared, last_log: Option<LogId>) -> bool {
+    if shared.has_served.load(Ordering::Relaxed) {
+        return true;
+    }
+
+    let membership = Arc::clone(&shared.published.newest().membership);
+    membership.voter_ids().all(|voter| shared.peers.history().applied_by(voter) <= last_log)
 }
 
 /// Returns false, and suspends the leader, if one of its entries contradicts what this node has applied. openraft would
@@ -65,9 +80,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
         // node.
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         let Ok(newest) = newest else { return };
-        let Some(conflict) =
-            history(&shared, log.last().is_some(), bootstrap_mark(&shared), &newest).has_lost(shared.node, &theirs)
-        else {
+        let Some(conflict) = history(&shared, log.last().is_some(), &newest).has_lost(shared.node, &theirs) else {
             continue;
         };
         return stop_for_lost_data(&shared, peer, &conflict.to_string());
@@ -85,7 +98,7 @@ fn stop_for_majority(shared: &Shared, majority: &BTreeSet<u64>) {
     let reason = format!(
         "a majority of the voters (nodes {}) agree on a history that differs from the one in {}, which ends at record \
          {}. If their disks were rolled back, this may be the only copy of acknowledged writes: keep it, and see \
-         \"Conflicting histories\" in docs/operations.md",
+         \"Conflicting histories\" in docs/operate/rollback.md",
         nodes.join(", "),
         shared.dirs.root.display(),
         local::applied(shared).seq,

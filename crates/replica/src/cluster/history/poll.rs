@@ -25,12 +25,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let Some(majority) = opposing_majority(&shared, &summaries).await else { continue };
 
         // Tell all of them, so that their `status` shows the conflict instead of a node that is merely down.
-        let check = shared.peers.history();
-        for &node in &majority {
-            if let Some(own) = check.summary(node, None).await {
-                check.mark_diverged(node, &own, &summaries[&node]);
-            }
-        }
+        shared.peers.history().mark_outvoted(majority.iter().map(|node| (*node, summaries[node].run)).collect());
         compare_with_peers(&shared).await;
 
         return super::stop_for_majority(&shared, &majority);
@@ -52,7 +47,7 @@ async fn compare(shared: &Arc<Shared>, node: u64) -> Option<Summary> {
 
     let reply = shared.peers.call(node, PeerCall::Compare(Box::new(own)), deadline).await;
     if let Ok(PeerReply::Compared(theirs)) = reply {
-        check.compare(node, &theirs).await;
+        check.finish_comparison(node, &theirs).await;
         return Some(*theirs);
     }
 
@@ -72,7 +67,7 @@ async fn compare_with_old_version(shared: &Arc<Shared>, node: u64, deadline: Ins
         return;
     }
 
-    let Some(status) = shared.peer_statuses.get(node).map(|last| last.status) else { return };
+    let Some(status) = shared.peer_reports.get(node).map(|last| last.report.status) else { return };
     let record = local::read_journal(shared, move |shared| shared.journal.get(status.applied_seq)).await;
     if matches!(record, Some(Ok(Some(record))) if record.digest != status.digest) {
         check.suspend(node, Conflict::Diverged);
@@ -96,7 +91,9 @@ async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) 
             let reply = shared.peers.call(node, call, Instant::now() + TIMEOUT).await;
 
             let is_opposed = reply == Ok(PeerReply::Includes(true))
-                && (check.has_diverged(node) || summary.sides_with(opponent, &own));
+                && (check.has_diverged(node)
+                    || summary.sides_with(opponent, &own)
+                    || summary.has_followed(opponent, &own));
             is_opposed.then_some(node)
         });
         let side: BTreeSet<u64> = join_all(requests).await.into_iter().flatten().collect();

@@ -74,9 +74,9 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
         }
         let is_pending = log.last().is_some_and(|last| last.index > index);
         let is_idle = moved.elapsed() >= PROBE_INTERVAL;
-        // A leader running 0.2 or earlier neither reports its health nor probes.
+        // A leader running 0.2 or earlier does not probe, and does not report whether it takes writes.
         let leader = shared.leadership.borrow().leader;
-        let probes = |leader| leader == shared.node || shared.peer_statuses.health(leader).is_some();
+        let probes = |leader| leader == shared.node || shared.peer_reports.current(leader).takes_writes.is_some();
         let is_due = is_pending || (is_idle && leader.is_some_and(probes));
         {
             let mut waiting = shared.commits.lock();

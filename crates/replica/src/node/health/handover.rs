@@ -8,9 +8,10 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::commits;
+use crate::cluster::successor::{self, Reason};
 use crate::ignore;
+use crate::node::report;
 use crate::node::shared::{Raft, Shared};
-use crate::types::NodeHealth;
 
 /// Interval at which the leader checks its health.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +27,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
     loop {
         sleep(POLL_INTERVAL).await;
         quiet += POLL_INTERVAL;
-        let Some((successor, reason)) = successor(&shared, &raft).await else { continue };
+        let Some((successor, reason)) = plan(&shared, &raft).await else { continue };
         tracing::warn!(successor, "{reason}; transferring leadership");
         ignore(timeout(FIRST_PAUSE, raft.trigger().transfer_leader(successor)).await);
         pause = if std::mem::take(&mut quiet) >= MAX_PAUSE { FIRST_PAUSE } else { pause };
@@ -35,26 +36,20 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
     }
 }
 
-/// Returns the reason why a node should not be the leader, if any.
-fn fault(health: &NodeHealth) -> Option<&'static str> {
-    let hangs = health.disk_hangs().map(|_| "this node's disk is unresponsive");
-    hangs.or((!health.damaged_files.is_empty()).then_some("this node has damaged files"))
+/// Returns the reason why this node should not be the leader, if any.
+fn fault(shared: &Shared) -> Option<&'static str> {
+    let own = report::own(shared);
+    let hangs = own.disk_hangs().map(|_| "this node's disk is unresponsive");
+    hangs.or((!own.damaged_files.is_empty()).then_some("this node has damaged files"))
 }
 
 /// Returns the voter that should replace this node as the leader, and the reason.
-async fn successor(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> {
-    let reason = shared.leads().then(|| fault(&NodeHealth::own(shared)))??;
+async fn plan(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> {
+    let reason = shared.leads().then(|| fault(shared))??;
     let voters: BTreeSet<u64> = shared.published.newest().membership.voter_ids().collect();
-    // A node that does not report its health is assumed to be healthy.
-    let is_fit = |node: u64| {
-        let health = shared.peer_statuses.health(node);
-        node != shared.node
-            && health.is_none_or(|health| fault(&health).is_none() && health.reaches_majority(node, &voters))
-    };
-    let fit: BTreeSet<u64> = voters.iter().copied().filter(|&node| is_fit(node)).collect();
-    if fit.is_empty() {
-        return None;
-    }
+
+    // Write no probe if no voter would be suitable even with an up-to-date log.
+    successor::choose(shared, raft, Reason::Faulty, &voters)?;
 
     // An election needs a majority of nodes with working disks.
     let choose = |synced: &BTreeSet<u64>| {
@@ -62,10 +57,10 @@ async fn successor(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> 
         if !has_majority {
             return None;
         }
-        fit.intersection(synced).next().copied()
+        successor::choose(shared, raft, Reason::Faulty, synced)
     };
     let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
 
     // The disk may have recovered in the meantime.
-    fault(&NodeHealth::own(shared)).map(|_| (successor, reason))
+    fault(shared).map(|_| (successor, reason))
 }

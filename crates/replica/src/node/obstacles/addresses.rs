@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quartermaster_dns::{Problem, host_name, resolver};
 use quartermaster_system::durable;
 use tokio::time::{Instant, sleep};
 
+use crate::host;
 use crate::node::shared::Shared;
 use crate::types::LookupProblem;
 
@@ -58,19 +60,19 @@ pub(crate) fn problems(shared: &Shared) -> Vec<LookupProblem> {
 }
 
 /// Resolves the peers' names, logs problems, and saves the addresses, until the task is aborted.
-pub(crate) async fn watch(shared: &Shared) {
+pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut refreshed = Instant::now();
     let mut logged = Vec::new();
     let mut saved = Addresses::new();
     loop {
         sleep(POLL_INTERVAL).await;
-        let hosts = hosts(shared);
+        let hosts = hosts(&shared);
         let is_due = refreshed.elapsed() >= REFRESH_INTERVAL;
         if is_due {
             refreshed = Instant::now();
             hosts.iter().for_each(|host| resolver().refresh(host));
         }
-        let problems = problems(shared);
+        let problems = problems(&shared);
         log_changes(&logged, &problems, &hosts);
         logged = problems;
 
@@ -86,7 +88,7 @@ pub(crate) async fn watch(shared: &Shared) {
         if known != saved && shared.phase.borrow().serves() {
             let dir = shared.dirs.root.clone();
             let addresses = known.clone();
-            let written = tokio::task::spawn_blocking(move || save(&dir, &addresses)).await;
+            let written = host::spawn_blocking(move || save(&dir, &addresses)).await;
             match written.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 Ok(()) => saved = known,
                 Err(error) => {

@@ -1,6 +1,7 @@
 //! Detects when this node has a leader but cannot get writes committed, because the leader's queue or the local journal
 //! tail is full. Such a node is busy: it reports that it is not ready and rejects writes immediately.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -27,13 +28,13 @@ impl Busy {
 
 /// Keeps [`Shared::busy`] up to date until the task is aborted. It does not rely on client writes, because a node that
 /// is not ready receives none.
-pub(crate) async fn watch(shared: &Shared) {
+pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut refused = 0_u32;
     let mut committed = 0;
     loop {
         sleep(CHECK_INTERVAL).await;
         let before = std::mem::replace(&mut committed, shared.counters.committed.load(Ordering::Relaxed));
-        let is_stuck = committed == before && would_be_refused(shared).await;
+        let is_stuck = committed == before && would_be_refused(&shared).await;
         refused = if is_stuck { refused.saturating_add(1) } else { 0 };
         let is_busy = refused >= REFUSED_CHECKS;
         match (shared.busy.0.swap(is_busy, Ordering::Relaxed), is_busy) {
@@ -61,7 +62,6 @@ async fn would_be_refused(shared: &Shared) -> bool {
 mod tests {
     use crate::Unavailable;
     use crate::tests::fixture::{Fixture, usage, wait_until};
-    use crate::tests::health::health;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn followers_whose_leader_has_no_room_say_busy_and_recover_without_writes() {
@@ -70,12 +70,14 @@ mod tests {
         let [leader, follower, _] = &nodes;
         let seen_as_busy = |id| {
             let member = leader.replica.status().members.into_iter().find(|member| member.id == id);
-            member.is_some_and(|member| member.obstacles.is_busy)
+            member.is_some_and(|member| member.report.is_busy)
         };
 
         let taken = leader.cluster.parts().proposals.take_all_places();
-        wait_until("the leader hears of it", || seen_as_busy(2) && seen_as_busy(3) && !health(leader, 2).takes_writes)
-            .await;
+        wait_until("the leader hears of it", || {
+            seen_as_busy(2) && seen_as_busy(3) && leader.report_of(2).takes_writes == Some(false)
+        })
+        .await;
         assert!(follower.replica.status().is_busy && !leader.replica.status().is_busy);
         assert_eq!(follower.report("s1", 1, 10).await.err(), Some(Unavailable::Busy));
         leader.insist(usage("s1", 1, 7)).await.unwrap();

@@ -27,7 +27,7 @@ impl Overload {
         times.seen = Some(Instant::now());
         if !is_recent(times.logged) {
             times.logged = times.seen;
-            tracing::warn!("this node is overloaded: {effect}; see \"Overload\" in docs/sizing.md");
+            tracing::warn!("this node is overloaded: {effect}; see \"Overload\" in docs/reference/capacity.md");
         }
     }
 

@@ -6,7 +6,8 @@
 //!
 //! - If it is clear which node has lost data, that node stops, and the connection is closed.
 //! - If the nodes have applied different entries, either may be wrong. They exchange no more Raft messages, but keep
-//!   comparing, so that `cluster::history` can find out which side has a majority.
+//!   comparing, so that `cluster::history` can find out which side has a majority. Each comparison replaces the previous
+//!   verdict, because a snapshot can remove a difference in entries that hold no writes.
 
 mod founding;
 mod summary;
@@ -15,17 +16,18 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub(crate) use founding::History;
 use openraft::base::BoxFuture;
 pub(crate) use summary::index;
 pub use summary::{Applied, Summary};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::client::lock;
 use super::framing::{Link, LinkError};
-use super::messages::{Acknowledged, WIRE_FORMAT};
+use super::messages::{Acknowledged, LogId, WIRE_FORMAT};
 
 /// The oldest message set that contains [`History`].
 const HISTORY_MESSAGES: u8 = 4;
@@ -35,6 +37,8 @@ pub(crate) const SUMMARY_MESSAGES: u8 = 5;
 const SUSPEND_FOR: Duration = Duration::from_secs(3);
 /// How long a suspended peer is listed. This leaves time to find the conflict again after the suspension.
 const REPORT_SUSPENDED_FOR: Duration = Duration::from_secs(5);
+/// How long a peer's applied position counts. This spans two comparisons, even if they wait for a peer that is down.
+const REMEMBER_APPLIED_FOR: Duration = Duration::from_secs(5);
 /// The maximum number of rejected peers that are remembered.
 const MAX_REJECTED: usize = 64;
 /// How long a rejected non-member remains listed in the status after its last connection attempt.
@@ -93,8 +97,8 @@ struct Verdict {
 enum Scope {
     /// The connection that was rejected. It may have come from a clone of a healthy member.
     Connection,
-    /// The time until either node's [`Summary::run`] changes.
-    Runs { own: u64, theirs: u64 },
+    /// The time until both nodes have compared their data again, and neither has found a difference.
+    Comparison,
     /// The next [`SUSPEND_FOR`]. Older versions do not identify their process.
     Suspension,
 }
@@ -113,6 +117,10 @@ pub(super) struct Greeting {
 pub(crate) struct HistoryCheck {
     data: OnceLock<Box<dyn LocalData>>,
     verdicts: Mutex<BTreeMap<u64, Verdict>>,
+    /// The last entry that each peer has recently reported as applied, and the time of that report.
+    applied: Mutex<BTreeMap<u64, (Option<LogId>, Instant)>>,
+    /// The [`Summary::run`] of each node in the majority that has outvoted this node, which is about to stop.
+    outvoted_by: OnceLock<BTreeMap<u64, u64>>,
     /// The last peer whose [`History`] suggested that this node has lost data.
     evidence: watch::Sender<Option<(u64, History)>>,
 }
@@ -138,7 +146,7 @@ impl HistoryCheck {
         let mut verdicts = lock(&self.verdicts);
         verdicts.retain(|&node, verdict| match verdict.scope {
             Scope::Suspension => verdict.at.elapsed() < REPORT_SUSPENDED_FOR,
-            Scope::Connection | Scope::Runs { .. } => is_member(node) || verdict.at.elapsed() < REPORT_STRANGER_FOR,
+            Scope::Connection | Scope::Comparison => is_member(node) || verdict.at.elapsed() < REPORT_STRANGER_FOR,
         });
         verdicts.iter().map(|(&node, verdict)| (node, verdict.conflict)).collect()
     }
@@ -149,26 +157,34 @@ impl HistoryCheck {
         match verdict.scope {
             Scope::Connection => Ok(()),
             Scope::Suspension if verdict.at.elapsed() >= SUSPEND_FOR => Ok(()),
-            Scope::Runs { .. } | Scope::Suspension => Err(LinkError::Conflict(verdict.conflict)),
+            Scope::Comparison | Scope::Suspension => Err(LinkError::Conflict(verdict.conflict)),
         }
     }
 
     /// Returns true if a comparison of summaries has shown that `peer` has another history.
     pub(crate) fn has_diverged(&self, peer: u64) -> bool {
-        lock(&self.verdicts).get(&peer).is_some_and(|verdict| matches!(verdict.scope, Scope::Runs { .. }))
+        lock(&self.verdicts).get(&peer).is_some_and(|verdict| verdict.scope == Scope::Comparison)
     }
 
-    /// Returns the run of `peer` that is known to conflict with this node's run `own_run`.
-    fn diverged_run(&self, peer: u64, own_run: u64) -> Option<u64> {
-        match lock(&self.verdicts).get(&peer)?.scope {
-            Scope::Runs { own, theirs } if own == own_run => Some(theirs),
-            Scope::Runs { .. } | Scope::Connection | Scope::Suspension => None,
-        }
+    /// Returns the last entry that `peer` has applied, unless the peer has gone silent or has another history.
+    pub(crate) fn applied_by(&self, peer: u64) -> Option<LogId> {
+        let (entry, at) = lock(&self.applied).get(&peer).copied()?;
+        if at.elapsed() < REMEMBER_APPLIED_FOR && !self.has_diverged(peer) { entry } else { None }
     }
 
-    /// Records that `peer` has another history.
-    pub(crate) fn mark_diverged(&self, peer: u64, own: &Summary, theirs: &Summary) {
-        self.record(peer, Conflict::Diverged, Scope::Runs { own: own.run, theirs: theirs.run });
+    fn remember_applied(&self, peer: u64, entry: Option<LogId>) {
+        let mut applied = lock(&self.applied);
+        applied.retain(|_, (_, at)| at.elapsed() < REMEMBER_APPLIED_FOR);
+        applied.insert(peer, (entry, Instant::now()));
+    }
+
+    /// Reports a conflict to these runs of the peers from now on, because some of them cannot see it themselves.
+    pub(crate) fn mark_outvoted(&self, runs: BTreeMap<u64, u64>) {
+        self.outvoted_by.get_or_init(|| runs);
+    }
+
+    fn opposing_run(&self, peer: u64) -> Option<u64> {
+        self.outvoted_by.get()?.get(&peer).copied()
     }
 
     /// Stops exchanging Raft messages with `peer` for a few seconds, after a conflict was found without a summary.
@@ -181,22 +197,31 @@ impl HistoryCheck {
     /// Returns this node's summary for `peer`.
     pub(crate) async fn summary(&self, peer: u64, acknowledged: Option<Acknowledged>) -> Option<Summary> {
         let own = self.data.get()?.summarize(None).await?;
-        Some(Summary { acknowledged, diverged_from: self.diverged_run(peer, own.run), ..own })
+        Some(Summary { acknowledged, diverged_from: self.opposing_run(peer), ..own })
     }
 
     /// Compares a peer's summary with this node's data, and returns the summary to respond with.
     pub(crate) async fn compare(&self, peer: u64, theirs: &Summary) -> Option<Summary> {
         let mut own = self.data.get()?.summarize(Some(theirs.clone())).await?;
+        self.remember_applied(peer, theirs.applied.log);
 
-        // Applied entries are never replaced, so two runs that have diverged never agree again.
-        if theirs.diverged_from == Some(own.run) || self.diverged_run(peer, own.run) == Some(theirs.run) {
-            own.diverged_from = Some(theirs.run);
-        }
+        // The response has only this node's own finding. If it repeated the peer's, the verdict would never end.
+        own.diverged_from = own.diverged_from.or(self.opposing_run(peer));
 
-        if own.diverged_from.is_some() {
-            self.mark_diverged(peer, &own, theirs);
-        } else {
+        if own.conflicts_with(theirs) {
+            self.record(peer, Conflict::Diverged, Scope::Comparison);
+        } else if !self.has_diverged(peer) {
             lock(&self.verdicts).remove(&peer);
+        }
+        Some(own)
+    }
+
+    /// Like [`HistoryCheck::compare`], for a peer's response to this node's summary. Often only one side can see a
+    /// difference, so only a response can show that there is none.
+    pub(crate) async fn finish_comparison(&self, peer: u64, theirs: &Summary) -> Option<Summary> {
+        let own = self.compare(peer, theirs).await?;
+        if !own.conflicts_with(theirs) && lock(&self.verdicts).remove(&peer).is_some() {
+            tracing::warn!("accepted node {peer} again: its history no longer differs from this node's");
         }
         Some(own)
     }
@@ -263,7 +288,7 @@ impl HistoryCheck {
         }
 
         let Some(theirs) = link.reader.expect::<Option<Summary>>().await? else { return Ok(()) };
-        let own = self.compare(peer, &theirs).await;
+        let own = self.finish_comparison(peer, &theirs).await;
         self.check_logs(greeting, own.as_ref(), &theirs)
     }
 

@@ -45,9 +45,8 @@ pub(crate) fn index(log: Option<LogId>) -> Option<u64> {
 /// A node's description of its data for one peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
-    /// A random number that identifies the sender's process and, while it leads, its term. A verdict applies to one run:
-    /// the next process may have another disk, and a leader that lacks a peer's entries is merely behind if it is deposed
-    /// before it applies any of its own.
+    /// A random number that identifies the sender's process, its last snapshot and, while it leads, its term. Each of
+    /// these can end a conflict, and version 0.5 keeps its verdict until this number changes.
     pub run: u64,
     pub applied: Applied,
     /// The sender's vote, which was read after `applied`.
@@ -67,6 +66,11 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// Returns true if either of the two nodes has found that their histories differ.
+    pub(super) fn conflicts_with(&self, theirs: &Summary) -> bool {
+        self.diverged_from.is_some() || theirs.diverged_from == Some(self.run)
+    }
+
     /// Returns true if the node lacks an entry that it had acknowledged before this summary was taken.
     pub(crate) fn has_lost(&self, acknowledged: &Acknowledged) -> bool {
         // A majority has already continued with this data, and a single returning peer must not stop that majority.
@@ -88,6 +92,13 @@ impl Summary {
     pub(crate) fn sides_with(&self, opponent: &Summary, applied: &Applied) -> bool {
         let end = index(self.last_log);
         self.vote == opponent.vote && end <= index(opponent.last_log) && end < index(applied.log)
+    }
+
+    /// Returns true if this node has applied entries of the leader `opponent`, who is past what a third node has
+    /// `applied`. This node then shares any conflict between those two, even if it has purged the entries that show it.
+    pub(crate) fn has_followed(&self, opponent: &Summary, applied: &Applied) -> bool {
+        let author = |summary: &Summary| summary.applied.log.map(|log| log.leader_id);
+        opponent.leads && author(self) == author(opponent) && index(opponent.applied.log) >= index(applied.log)
     }
 
     /// Returns true if Raft guarantees that this node's log holds everything that the other node had applied earlier.
@@ -134,6 +145,17 @@ mod tests {
         assert!(node(2, 8).sides_with(&node(2, 8), &own));
         assert!(!node(2, 10).sides_with(&node(2, 20), &own), "it may have all of this node's entries");
         assert!(!node(1, 8).sides_with(&node(2, 20), &own), "it follows another leader");
+    }
+
+    #[test]
+    fn a_follower_shares_the_conflict_of_a_leader_that_has_applied_past_it() {
+        let node = |term, index, leads| Summary { applied: applied(term, index, 5, 1), leads, ..Summary::default() };
+        let own = applied(2, 10, 5, 1);
+
+        assert!(node(3, 12, false).has_followed(&node(3, 12, true), &own));
+        assert!(!node(3, 12, false).has_followed(&node(3, 12, false), &own), "the leader may still send a snapshot");
+        assert!(!node(4, 14, false).has_followed(&node(3, 12, true), &own), "it has another leader's entries");
+        assert!(!node(2, 10, false).has_followed(&node(2, 8, true), &own), "both sides have the leader's position");
     }
 
     #[test]

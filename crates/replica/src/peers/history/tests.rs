@@ -109,29 +109,32 @@ fn a_rejected_member_is_listed_until_it_is_accepted() {
 }
 
 #[tokio::test]
-async fn a_divergence_lasts_until_either_node_restarts() {
+async fn a_divergence_is_not_repeated_and_lasts_until_a_response_shows_none() {
     let check = HistoryCheck::default();
     check.set_data(UnderRules(9));
+    let peer = |diverged_from| Summary { run: 7, diverged_from, ..Summary::default() };
 
-    for (run, diverged_from, expected) in [(7, Some(99), false), (7, Some(1), true), (7, None, true), (8, None, false)]
-    {
-        let own = check.compare(3, &Summary { run, diverged_from, ..Summary::default() }).await.expect("a summary");
-        assert_eq!(own.diverged_from == Some(run), expected);
-        assert_eq!(check.allows_raft(3).is_err(), expected);
-    }
+    check.finish_comparison(3, &peer(Some(99))).await.expect("a summary");
+    assert_eq!(check.allows_raft(3), Ok(()), "the finding concerns another run");
+
+    let own = check.finish_comparison(3, &peer(Some(1))).await.expect("a summary");
+    assert_eq!(own.diverged_from, None);
+    assert_eq!(check.summary(3, None).await.expect("a summary").diverged_from, None);
+
+    check.compare(3, &peer(None)).await.expect("a summary");
+    assert!(check.allows_raft(3).is_err(), "a request does not say what the peer would find");
+
+    check.finish_comparison(3, &peer(None)).await.expect("a summary");
+    assert_eq!(check.allows_raft(3), Ok(()));
 }
 
 #[tokio::test]
-async fn a_deposed_leader_does_not_repeat_the_verdict_of_its_term() {
+async fn an_outvoted_node_reports_the_conflict_in_requests_and_responses() {
     let check = HistoryCheck::default();
     check.set_data(UnderRules(9));
-    let as_leader = Summary { run: 4, leads: true, ..Summary::default() };
-    let peer = Summary { run: 7, diverged_from: Some(as_leader.run), ..Summary::default() };
-    check.mark_diverged(3, &as_leader, &peer);
+    check.mark_outvoted([(3, 7)].into());
 
-    assert_eq!(check.summary(3, None).await.expect("a summary").diverged_from, None);
-    assert!(check.allows_raft(3).is_err(), "only a new comparison lifts the verdict");
-
-    assert_eq!(check.compare(3, &peer).await.expect("a summary").diverged_from, None);
-    assert_eq!(check.allows_raft(3), Ok(()));
+    let peer = Summary { run: 7, ..Summary::default() };
+    assert_eq!(check.summary(3, None).await.expect("a summary").diverged_from, Some(7));
+    assert_eq!(check.compare(3, &peer).await.expect("a summary").diverged_from, Some(7));
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 pub(crate) use archive::Archive;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, Stamp};
+use quartermaster_system::zone::zone_or_utc;
 use rebuild::Rebuilt;
 use timeline::Timeline;
 use tokio::sync::Mutex;
@@ -21,7 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::apply::journal::Unreadable;
 use crate::apply::state::AppliedState;
-use crate::{Replica, Unavailable, View, next_calendar};
+use crate::cluster::calendar::next_calendar;
+use crate::{Replica, Unavailable, View, host};
 
 /// Timeout for a query, including the time spent in the queue. Replay progress is kept, so a retry resumes where the
 /// previous attempt stopped.
@@ -140,7 +142,7 @@ impl AsOf {
             cache.used = Some(Instant::now());
             answer
         };
-        tokio::task::spawn_blocking(work).await.map_err(AsOfError::failed)?
+        host::spawn_blocking(work).await.map_err(AsOfError::failed)?
     }
 
     /// Frees the rebuilt states if they have not been used recently. This can block if they are large.
@@ -171,7 +173,8 @@ impl Cache {
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
         if let When::Time(at) = query.when {
             // Days that ended and licenses that expired during an outage have no record yet, so advance the time here.
-            let calendar = next_calendar(&ledger.state, at).unwrap_or(ledger.state.calendar);
+            let zone = zone_or_utc(&ledger.state.settings.zone);
+            let calendar = next_calendar(&ledger.state, &zone, at).unwrap_or(ledger.state.calendar);
             let stamp = Stamp { at, calendar, times_set: ledger.state.times_set, after_outage: false };
             ledger.look_ahead(&stamp, |state, applied| {
                 usage.fold([&applied.record]);

@@ -6,3 +6,4 @@ mod fixture;
 mod order;
 mod power;
 mod suite;
+mod undocumented;

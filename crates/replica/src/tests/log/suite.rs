@@ -15,7 +15,7 @@ use crate::types::TypeConfig;
 
 /// Remembers what was applied last, and the members.
 #[derive(Clone, Default)]
-struct Memory(Arc<Mutex<Applied>>);
+pub(super) struct Memory(Arc<Mutex<Applied>>);
 
 #[derive(Clone, Default)]
 struct Applied {

@@ -6,40 +6,86 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{sleep, timeout};
 
 use super::testbed::{POLL_INTERVAL, Testbed};
+use crate::Status;
+use crate::apply::journal::{POSITION_KEY, Position};
+use crate::store::StateDb;
 use crate::tests::fixture::Node;
-use crate::{Phase, Status};
 
 /// How often the nodes are looked at.
 const INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns as soon as a node has failed, or its positions are out of order. Notes in the timeline what the nodes say.
+/// Returns as soon as a node breaks an invariant. Adds each change of a node's status to the trace.
 pub(super) async fn watch(testbed: &Testbed) -> String {
-    let mut said = BTreeMap::new();
+    let mut described = BTreeMap::new();
+    let mut checked_purges = BTreeMap::new();
     loop {
-        for node in testbed.running() {
-            let Status { term, leader, quorum_lost, problem, .. } = node.replica.status();
-            let quorum = if quorum_lost.is_some() { "no quorum" } else { "a quorum" };
-            let problem = problem.map(|problem| format!(", {problem}")).unwrap_or_default();
-            let says = format!("node {}: term {term}, leader {leader:?}, {quorum}{problem}", node.id);
-            if said.insert(node.id, says.clone()).as_ref() != Some(&says) {
-                testbed.note(&says);
+        let nodes = testbed.all_running();
+        for node in &nodes {
+            let description = describe(node);
+            if described.insert(node.id, description.clone()).as_ref() != Some(&description) {
+                testbed.note(&description);
+            }
+            if let Err(broken) = check_failure(testbed, node).and_then(|()| check_purge(node, &mut checked_purges)) {
+                return broken;
             }
         }
-        if let Err(broken) = try_join_all(testbed.running().iter().map(|node| check(node))).await {
+
+        if let Err(broken) = try_join_all(nodes.into_iter().map(check_order)).await {
             return broken;
         }
         sleep(INTERVAL).await;
     }
 }
 
-async fn check(node: &Node) -> Result<(), String> {
-    if let Phase::Failed(reason) = &*node.cluster.phase().borrow() {
-        return Err(format!("node {} has failed: {reason}", node.id));
+fn describe(node: &Node) -> String {
+    let Status { term, leader, quorum_lost, problem, rejected, .. } = node.replica.status();
+    let mut parts = vec![format!("node {}: term {term}, leader {leader:?}", node.id)];
+    if quorum_lost.is_some() {
+        parts.push("no quorum".to_owned());
     }
-    match positions(node).await {
+    if !rejected.is_empty() {
+        parts.push(format!("rejects {rejected:?}"));
+    }
+    if let Some(index) = node.cluster.shared().ok().and_then(|shared| shared.snapshots.installed()) {
+        parts.push(format!("installed a snapshot up to entry {index}"));
+    }
+    parts.extend(problem);
+    parts.join(", ")
+}
+
+/// Checks that a node stops only because of a full disk, or because of a conflict after a rollback.
+fn check_failure(testbed: &Testbed, node: &Node) -> Result<(), String> {
+    let Some(reason) = node.failure() else { return Ok(()) };
+    let has_conflict = testbed.has_rolled_back.get() && node.dir.join("conflict").exists();
+    if has_conflict || testbed.machine(node.id).process.disk.has_refused_a_write() {
+        return Ok(());
+    }
+    Err(format!("node {} has failed: {reason}", node.id))
+}
+
+/// Checks that the files of the state database cover all purged entries, whatever the node believes it has flushed.
+fn check_purge(node: &Node, checked: &mut BTreeMap<u64, u64>) -> Result<(), String> {
+    let Some(raft) = node.cluster.shared().ok().and_then(|shared| shared.raft()) else { return Ok(()) };
+    let Some(purged) = raft.metrics().borrow_watched().purged else { return Ok(()) };
+    if checked.insert(node.id, purged.index) == Some(purged.index) {
+        return Ok(());
+    }
+
+    let db = StateDb::open_read_only(&node.cluster.parts().dirs.state()).expect("a state database");
+    let position = db.meta(POSITION_KEY).expect("a readable database");
+    let flushed = position.and_then(|bytes| Position::decode(&bytes).expect("a position").log);
+    if flushed < Some(purged) {
+        return Err(format!("node {} has purged {purged}, but its files end at {flushed:?}", node.id));
+    }
+    Ok(())
+}
+
+async fn check_order(node: Rc<Node>) -> Result<(), String> {
+    match positions(&node).await {
         Some(positions) if !positions.is_sorted() => {
             Err(format!("node {}: purged, flushed, applied and committed are out of order: {positions:?}", node.id))
         }
@@ -50,7 +96,6 @@ async fn check(node: &Node) -> Result<(), String> {
 /// The last purged, flushed, applied and committed entry; `None` if the node does not say. They only grow, so reading
 /// them in this order needs no lock.
 async fn positions(node: &Node) -> Option<[u64; 4]> {
-    use openraft::async_runtime::WatchReceiver as _;
     let shared = node.cluster.shared().ok()?;
     let raft = shared.raft()?;
     let purged = raft.metrics().borrow_watched().purged.map_or(0, |log| log.index);
@@ -86,7 +131,8 @@ pub(super) fn held(testbed: &Testbed) -> Vec<String> {
 
 /// Checks that nodes that have ended count no connections and no requests.
 pub(super) fn check_released(testbed: &Testbed) -> Result<(), String> {
-    testbed.running().iter().try_for_each(|node| {
+    testbed.ids().into_iter().try_for_each(|id| {
+        let node = testbed.node(id);
         let shared = node.cluster.parts();
         match (shared.peers.incoming_count(), shared.proposals.forwarded_count()) {
             (0, 0) => Ok(()),
@@ -109,6 +155,7 @@ pub(super) async fn check_digests(testbed: &Testbed) -> Result<(), String> {
         });
     }
     if digests.iter().all(|digest| *digest == digests[0]) {
+        testbed.note(&format!("all journals have the digest {:02x?} at record {seq}", &digests[0][..8]));
         return Ok(());
     }
     Err(format!("the journals differ at record {seq}: {digests:02x?}"))

@@ -1,24 +1,34 @@
-//! Tests of clusters whose links, disks and nodes fail. `docs/guarantees.md` says what they show.
+//! Deterministic simulations of clusters whose links, disks, clocks and nodes fail. They run the real replica, openraft
+//! and RocksDB on `host::simulated`. `docs/reference/guarantees.md` says what they show.
 //!
-//! Each test is a [`Plan`], and [`run::run`] checks the same things in all of them.
+//! Each test in this file is a [`Plan`], and `run` checks the same things in all of them. `seeds` runs random plans and
+//! the other random scenarios. Scenarios must use `host` instead of `tokio::select!` or `tokio::spawn`.
 
-mod campaign;
 mod catch_up;
 mod clients;
+mod clocks;
+mod conditions;
 mod conflicts;
+mod days;
+mod failover;
+mod health;
 mod history;
 mod invariants;
-mod lost_disk;
-pub(crate) mod network;
+mod limits;
+mod machine;
+mod operator;
 mod plan;
 mod rollbacks;
 mod run;
+mod seeds;
 mod testbed;
+mod tolerance;
 
 use plan::Fault::{
-    self, Crash, Cut, DropConnections, EmptyDisk, Firewall, HangingSyncs, OneWay, Replace, RoundTrip, SlowSyncs,
+    self, Crash, Cut, DropConnections, EmptyDisk, Firewall, FullDisk, HangingSyncs, OneWay, PowerCut, Replace,
+    RoundTrip, SlowSyncs, WrongClock,
 };
-use plan::Load::{self, Brief, Busy, Quiet};
+use plan::Load::{self, Brief, Busy, Lasting, Quiet};
 use plan::{MAX_ROUND_TRIP_MS, MAX_SYNC_MS, Plan, Step};
 
 fn step<const FAULTS: usize>(load: Load, ms: u64, faults: [Fault; FAULTS]) -> Step {
@@ -26,12 +36,11 @@ fn step<const FAULTS: usize>(load: Load, ms: u64, faults: [Fault; FAULTS]) -> St
 }
 
 fn check<const STEPS: usize>(nodes: usize, steps: [Step; STEPS]) {
-    check_plan(&Plan { seed: 0, nodes, purges: false, steps: steps.into() });
+    check_plan(Plan { seed: 0, nodes, purges: false, has_visitors: false, steps: steps.into() });
 }
 
-fn check_plan(plan: &Plan) {
-    let passed = run::run(plan).unwrap_or_else(|error| panic!("{error}"));
-    println!("{}", passed.timeline);
+fn check_plan(plan: Plan) {
+    testbed::assert_passed(&run::simulate(plan));
 }
 
 #[test]
@@ -79,7 +88,7 @@ fn two_nodes_behind_a_firewall_do_not_keep_the_lead_between_them() {
 #[test]
 fn a_node_that_was_away_catches_up_by_snapshot() {
     let steps = vec![step(Busy, 1_000, [Crash(vec![1])]), step(Busy, 1_000, [Cut(vec![0], vec![1, 2])])];
-    check_plan(&Plan { seed: 0, nodes: 3, purges: true, steps });
+    check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: false, steps });
 }
 
 #[test]
@@ -90,7 +99,7 @@ fn a_leader_whose_disk_hangs_gives_way_while_a_follower_needs_a_snapshot() {
         step(Brief, 219, [slow(), throttled(), Crash(vec![2])]),
         step(Busy, 341, [slow(), throttled(), HangingSyncs(vec![0]), DropConnections(vec![0, 1, 2], 7)]),
     ];
-    check_plan(&Plan { seed: 0, nodes: 3, purges: true, steps });
+    check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: false, steps });
 }
 
 #[test]
@@ -107,4 +116,31 @@ fn a_leader_with_an_emptied_disk_comes_back_only_under_a_new_id() {
 fn an_emptied_disk_makes_no_majority_with_a_node_that_missed_writes() {
     let behind = step(Brief, 1_500, [Cut(vec![2], vec![0, 1])]);
     check(3, [behind, step(Busy, 2_000, [EmptyDisk(1), Crash(vec![0])])]);
+}
+
+#[test]
+fn a_power_cut_of_all_nodes_during_their_syncs_loses_no_acknowledged_write() {
+    check(3, [step(Brief, 2_000, [SlowSyncs(vec![0, 1, 2], 100)]), step(Brief, 200, [PowerCut(vec![0, 1, 2])])]);
+}
+
+#[test]
+fn a_leader_whose_disk_is_full_is_replaced_and_returns_once_there_is_room() {
+    check(3, [step(Busy, 1_000, [FullDisk(vec![0])])]);
+}
+
+#[test]
+fn one_clock_that_steps_by_a_day_neither_closes_the_day_nor_ends_a_seat() {
+    check(3, [86_400_000, -86_400_000].map(|ms| step(Busy, 2_000, [WrongClock(0, ms)])));
+}
+
+#[test]
+fn voters_join_and_leave_while_leaders_lose_power() {
+    let steps = vec![step(Busy, 1_500, [PowerCut(vec![0])]); 4];
+    check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: true, steps });
+}
+
+#[test]
+fn a_cluster_survives_the_failures_that_its_status_tolerates() {
+    check(3, [step(Lasting, 2_000, [Cut(vec![1], vec![2])])]);
+    check(5, [step(Lasting, 2_000, [Cut(vec![1], vec![2, 3, 4])])]);
 }

@@ -1,21 +1,18 @@
 //! Fault plans: sequences of faults that are written by hand or generated from a seed.
 
-use std::fmt;
-use std::time::Duration;
+use std::ops::RangeInclusive;
 
 use fastrand::Rng;
-
-use super::network::{Link, Links};
-use crate::store::slow_disk::HANGS;
 
 /// The longest round trip that the default settings are made for.
 pub(super) const MAX_ROUND_TRIP_MS: u64 = 300;
 /// The slowest sync that they are made for.
 pub(super) const MAX_SYNC_MS: u64 = 500;
 /// The number of steps in a seeded plan.
-const STEPS: usize = 3;
-/// The speed of a throttled link.
-const THROTTLED_BITS_PER_SECOND: u32 = 1_000_000;
+const STEPS: RangeInclusive<usize> = 3..=6;
+/// The largest errors of a clock: one that a leader follows by itself, one that needs a majority, and one that needs an
+/// administrator.
+const MAX_CLOCK_ERRORS_MS: [i64; 3] = [50_000, 2 * 86_400_000, 400 * 86_400_000];
 
 /// Nodes by their rank when a step begins: 0 is the leader, and the others follow by id.
 pub(super) type Ranks = Vec<usize>;
@@ -37,8 +34,16 @@ pub(super) enum Fault {
     SlowSyncs(Ranks, u64),
     /// The syncs of these nodes do not return.
     HangingSyncs(Ranks),
-    /// These nodes crash, and start again after the step.
+    /// The disks of these nodes have no room for a snapshot.
+    LowSpace(Ranks),
+    /// The disks of these nodes have no room at all. The nodes are restarted after the step.
+    FullDisk(Ranks),
+    /// These nodes are killed, and start again after the step.
     Crash(Ranks),
+    /// The machines of these nodes lose power, and start again after the step.
+    PowerCut(Ranks),
+    /// The wall clock of this node steps by so many milliseconds, and steps back after the step.
+    WrongClock(usize, i64),
     /// An operator asks this node to take the lead.
     Transfer(usize),
     /// At the start of the step, the connections of these nodes are closed so many times.
@@ -59,6 +64,8 @@ pub(super) enum Load {
     Busy,
     /// They send nothing. Afterwards the cluster must have coped with it.
     Quiet,
+    /// Like `Quiet`, and then as many nodes fail as the status tolerates.
+    Lasting,
 }
 
 /// Faults that replace those of the step before, and last for at least `ms` milliseconds.
@@ -72,11 +79,13 @@ pub(super) struct Step {
 /// One run. It ends with the healing of all faults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
-    /// Also decides what the clients ask for. The threads' timing differs from run to run.
+    /// Also decides what the clients ask for, and the order in which tasks run.
     pub seed: u64,
     pub nodes: usize,
     /// Whether the logs are purged after each step, so that a node that lags needs a snapshot.
     pub purges: bool,
+    /// True if an operator keeps adding and removing another voter, regardless of the faults.
+    pub has_visitors: bool,
     pub steps: Vec<Step>,
 }
 
@@ -87,27 +96,33 @@ impl Plan {
         let purges = rng.u8(..3) == 0;
         // Distance and cheap disks last, and other faults come on top.
         let lasting: Vec<Fault> = (0..rng.usize(..3)).map(|_| slowness(&mut rng, nodes)).collect();
+        let length = rng.usize(STEPS);
         let step = |_| {
             let load = [Load::Brief, Load::Brief, Load::Busy, Load::Busy, Load::Quiet][rng.usize(..5)];
             let count = [0, 1, 1, 1, 1, 2, 2][rng.usize(..7)];
             let faults = lasting.iter().cloned().chain((0..count).map(|_| failure(&mut rng, nodes))).collect();
             Step { load, ms: rng.u64(if load == Load::Quiet { 1_000..4_000 } else { 200..2_500 }), faults }
         };
-        let mut steps: Vec<Step> = (0..STEPS).map(step).collect();
+        let mut steps: Vec<Step> = (0..length).map(step).collect();
         for step in &mut steps {
             if rng.u8(..4) == 0 {
                 step.faults.push(Fault::DropConnections(some(&mut rng, nodes, nodes), rng.u32(1..=8)));
             }
         }
         // Only one disk, because the guarantees end when a majority of them is lost.
-        if rng.u8(..3) == 0 {
-            let emptied = rng.usize(..STEPS);
+        let loses_disk = rng.u8(..4) == 0;
+        if loses_disk {
+            let emptied = rng.usize(..length);
             steps[emptied].faults.push(Fault::EmptyDisk(some(&mut rng, nodes, 1)[0]));
-            if let Some(step) = steps.get_mut(rng.usize(emptied..=STEPS)) {
+            if let Some(step) = steps.get_mut(rng.usize(emptied..=length)) {
                 step.faults.push(Fault::Replace);
             }
         }
-        Plan { seed, nodes, purges, steps }
+        let has_visitors = !loses_disk && rng.u8(..3) == 0;
+        if !has_visitors && rng.u8(..3) == 0 {
+            steps[rng.usize(..length)].load = Load::Lasting;
+        }
+        Plan { seed, nodes, purges, has_visitors, steps }
     }
 }
 
@@ -142,133 +157,20 @@ fn failure(rng: &mut Rng, nodes: usize) -> Fault {
         rest.remove(rng.usize(..rest.len()));
     }
     let (from, to) = if rng.bool() { (group.clone(), rest) } else { (rest, group.clone()) };
-    match rng.u8(..12) {
+    match rng.u8(..20) {
         0..=3 => Fault::Cut(from, to),
         4 | 5 => Fault::OneWay(from, to),
         6 => Fault::Firewall(from, to),
         7 | 8 => Fault::HangingSyncs(group),
         9 | 10 => Fault::Crash(group),
+        11..=13 => Fault::PowerCut(group),
+        14 => Fault::PowerCut((0..nodes).collect()),
+        15 => Fault::FullDisk(group),
+        16 => Fault::LowSpace(group),
+        17 | 18 => {
+            let most = MAX_CLOCK_ERRORS_MS[rng.usize(..MAX_CLOCK_ERRORS_MS.len())];
+            Fault::WrongClock(group[0], rng.i64(-most..=most))
+        }
         _ => Fault::Transfer(rng.usize(1..nodes)),
     }
-}
-
-impl fmt::Display for Plan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let purges = if self.purges { " that purge their logs" } else { "" };
-        write!(f, "seed {}, {} nodes{purges}, rank 0 leads", self.seed, self.nodes)?;
-        (1..).zip(&self.steps).try_for_each(|(number, Step { load, ms, faults })| {
-            write!(f, "\n  step {number}: {load:?} for {ms} ms, {faults:?}")
-        })
-    }
-}
-
-/// The faults of a step, by the nodes' ids.
-#[derive(Debug, Default)]
-pub(super) struct Conditions {
-    pub links: Links,
-    pub sync_times: Vec<(u64, Duration)>,
-    pub crashed: Vec<u64>,
-    pub transfer: Option<u64>,
-    /// Whose connections are dropped, and how often.
-    pub drops: (Vec<u64>, u32),
-    /// The member that has lost its disk, in this step or an earlier one.
-    pub emptied: Option<u64>,
-    pub replaces: bool,
-}
-
-impl Conditions {
-    /// `ids` has the nodes by rank.
-    pub(super) fn new(faults: &[Fault], ids: &[u64]) -> Conditions {
-        let mut conditions = Conditions::default();
-        let of = |ranks: &Ranks| ranks.iter().map(|&rank| ids[rank]).collect::<Vec<_>>();
-        for fault in faults {
-            match fault {
-                Fault::Cut(one, other) => conditions.both_ways(&of(one), &of(other), |link| link.drops = true),
-                Fault::OneWay(from, to) => conditions.one_way(&of(from), &of(to), |link| link.drops = true),
-                Fault::Firewall(from, to) => conditions.one_way(&of(from), &of(to), |link| link.rejects = true),
-                Fault::RoundTrip(ranks, ms) => {
-                    conditions.both_ways(&of(ranks), ids, |link| link.delay = Duration::from_millis(*ms) / 2);
-                }
-                Fault::Throttle(ranks) => {
-                    conditions
-                        .both_ways(&of(ranks), ids, |link| link.bits_per_second = Some(THROTTLED_BITS_PER_SECOND));
-                }
-                Fault::SlowSyncs(ranks, ms) => conditions.slow_down(&of(ranks), Duration::from_millis(*ms)),
-                Fault::HangingSyncs(ranks) => conditions.slow_down(&of(ranks), HANGS),
-                Fault::Crash(ranks) => {
-                    conditions.both_ways(&of(ranks), ids, |link| link.rejects = true);
-                    conditions.crashed.extend(of(ranks));
-                }
-                Fault::Transfer(rank) => conditions.transfer = Some(ids[*rank]),
-                Fault::DropConnections(ranks, times) => conditions.drops = (of(ranks), *times),
-                Fault::EmptyDisk(rank) => conditions.emptied = Some(ids[*rank]),
-                Fault::Replace => conditions.replaces = true,
-            }
-        }
-        conditions
-    }
-
-    /// Adds the member that has lost its disk in an earlier step, if there is one.
-    pub(super) fn with_emptied(mut self, earlier: Option<u64>, ids: &[u64]) -> Conditions {
-        self.emptied = earlier.or(self.emptied);
-        if let Some(emptied) = self.emptied {
-            // It reaches everybody. Its own port is closed, and another test may get it.
-            self.links.retain(|&(from, to), _| from != emptied && to != emptied);
-            self.one_way(ids, &[emptied], |link| link.rejects = true);
-        }
-        self
-    }
-
-    fn one_way(&mut self, senders: &[u64], receivers: &[u64], change: impl Fn(&mut Link)) {
-        for &from in senders {
-            for &to in receivers.iter().filter(|&&to| to != from) {
-                change(self.links.entry((from, to)).or_default());
-            }
-        }
-    }
-
-    fn both_ways(&mut self, one: &[u64], other: &[u64], change: impl Fn(&mut Link)) {
-        self.one_way(one, other, &change);
-        self.one_way(other, one, &change);
-    }
-
-    fn slow_down(&mut self, nodes: &[u64], time: Duration) {
-        self.sync_times.extend(nodes.iter().map(|&node| (node, time)));
-    }
-
-    pub(super) fn sync_time(&self, node: u64) -> Duration {
-        self.sync_times.iter().filter(|(slow, _)| *slow == node).map(|(_, time)| *time).max().unwrap_or_default()
-    }
-
-    /// The longest round trip plus the slowest sync that returns.
-    pub(super) fn slowest_round(&self) -> Duration {
-        let delay = self.links.values().map(|link| link.delay).max();
-        let sync = self.sync_times.iter().map(|(_, time)| *time).filter(|time| *time != HANGS).max();
-        2 * delay.unwrap_or_default() + sync.unwrap_or_default()
-    }
-
-    /// Whether a majority of the nodes run, have working disks and all reach each other.
-    pub(super) fn has_connected_majority(&self, ids: &[u64]) -> bool {
-        let reaches = |from, to| self.links.get(&(from, to)).is_none_or(|link| !link.drops && !link.rejects);
-        (0..1_u32 << ids.len()).any(|set| {
-            let group = || ids.iter().enumerate().filter(|(bit, _)| set >> bit & 1 == 1).map(|(_, &id)| id);
-            let has_disk = |node| self.sync_time(node) != HANGS && self.emptied != Some(node);
-            let is_well = |node| has_disk(node) && group().all(|other| reaches(node, other));
-            group().count() > ids.len() / 2 && group().all(is_well)
-        })
-    }
-}
-
-#[test]
-fn a_majority_is_connected_if_all_of_it_is_well_and_reaches_each_other() {
-    use Fault::{Crash, Cut, EmptyDisk, Firewall, HangingSyncs, OneWay, SlowSyncs};
-    let has_one = |ids: &[u64], faults: &[Fault]| Conditions::new(faults, ids).has_connected_majority(ids);
-    let three = &[2, 1, 3];
-    let five = &[1, 2, 3, 4, 5];
-    assert!(has_one(three, &[Cut(vec![0], vec![1, 2]), SlowSyncs(vec![1, 2], MAX_SYNC_MS)]));
-    assert!(has_one(five, &[Cut(vec![0], vec![2, 3, 4]), Crash(vec![1])]));
-    assert!(!has_one(three, &[Crash(vec![0]), HangingSyncs(vec![1])]));
-    assert!(!has_one(three, &[Crash(vec![0]), EmptyDisk(1)]));
-    assert!(!has_one(three, &[OneWay(vec![0], vec![1, 2]), Firewall(vec![1], vec![2])]));
-    assert!(!has_one(five, &[Cut(vec![0, 1], vec![2, 3, 4]), Crash(vec![4])]));
 }

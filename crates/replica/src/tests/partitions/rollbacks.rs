@@ -14,12 +14,13 @@ use openraft::async_runtime::WatchReceiver as _;
 use quartermaster_core::codec::sha256::Hash;
 use tokio::time::{Instant, sleep};
 
+use super::machine::Ending;
 use super::plan::Fault::{self, Crash, Cut, Throttle};
-use super::run::{Goal, Passed, Wait};
-use super::testbed::{POLL_INTERVAL, Testbed};
+use super::testbed::{POLL_INTERVAL, Setup, Testbed};
+use super::tolerance;
 use crate::apply::verify::verify;
-use crate::tests::fixture::{LONG, Node, admin, copy, large_usage, replace_disk};
-use crate::{FlushPolicy, Phase};
+use crate::host::Outcome;
+use crate::tests::fixture::{LONG, Node, admin, large_usage};
 
 /// Small enough that the logs are purged, and that returning nodes need snapshots.
 const KEEP_LOG_BYTES: u64 = 4 << 10;
@@ -33,68 +34,66 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The record number and the digest of a journal's last record.
 type End = (u64, Hash);
 
-struct Run {
-    testbed: Testbed,
+struct Run<'a> {
+    testbed: &'a Testbed,
     rng: Rng,
     /// The copies of each node's disk. Like the faults, this is indexed by the node's id minus one.
     copies: Vec<Vec<PathBuf>>,
     /// What each node has been seen to apply since the rollback, by node id and log index.
     applied: BTreeMap<u64, BTreeMap<u64, End>>,
+    /// The nodes that kept running and stayed reachable during the rollback. What they have applied must not be lost.
+    witnesses: Vec<u64>,
 }
 
-/// Runs the scenario for a seed.
-pub(super) fn run(seed: u64) -> Result<Passed, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(Box::pin(async {
-        let mut rng = Rng::with_seed(seed);
-        let size = if rng.u8(..4) == 0 { 5 } else { 3 };
-        let keep_log_bytes = if rng.bool() { KEEP_LOG_BYTES } else { FlushPolicy::default().keep_log_bytes };
-        let testbed = Testbed::start(size, FlushPolicy { keep_log_bytes, ..FlushPolicy::default() }).await;
-
-        let mut run = Run { testbed, rng, copies: vec![Vec::new(); size], applied: BTreeMap::new() };
-        let result = run.scenario(keep_log_bytes).await;
-        run.testbed.stop().await;
-
-        let timeline = run.testbed.timeline();
-        match result {
-            Ok(waits) => Ok(Passed { operations: 0, waits, timeline }),
-            Err(error) => Err(format!("rollback seed {seed}: {error}{timeline}")),
-        }
-    }))
+pub(super) fn simulate(seed: u64) -> Outcome {
+    let mut rng = Rng::with_seed(seed);
+    let voters = if rng.u8(..4) == 0 { 5 } else { 3 };
+    let setup = Setup { seed, voters, keep_log_bytes: rng.bool().then_some(KEEP_LOG_BYTES) };
+    setup.simulate(async move |testbed: &Testbed| {
+        let mut run =
+            Run { testbed, rng, copies: vec![Vec::new(); voters], applied: BTreeMap::new(), witnesses: Vec::new() };
+        Box::pin(run.scenario()).await.unwrap_or_else(|error| panic!("{error}"));
+    })
 }
 
-impl Run {
-    async fn scenario(&mut self, keep_log_bytes: u64) -> Result<Vec<Wait>, String> {
+impl Run<'_> {
+    async fn scenario(&mut self) -> Result<(), String> {
         let all: Vec<usize> = (0..self.copies.len()).collect();
-        self.copy_disks(&all).await;
+        self.write_some(LONG).await;
+        self.testbed.stop(&self.testbed.ids()).await;
+        self.copy_disks(&all);
+
+        // The later copies are either from stopped nodes or from running ones.
+        self.write_some(LONG).await;
         let some = self.subset();
-        self.copy_disks(&some).await;
+        if self.rng.bool() {
+            self.stop(&some).await;
+        }
+        self.copy_disks(&some);
 
         // A node that misses writes can later form a majority with a node that loses them.
         let lagging = vec![self.rng.usize(..all.len())];
-        self.testbed.set_faults(&[if self.rng.bool() { Crash(lagging) } else { Throttle(lagging) }]).await;
+        self.testbed.set_faults(&[if self.rng.bool() { Crash(lagging) } else { Throttle(lagging) }]);
         self.write_some(LONG).await;
         self.wait_until("the logs are within their limit", |run| {
             let mut stats = run.alive().into_iter().filter_map(|node| node.replica.stats());
-            stats.all(|stats| stats.log_bytes <= 4 * keep_log_bytes)
+            stats.all(|stats| stats.log_bytes <= 4 * run.testbed.flush_policy.keep_log_bytes)
         })
         .await?;
-        if self.alive().len() < self.testbed.running().len() {
-            return Err("a node has stopped before any rollback".to_owned());
-        }
 
         let rolled_back = self.roll_back(&all).await;
         self.write_some(ELECTION_TIMEOUT).await;
         self.observe()?;
-        self.testbed.set_faults(&[]).await;
+        self.testbed.set_faults(&[]);
         self.wait_until("all nodes start", |run| run.alive().iter().all(|node| node.cluster.phase().borrow().runs()))
             .await?;
 
-        let took = self.wait_until("differences are reported", Run::reports_differences).await?;
+        let took = self.wait_until("differences are reported", Self::reports_differences).await?;
+        assert!(took <= REPORTS_WITHIN, "differences were reported only after {took:?}");
         self.settle().await?;
-        self.wait_until("differences are still reported", Run::reports_differences).await?;
-        self.check_data(&rolled_back).await?;
-        Ok(vec![Wait { goal: Goal::ConflictReported, took, limit: REPORTS_WITHIN }])
+        self.wait_until("differences are still reported", Self::reports_differences).await?;
+        tolerance::check(self.testbed).await;
+        self.check_data(&rolled_back).await
     }
 
     fn subset(&mut self) -> Vec<usize> {
@@ -112,29 +111,27 @@ impl Run {
     }
 
     fn alive(&self) -> Vec<Rc<Node>> {
-        self.testbed.running().into_iter().filter(|node| failure(node).is_none()).collect()
+        self.testbed.running().into_iter().filter(|node| node.failure().is_none()).collect()
     }
 
-    /// Stops or kills the nodes. Nodes that are already down stay down.
+    /// Stops or kills the nodes, or cuts their power.
     async fn stop(&mut self, ranks: &[usize]) {
+        let ids: Vec<u64> = ranks.iter().map(|&rank| self.node(rank).id).collect();
         if self.rng.bool() {
-            join_all(ranks.iter().map(async |&rank| self.node(rank).replica.stop().await)).await;
+            return self.testbed.stop(&ids).await;
         }
-        let running: Vec<u64> = self.testbed.running().iter().map(|node| node.id).collect();
-        let down =
-            (0..self.copies.len()).filter(|rank| ranks.contains(rank) || !running.contains(&self.node(*rank).id));
-        self.testbed.set_faults(&[Crash(down.collect())]).await;
+        for id in ids {
+            self.testbed.end(id, if self.rng.bool() { Ending::Kill } else { Ending::PowerCut });
+        }
     }
 
-    async fn copy_disks(&mut self, ranks: &[usize]) {
-        self.write_some(LONG).await;
-        self.stop(ranks).await;
+    /// Copies the disks of these nodes, and starts all nodes that are down.
+    fn copy_disks(&mut self, ranks: &[usize]) {
         for &rank in ranks {
-            let path = self.testbed.fixture.path(&format!("copy-{rank}-{}", self.copies[rank].len()));
-            copy(&self.node(rank).dir, &path);
-            self.copies[rank].push(path);
+            let copy = self.testbed.copy_disk(self.node(rank).id);
+            self.copies[rank].push(copy);
         }
-        self.testbed.set_faults(&[]).await;
+        self.testbed.set_faults(&[]);
     }
 
     /// Rolls some nodes back and starts them while some of the others are away. Returns their ids.
@@ -144,15 +141,20 @@ impl Run {
         let others_keep_running = self.rng.bool();
         self.stop(if others_keep_running { &ranks } else { all }).await;
         for &rank in &ranks {
-            let chosen = self.rng.choice(&self.copies[rank]).expect("a copy");
-            self.testbed.note(&format!("node {} gets {}", rank + 1, chosen.display()));
-            replace_disk(&self.node(rank), chosen);
+            let id = self.node(rank).id;
+            let chosen = self.rng.usize(..self.copies[rank].len());
+            self.testbed.note(&format!("node {id} is rolled back to its copy {chosen}"));
+            self.testbed.roll_back(id, &self.copies[rank][chosen]);
         }
 
         let (away, present): (Vec<usize>, Vec<usize>) =
             all.iter().partition(|rank| !ranks.contains(rank) && self.rng.u8(..3) > 0);
+        if away.is_empty() {
+            let running = self.alive().into_iter().filter(|node| node.cluster.phase().borrow().runs());
+            self.witnesses = running.map(|node| node.id).collect();
+        }
         let fault: Fault = if others_keep_running { Cut(away, present) } else { Crash(away) };
-        self.testbed.set_faults(&[fault]).await;
+        self.testbed.set_faults(&[fault]);
         ranks.iter().map(|&rank| self.node(rank).id).collect()
     }
 
@@ -180,7 +182,7 @@ impl Run {
         }
     }
 
-    async fn wait_until(&mut self, what: &str, holds: impl Fn(&Run) -> bool) -> Result<Duration, String> {
+    async fn wait_until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) -> Result<Duration, String> {
         let start = Instant::now();
         loop {
             if !self.applied.is_empty() {
@@ -263,8 +265,7 @@ impl Run {
             let write = async |node: &Rc<Node>| {
                 node.replica.submit(&admin(), None, &report, Instant::now() + WRITE_TIMEOUT).await.is_ok()
             };
-            let decided = nodes.iter().filter(|node| !lacks_witnesses(node, &nodes));
-            if !join_all(decided.map(write)).await.contains(&false) {
+            if !join_all(nodes.iter().map(write)).await.contains(&false) {
                 return Ok(());
             }
             sleep(POLL_INTERVAL).await;
@@ -275,16 +276,16 @@ impl Run {
     /// Checks that every node has kept what it applied, and that nodes stopped only for a valid reason.
     async fn check_data(&self, rolled_back: &[u64]) -> Result<(), String> {
         let nodes = self.testbed.running();
-        let failures: Vec<Option<String>> = nodes.iter().map(|node| failure(node)).collect();
-        join_all(nodes.iter().map(|node| node.replica.stop())).await;
+        let failures: Vec<Option<String>> = nodes.iter().map(|node| node.failure()).collect();
+        self.testbed.stop(&self.testbed.ids()).await;
 
         let mut outvoted = 0;
         for (node, failure) in nodes.iter().zip(failures) {
             let id = node.id;
+            let disk = self.testbed.machine(id).disk;
             let seen = &self.applied[&id];
             for &(seq, digest) in seen.values().take(1).chain(seen.values().next_back()).filter(|end| end.0 > 0) {
-                let verified =
-                    verify(&node.dir, Some(seq), |_, _| {}).map_err(|error| format!("node {id}: {error}"))?;
+                let verified = verify(&disk, Some(seq), |_, _| {}).map_err(|error| format!("node {id}: {error}"))?;
                 if verified.asked.and_then(|(_, digest)| digest) != Some(digest) {
                     return Err(format!("node {id} no longer has record {seq}"));
                 }
@@ -294,37 +295,17 @@ impl Run {
             let is_justified = if reason.contains("a majority of the voters") {
                 self.testbed.note("a node was outvoted");
                 outvoted += 1;
-                !rolled_back.is_empty() && outvoted * 2 < nodes.len()
+                !rolled_back.is_empty() && !self.witnesses.contains(&id) && outvoted * 2 < self.copies.len()
             } else {
                 self.testbed.note("a node had lost entries");
                 rolled_back.contains(&id)
             };
-            if !is_justified || !node.dir.join("conflict").exists() {
+            if !is_justified || !disk.join("conflict").exists() {
                 return Err(format!("node {id} must not have stopped like this: {reason}"));
             }
         }
         Ok(())
     }
-}
-
-/// Returns true if a node is rejected, but a peer cannot confirm the conflict: it has all of the node's records, and has
-/// purged the log entries that differ. The node then neither follows nor stops, as docs/operations.md describes.
-fn lacks_witnesses(node: &Node, nodes: &[Rc<Node>]) -> bool {
-    let Ok(shared) = node.cluster.shared() else { return false };
-    let applied = shared.published.newest();
-
-    let cannot_confirm = |peer: &Rc<Node>| {
-        let Some(raft) = peer.cluster.shared().ok().and_then(|shared| shared.raft()) else { return false };
-        let purged = raft.metrics().borrow_watched().purged;
-        let record = peer.cluster.parts().journal.get(applied.state.heads.seq).ok().flatten();
-        purged > applied.log && record.is_some_and(|record| record.digest == applied.state.journal_digest())
-    };
-    nodes.iter().any(|peer| reports(peer, node)) && nodes.iter().any(cannot_confirm)
-}
-
-fn failure(node: &Node) -> Option<String> {
-    let Phase::Failed(reason) = node.cluster.phase().borrow().clone() else { return None };
-    Some(reason)
 }
 
 fn reports(node: &Node, other: &Node) -> bool {

@@ -1,106 +1,122 @@
-//! A cluster with the default timers whose links, disks and nodes can fail.
+//! A simulated cluster with the default timers, whose links, disks, clocks and nodes can fail.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use quartermaster_core::domain::cluster::InitCluster;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::lost_disk;
-use super::network::Network;
-use super::plan::{Conditions, Fault};
+use super::conditions::Conditions;
+use super::machine::{Ending, Machine};
+use super::plan::Fault;
+use super::{invariants, operator};
+use crate::host::disk::copy_tree;
+use crate::host::{self, Outcome, Simulation};
 use crate::node::purge::renew_snapshot;
-use crate::store::slow_disk::set_sync_time;
-use crate::tests::fixture::{Fixture, Node, long_deadline};
-use crate::{FlushPolicy, ignore};
+use crate::peers::messages::MembersCall;
+use crate::tests::fixture::{Node, init_logging, wait_until};
+use crate::{FlushPolicy, Unavailable, create, ignore};
 
 /// The pause between two polls.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How long a purge is waited for: it does not end on a disk that hangs.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Time to wait for a purge, which does not end on a disk that hangs.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum duration of a scenario, in simulated time.
+const MAX_DURATION: Duration = Duration::from_secs(600);
+
+/// What a scenario starts with.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Setup {
+    pub seed: u64,
+    pub voters: usize,
+    /// A smaller limit for the log than the default, so that nodes that lag need snapshots.
+    pub keep_log_bytes: Option<u64>,
+}
+
+impl Setup {
+    pub(super) const fn voters(voters: usize) -> Setup {
+        Setup { seed: 0, voters, keep_log_bytes: None }
+    }
+
+    /// Forms the cluster, and runs the scenario while watching the invariants.
+    pub(super) fn simulate(self, scenario: impl AsyncFnOnce(&Testbed) + 'static) -> Outcome {
+        init_logging();
+        Simulation::run(self.seed, move |simulation| async move {
+            let testbed = Testbed::new(simulation, self.keep_log_bytes);
+            testbed.note(&format!("{self:?}"));
+            let run = async {
+                Box::pin(operator::form(&testbed, self.voters)).await;
+                Box::pin(scenario(&testbed)).await;
+            };
+
+            host::select! {
+                () = run => {}
+                broken = invariants::watch(&testbed) => panic!("{broken}"),
+                () = sleep(MAX_DURATION) => panic!("the scenario has not ended after {MAX_DURATION:?}"),
+            }
+        })
+    }
+
+    /// Like [`Setup::simulate`], but fails the test if the scenario fails.
+    pub(super) fn check(self, scenario: impl AsyncFnOnce(&Testbed) + 'static) {
+        assert_passed(&self.simulate(scenario));
+    }
+}
+
+pub(super) fn assert_passed(outcome: &Outcome) {
+    assert!(outcome.has_passed, "{}\nreplay: {}", outcome.trace.join("\n"), test_command());
+}
+
+/// Returns the command that runs the current test.
+pub(super) fn test_command() -> String {
+    format!("scripts/cargo test --lib {}", std::thread::current().name().unwrap_or("partitions"))
+}
 
 pub(super) struct Testbed {
-    pub fixture: Fixture,
-    pub network: Arc<Network>,
-    nodes: RefCell<BTreeMap<u64, Rc<Node>>>,
-    crashed: RefCell<BTreeSet<u64>>,
+    pub simulation: Rc<Simulation>,
+    pub flush_policy: FlushPolicy,
+    /// The nodes that faults and clients address. A node that is only joining or visiting is not among them.
+    pub members: RefCell<BTreeSet<u64>>,
     /// The member that has lost its disk, until it is replaced.
-    emptied: Cell<Option<u64>>,
+    pub emptied: Cell<Option<u64>>,
+    /// True once a disk has been rolled back. From then on, nodes may stop because of conflicts.
+    pub has_rolled_back: Cell<bool>,
     /// The new ids of the nodes that were replaced.
-    successors: RefCell<BTreeMap<u64, u64>>,
-    begun: Instant,
-    timeline: RefCell<String>,
+    pub successors: RefCell<BTreeMap<u64, u64>>,
+    machines: RefCell<BTreeMap<u64, Machine>>,
 }
 
 impl Testbed {
-    /// Forms a cluster of so many voters.
-    pub(super) async fn start(size: usize, flush_policy: FlushPolicy) -> Testbed {
-        let network = Arc::<Network>::default();
-        let fixture = Fixture::on(Arc::clone(&network), flush_policy);
-        let mut nodes = vec![fixture.first().await];
-        while nodes.len() < size {
-            let node = fixture.join(&nodes[0]).await;
-            let deadline = long_deadline();
-            // On a busy machine, a learner may seem to be down for a moment.
-            while let Err(error) = nodes[0].replica.promote(node.id, deadline).await {
-                assert!(Instant::now() < deadline, "node {} is not promoted: {error}", node.id);
-                sleep(POLL_INTERVAL).await;
-            }
-            nodes.push(node);
-        }
-        let nodes = RefCell::new(nodes.into_iter().map(|node| (node.id, Rc::new(node))).collect());
+    fn new(simulation: Rc<Simulation>, keep_log_bytes: Option<u64>) -> Testbed {
+        let default = FlushPolicy::default();
         Testbed {
-            fixture,
-            network,
-            nodes,
-            crashed: RefCell::default(),
+            simulation,
+            flush_policy: FlushPolicy { keep_log_bytes: keep_log_bytes.unwrap_or(default.keep_log_bytes), ..default },
+            members: RefCell::default(),
             emptied: Cell::default(),
+            has_rolled_back: Cell::default(),
             successors: RefCell::default(),
-            begun: Instant::now(),
-            timeline: RefCell::default(),
+            machines: RefCell::default(),
         }
     }
 
-    /// The time since the cluster was formed.
     pub(super) fn elapsed(&self) -> Duration {
-        self.begun.elapsed()
+        self.simulation.elapsed()
+    }
+
+    pub(super) fn note(&self, text: &str) {
+        self.simulation.note(text);
     }
 
     pub(super) fn ids(&self) -> Vec<u64> {
-        self.nodes.borrow().keys().copied().collect()
+        self.members.borrow().iter().copied().collect()
     }
 
-    /// A node, or the one that has replaced it. One that has crashed refuses all requests.
-    pub(super) fn node(&self, id: u64) -> Rc<Node> {
-        Rc::clone(&self.nodes.borrow()[self.successors.borrow().get(&id).unwrap_or(&id)])
-    }
-
-    /// The nodes that have not crashed or lost their disk.
-    pub(super) fn running(&self) -> Vec<Rc<Node>> {
-        let runs = |id: &u64| !self.crashed.borrow().contains(id) && self.emptied.get() != Some(*id);
-        self.ids().into_iter().filter(runs).map(|id| self.node(id)).collect()
-    }
-
-    /// The member that has lost its disk and is not replaced yet.
-    pub(super) const fn emptied(&self) -> Option<u64> {
-        self.emptied.get()
-    }
-
-    /// Puts a new node in the place of the one that has lost its disk.
-    pub(super) fn substitute(&self, old: u64, new: Node) {
-        self.emptied.set(None);
-        self.crashed.borrow_mut().remove(&old);
-        self.successors.borrow_mut().insert(old, new.id);
-        let mut nodes = self.nodes.borrow_mut();
-        nodes.remove(&old);
-        nodes.insert(new.id, Rc::new(new));
-    }
-
-    /// The ids of all nodes, beginning with the leader of the latest term.
+    /// Returns the ids of the members, beginning with the leader of the latest term.
     pub(super) fn ids_by_rank(&self) -> Vec<u64> {
         let known = self.running().into_iter().map(|node| node.replica.status());
         let leader = known.filter_map(|status| Some((status.term, status.leader?))).max().map(|(_, leader)| leader);
@@ -109,84 +125,132 @@ impl Testbed {
         ids
     }
 
-    /// Transfers leadership to a node, once that is possible.
-    pub(super) async fn make_leader(&self, id: u64) {
-        let node = self.node(id);
-        let deadline = long_deadline();
-        node.wait_until_serving().await;
-        while let Err(error) = node.replica.transfer(id, deadline).await {
-            assert!(Instant::now() < deadline, "node {id} does not become the leader: {error}");
-            sleep(POLL_INTERVAL).await;
-        }
+    pub(super) fn machine(&self, id: u64) -> Machine {
+        self.machines.borrow()[&id].clone()
     }
 
-    /// Like [`Testbed::impose`], for faults that rank the nodes by id.
-    pub(super) async fn set_faults(&self, faults: &[Fault]) {
-        self.note(&format!("{faults:?}"));
-        self.impose(&Conditions::new(faults, &self.ids())).await.expect("only an empty disk can fail");
+    /// Returns a node, or the one that has replaced it.
+    pub(super) fn node(&self, id: u64) -> Rc<Node> {
+        self.machine(self.successors.borrow().get(&id).copied().unwrap_or(id)).node
+    }
+
+    /// Returns the nodes that the test has not ended, whether or not they are members.
+    pub(super) fn all_running(&self) -> Vec<Rc<Node>> {
+        self.machines
+            .borrow()
+            .values()
+            .filter(|machine| !machine.is_down)
+            .map(|machine| Rc::clone(&machine.node))
+            .collect()
+    }
+
+    /// Returns the members that the test has not ended.
+    pub(super) fn running(&self) -> Vec<Rc<Node>> {
+        self.all_running().into_iter().filter(|node| self.members.borrow().contains(&node.id)).collect()
+    }
+
+    /// Sets up a node on a new disk, and starts it.
+    pub(super) fn create_node(&self, id: u64, first: Option<&InitCluster>) {
+        let disk = self.simulation.new_path();
+        create(&disk, first).expect("a new node");
+        self.boot(id, disk);
+    }
+
+    fn boot(&self, id: u64, disk: PathBuf) {
+        let machine = Machine::boot(&self.simulation, id, disk, self.flush_policy);
+        self.machines.borrow_mut().insert(id, machine);
+    }
+
+    pub(super) fn end(&self, id: u64, ending: Ending) {
+        self.machines.borrow_mut().get_mut(&id).expect("a machine").end(&self.simulation, ending);
+    }
+
+    /// Stops nodes as a service manager does. Members start again with the next faults that do not end them.
+    pub(super) async fn stop(&self, ids: &[u64]) {
+        let stop = async |id: u64| {
+            let machine = self.machine(id);
+            machine.node.cluster.stop().await;
+            wait_until("the process exits", || machine.process.has_ended()).await;
+            self.end(id, Ending::Kill);
+        };
+        join_all(ids.iter().map(|&id| stop(id))).await;
+    }
+
+    /// Takes a machine snapshot, which holds what a power cut would leave of the disk.
+    pub(super) fn copy_disk(&self, id: u64) -> PathBuf {
+        self.machine(id).copy_disk(&self.simulation, Ending::PowerCut)
+    }
+
+    /// Gives a node that is down the content of an earlier copy.
+    pub(super) fn roll_back(&self, id: u64, copy: &Path) {
+        let disk = self.simulation.new_path();
+        copy_tree(copy, &disk).expect("a copy of the disk");
+        self.machines.borrow_mut().get_mut(&id).expect("a machine").replace_disk(disk);
+        self.has_rolled_back.set(true);
+    }
+
+    /// Takes the disk from a node that is down, and checks that the node does not start on an empty directory.
+    pub(super) async fn wipe(&self, id: u64) {
+        let disk = self.simulation.new_path();
+        std::fs::create_dir(&disk).expect("an empty directory");
+        let mut machine = Machine::boot(&self.simulation, id, disk, self.flush_policy);
+        machine.node.wait_for_failure().await;
+        machine.end(&self.simulation, Ending::Kill);
+
+        self.machines.borrow_mut().insert(id, machine);
+        self.emptied.set(Some(id));
+    }
+
+    /// Asks the node `at` for a membership change.
+    pub(super) async fn change(&self, at: u64, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
+        let machine = self.machine(at);
+        machine.process.run(Box::pin(machine.node.cluster.change(change, deadline))).await
+    }
+
+    /// Like [`Testbed::impose`], for faults that rank the members by id.
+    pub(super) fn set_faults(&self, faults: &[Fault]) {
+        self.note(&format!("faults, with ranks by id: {faults:?}"));
+        self.impose(&Conditions::new(faults, &self.ids(), self.emptied.get()));
     }
 
     /// Replaces the faults.
-    pub(super) async fn impose(&self, conditions: &Conditions) -> Result<(), String> {
-        // This also cuts off the nodes that crash, so that they say nothing more while they end.
-        self.network.set(conditions.links.clone());
-        let is_down = |id: u64| conditions.crashed.contains(&id) || conditions.emptied == Some(id);
-        let crashing = self.running().into_iter().filter(|node| is_down(node.id));
+    pub(super) fn impose(&self, conditions: &Conditions) {
+        self.simulation.network().set_links(conditions.links.clone());
         for id in self.ids() {
-            set_sync_time(&self.node(id).dir, conditions.sync_time(id));
-        }
-        let before = self.crashed.replace(conditions.crashed.iter().copied().collect());
-        for id in before.into_iter().filter(|&id| !is_down(id)) {
-            let restarted = self.fixture.restart(&self.node(id));
-            self.nodes.borrow_mut().insert(id, Rc::new(restarted));
-        }
-        let was_emptied = self.emptied.replace(conditions.emptied);
-        join_all(crashing.map(crash)).await;
+            if let Some(&ending) = conditions.down.get(&id) {
+                self.end(id, ending);
+                continue;
+            }
 
-        if was_emptied.is_some() {
-            return Ok(());
+            // A node whose disk was full has to be restarted.
+            if self.machine(id).process.disk.has_refused_a_write() {
+                self.end(id, Ending::Kill);
+            }
+            if self.machine(id).is_down {
+                self.boot(id, self.machine(id).disk);
+            }
+
+            let process = self.machine(id).process;
+            process.disk.set_sync_time(conditions.sync_time(id));
+            process.disk.set_free_bytes(conditions.free_bytes.get(&id).copied());
+            process.set_clock_error(conditions.clock_error_ms(id));
         }
-        let Some(id) = conditions.emptied else { return Ok(()) };
-        let node = self.node(id);
-        set_sync_time(&node.dir, Duration::ZERO);
-        lost_disk::empty(self, &node).await
     }
 
-    /// Purges the nodes' logs, so that those that lag need a snapshot.
-    pub(super) async fn purge(&self) {
+    /// Purges all that these nodes have applied from their logs.
+    pub(super) async fn purge(&self, nodes: Vec<Rc<Node>>) {
         async fn purge(node: Rc<Node>) {
             let Ok(shared) = node.cluster.shared() else { return };
             let applied = *shared.published.applied().borrow();
             if let Some(raft) = shared.raft()
-                && shared.snapshots.index() < Some(applied)
                 && renew_snapshot(shared, raft).await
             {
-                // openraft purges no more than the snapshot has.
                 ignore(raft.trigger().purge_log(applied).await);
+                sleep(POLL_INTERVAL).await;
             }
         }
-        ignore(timeout(PURGE_TIMEOUT, join_all(self.running().into_iter().map(purge))).await);
-    }
 
-    /// Ends all nodes.
-    pub(super) async fn stop(&self) {
-        join_all(self.ids().into_iter().map(|id| crash(self.node(id)))).await;
+        self.note("purging logs");
+        ignore(timeout(PURGE_TIMEOUT, join_all(nodes.into_iter().map(purge))).await);
     }
-
-    /// Adds a line to the timeline.
-    pub(super) fn note(&self, what: &str) {
-        let line = format!("\n  {:5.1} s  {what}", self.elapsed().as_secs_f64());
-        self.timeline.borrow_mut().push_str(&line);
-    }
-
-    /// What has happened so far, for the message of a failure.
-    pub(super) fn timeline(&self) -> String {
-        self.timeline.borrow().clone()
-    }
-}
-
-async fn crash(node: Rc<Node>) {
-    // Threads cannot be killed, so their syncs must return.
-    set_sync_time(&node.dir, Duration::ZERO);
-    node.cluster.abandon().await;
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use openraft::base::BoxStream;
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use quartermaster_system::identity::{ClusterCa, NodeIdentity, peer_client, peer_server};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -15,13 +15,14 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::host;
 use crate::peers::client::lock;
 use crate::peers::messages::{
-    AppendRequest, AppendResult, Build, LeaderId, LogId, PeerCall, PeerReply, PeerStatus, Purpose, SnapshotMeta,
-    SnapshotResponse, TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
+    AppendRequest, AppendResult, LeaderId, LogId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
+    TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
 use crate::peers::{Local, Peers, RequestHandler, Security, ServeOptions, Stopped, Timeouts, serve};
-use crate::types::{Member, SnapshotFiles};
+use crate::types::{Member, PeerStatus, SnapshotFiles};
 
 /// The leader that doubles follow.
 pub(super) const LEADER: LeaderId = LeaderId { term: 1, node_id: 1 };
@@ -102,7 +103,7 @@ impl Double {
 fn append_one(log: &Mutex<Option<LogId>>, request: &AppendRequest) -> AppendResult {
     let mut log = lock(log);
     if let Some(previous) = request.prev_log_id.filter(|&previous| Some(previous) > *log) {
-        return Err(StreamAppendError::Conflict(previous));
+        return Err(AppendError::Conflict { log_id: previous, hint: None });
     }
     let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
     *log = (*log).max(last);
@@ -182,13 +183,8 @@ impl RequestHandler for Double {
             PeerCall::Members(_) => PeerReply::Done,
             PeerCall::Join { .. } => PeerReply::Joined { members: [].into() },
             PeerCall::Acknowledged => PeerReply::Acknowledged(None),
-            PeerCall::Details => PeerReply::Details(crate::types::NodeDetails::default()),
-            PeerCall::Obstacles | PeerCall::Compare(_) | PeerCall::Includes(_) => {
-                PeerReply::Obstacles(crate::types::Obstacles::default())
-            }
-            PeerCall::Health => PeerReply::Health(crate::types::NodeHealth::default()),
-            PeerCall::Build => PeerReply::Build(Build::own()),
             PeerCall::Status => PeerReply::Status(PeerStatus { applied_seq: 1, ..PeerStatus::default() }),
+            _ => PeerReply::Busy,
         }
     }
 }
@@ -199,6 +195,7 @@ pub(super) struct Endpoint {
     pub address: SocketAddr,
     pub node: u64,
     pub snapshots: TempDir,
+    pub peers: Peers,
     stop: watch::Sender<bool>,
     serving: JoinHandle<()>,
 }
@@ -227,10 +224,14 @@ impl Endpoint {
         let node = local.node;
         let peers = Peers::new(local);
         let handler = Arc::clone(&double);
-        let serving =
-            ServeOptions { peers, handler, snapshots: snapshots.path().join("snapshots"), timeouts: patience };
-        let serving = tokio::spawn(serve(listener, serving, stopping));
-        Self { double, address, node, snapshots, stop, serving }
+        let serving = ServeOptions {
+            peers: peers.clone(),
+            handler,
+            snapshots: snapshots.path().join("snapshots"),
+            timeouts: patience,
+        };
+        let serving = tokio::spawn(serve(host::TcpListener::Real(listener), serving, stopping));
+        Self { double, address, node, snapshots, peers, stop, serving }
     }
 
     /// The client of the node `local`, which knows this endpoint.

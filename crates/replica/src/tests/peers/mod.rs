@@ -1,9 +1,8 @@
 //! Tests with two endpoints on loopback, over TLS where it matters: what the network guarantees, and what it refuses.
 
-mod cluster;
 mod double;
-mod memory;
 mod refusals;
+mod reports;
 mod snapshots;
 mod streams;
 
@@ -12,7 +11,8 @@ use std::time::Duration;
 use double::{Endpoint, Keys, LEADER, member, soon};
 use tokio::time::{Instant, timeout};
 
-use crate::peers::messages::{PeerCall, PeerReply, PeerStatus, Purpose};
+use crate::peers::messages::{PeerCall, PeerReply, Purpose};
+use crate::types::PeerStatus;
 
 #[tokio::test]
 async fn a_call_reaches_the_peer_and_its_answer_comes_back() {

@@ -15,6 +15,8 @@ use crate::peers::messages::{
     Welcome,
 };
 use crate::peers::snapshot_send::CHUNK_BYTES;
+use crate::tests::fixture::wait_until;
+use crate::types::SnapshotTransfer;
 
 fn vote() -> Vote {
     Vote::new_committed(1, 1)
@@ -115,7 +117,8 @@ async fn a_snapshot_that_differs_from_its_header_is_rejected_and_removed() {
     for (what, parts) in cases {
         let answer = receiver_answer(&two, parts).await;
         assert!(matches!(answer, SnapshotAnswer::Refused(_)), "{what}: {answer:?}");
-        assert!(is_empty(&two.snapshots.path().join("snapshots")), "{what}");
+        wait_until(&format!("its files are removed: {what}"), || is_empty(&two.snapshots.path().join("snapshots")))
+            .await;
     }
     assert!(lock(&two.double.installed).is_empty());
     let whole = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab"), chunk(b"cd"), end(b"abcd")]).await;
@@ -132,6 +135,11 @@ async fn the_receiver_reports_progress_before_everything_has_arrived() {
         link.writer.send(WIRE_FORMAT, &part).await.expect("sent");
     }
     assert_eq!(link.reader.expect().await, Ok(SnapshotAnswer::Working));
+
+    let transfer = || two.peers.incoming_snapshot().get();
+    wait_until("half has arrived", || transfer() == Some(SnapshotTransfer { received_bytes: 2, percent: 50 })).await;
+    drop(link);
+    wait_until("the transfer is no longer reported", || transfer().is_none()).await;
     two.stop().await;
 }
 
@@ -140,7 +148,7 @@ async fn a_stalled_sender_times_out() {
     let two = Endpoint::impatient(plain(2)).await;
     let answer = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab")]).await;
     assert!(matches!(answer, SnapshotAnswer::Refused(_)), "{answer:?}");
-    assert!(is_empty(&two.snapshots.path().join("snapshots")));
+    wait_until("its files are removed", || is_empty(&two.snapshots.path().join("snapshots"))).await;
     two.stop().await;
 }
 

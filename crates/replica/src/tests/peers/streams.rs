@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::{StreamExt as _, stream};
 use openraft::errors::RPCError;
 use openraft::network::{NetStreamAppend as _, NetVote as _, RPCOption, RaftNetworkFactory as _};
-use openraft::raft::StreamAppendError;
+use openraft::raft::{AppendError, VoteRequest};
 use openraft::{Entry, EntryPayload};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -17,13 +17,13 @@ use tokio::time::{sleep, timeout_at};
 use super::double::{Endpoint, Keys, member, plain, soon};
 use crate::peers::Peers;
 use crate::peers::client::lock;
-use crate::peers::messages::{AppendRequest, AppendResult, LeaderId, LogId, PeerCall, RpcError, Vote, VoteRequest};
+use crate::peers::messages::{AppendRequest, AppendResult, LeaderId, LogId, PeerCall, RpcError, Vote};
 use crate::peers::raft_network::Network;
 use crate::tests::fixture::wait_until;
-use crate::types::{Batch, Member};
+use crate::types::{Batch, Member, TypeConfig};
 
 fn option() -> RPCOption {
-    RPCOption::new(Duration::from_secs(1))
+    RPCOption::new(Duration::from_secs(20))
 }
 
 pub(super) fn log_id(index: u64) -> LogId {
@@ -83,7 +83,7 @@ async fn responses_arrive_before_the_request_stream_ends() {
     let mut network = network(&one, &two).await;
     let (requests, mut coming) = tokio::sync::mpsc::channel(8);
     let coming = stream::poll_fn(move |context| coming.poll_recv(context));
-    // A session begins with its first request: openraft makes that only once its backoff is over.
+    // A session begins with its first request.
     requests.send(request(None, Some(0))).await.expect("it is open");
     let mut answers = network.stream_append(coming, option()).await.expect("a session");
     for index in 0..5_u64 {
@@ -104,7 +104,10 @@ async fn a_conflict_ends_the_session_and_the_connection_stays_usable() {
     let mut network = network(&one, &two).await;
     for _ in 0..20 {
         let requests = (10..15_u64).map(|index| request(Some(index), Some(index + 1))).collect();
-        assert_eq!(session(&mut network, requests).await, [Ok(Err(StreamAppendError::Conflict(log_id(10))))]);
+        assert_eq!(
+            session(&mut network, requests).await,
+            [Ok(Err(AppendError::Conflict { log_id: log_id(10), hint: None }))]
+        );
     }
     assert_eq!(session(&mut network, vec![request(None, Some(3))]).await, [Ok(Ok(Some(log_id(3))))]);
     assert_eq!(one.traffic()[&2].failures, 0, "no connection broke");
@@ -146,7 +149,7 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() 
     assert_eq!(one.history().rejected(|_| true), [(2, crate::peers::Conflict::LostEntries)].into());
     let refused = session(&mut entries, vec![request(Some(4), Some(11))]).await;
     assert!(matches!(refused[..], [Err(RPCError::Unreachable(_))]), "{refused:?}");
-    let vote = entries.vote(VoteRequest::new(Vote::new(9, 1), None), option()).await;
+    let vote = entries.vote(VoteRequest::<TypeConfig>::new(Vote::new(9, 1), None), option()).await;
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "its vote is not asked for: {vote:?}");
     assert!(one.call(2, PeerCall::Propose { intents: Vec::new() }, soon()).await.is_err());
 
@@ -213,11 +216,26 @@ async fn a_follower_hears_heartbeats_while_its_answer_is_on_the_way() {
 }
 
 #[tokio::test]
+async fn a_heartbeat_without_a_response_ends_at_its_own_timeout() {
+    let two = Endpoint::start(plain(2)).await;
+    let answers = watch::Sender::new(true);
+    let link = slow_link(&two, 125_000, answers.subscribe()).await;
+    let mut network = Peers::new(plain(1)).new_heartbeat_client(2, &link).await;
+    assert_eq!(session(&mut network, vec![request(None, None)]).await, [Ok(Ok(None))]);
+
+    answers.send_replace(false);
+    let limit = Duration::from_millis(50);
+    let error = network.stream_append(stream::iter([request(None, None)]), RPCOption::new(limit)).await.err();
+    assert!(matches!(&error, Some(RPCError::Timeout(elapsed)) if elapsed.timeout == limit), "{error:?}");
+    two.stop().await;
+}
+
+#[tokio::test]
 async fn votes_and_pre_votes_reach_the_peer() {
     let two = Endpoint::start(plain(2)).await;
     let one = two.caller(plain(1));
     let mut network = network(&one, &two).await;
-    let ask = || VoteRequest::new(Vote::new(3, 1), Some(log_id(2)));
+    let ask = || VoteRequest::<TypeConfig>::new(Vote::new(3, 1), Some(log_id(2)));
     let granted = network.vote(ask(), option()).await.expect("an answer");
     assert!(granted.vote_granted);
     let pre = network.pre_vote(ask(), option()).await.expect("an answer");
@@ -231,7 +249,7 @@ async fn an_unreachable_peer_returns_an_error_instead_of_a_vote() {
     let one = two.caller(plain(1));
     let mut network = network(&one, &two).await;
     two.stop().await;
-    let ask = || VoteRequest::new(Vote::new(3, 1), None);
+    let ask = || VoteRequest::<TypeConfig>::new(Vote::new(3, 1), None);
     assert!(network.vote(ask(), option()).await.is_err());
     assert!(network.pre_vote(ask(), option()).await.is_err());
     let answers = session(&mut network, vec![request(None, Some(1))]).await;

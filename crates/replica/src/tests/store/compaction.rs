@@ -21,8 +21,12 @@ fn flushes(db: &StateDb, numbers: std::ops::RangeInclusive<u64>, bytes: usize, m
     for number in numbers {
         let rows = [(2 * number - 1, Retention::Bulk), (2 * number, Retention::Audit)];
         let rows = rows.map(|(seq, retention)| (seq, retention, content(seq, bytes)));
-        let rows =
-            rows.iter().map(|(seq, retention, bytes)| Row { seq: *seq, retention: *retention, parts: [bytes, b""] });
+        let rows = rows.iter().map(|(seq, retention, bytes)| Row {
+            seq: *seq,
+            retention: *retention,
+            follows: None,
+            parts: [bytes, b""],
+        });
         db.append(rows, &[("last", &number.to_be_bytes())]).unwrap();
         db.flush().unwrap();
         after_each();
@@ -193,7 +197,8 @@ fn damage_that_a_read_meets_is_remembered() {
 fn a_scrub_finds_a_shortened_table_and_flushes_nothing_and_leaves_nothing() {
     let (dir, db) = made();
     flushes(&db, 1..=5, 100, || {});
-    db.append([Row { seq: 11, retention: Retention::Audit, parts: [&content(11, 100), b""] }], &[]).unwrap();
+    db.append([Row { seq: 11, retention: Retention::Audit, follows: None, parts: [&content(11, 100), b""] }], &[])
+        .unwrap();
     // As after a crash during a scrub.
     for left in ["state.check", "state.check.tmp"] {
         fs::create_dir(dir.path().join(left)).unwrap();

@@ -71,8 +71,10 @@ const fn retention(seq: u64) -> Retention {
 fn write(db: &StateDb, seqs: std::ops::RangeInclusive<u64>) {
     let last = *seqs.end();
     let bytes: Vec<_> = seqs.map(|seq| (seq, format!("row {seq}").into_bytes())).collect();
-    let rows: Vec<_> =
-        bytes.iter().map(|(seq, bytes)| Row { seq: *seq, retention: retention(*seq), parts: [bytes, b""] }).collect();
+    let rows: Vec<_> = bytes
+        .iter()
+        .map(|(seq, bytes)| Row { seq: *seq, retention: retention(*seq), follows: None, parts: [bytes, b""] })
+        .collect();
     db.append(rows, &[("last", &last.to_be_bytes())]).expect("rows are written");
 }
 
@@ -137,7 +139,8 @@ fn rows_left_by_a_crash_are_not_duplicated() {
     let dir = temporary();
     let db = made(&dir);
     write(&db, 1..=50);
-    let beyond: Vec<_> = (51..=80).map(|seq| Row { seq, retention: retention(seq), parts: [b"beyond", b""] }).collect();
+    let beyond: Vec<_> =
+        (51..=80).map(|seq| Row { seq, retention: retention(seq), follows: None, parts: [b"beyond", b""] }).collect();
     db.append(beyond, &[]).expect("rows are written");
     db.flush().expect("a flush");
     let (_dir, after) = crash(&db);
@@ -158,6 +161,7 @@ fn many_rows_and_large_ones_come_back_from_their_record_blocks() {
     let rows = (1..).zip(&bytes).map(|(seq, bytes)| Row {
         seq,
         retention: Retention::Bulk,
+        follows: None,
         parts: [&bytes[..7], &bytes[7..]],
     });
     db.append(rows, &[]).expect("rows are written");
@@ -337,8 +341,11 @@ fn open_does_not_create_and_create_does_not_overwrite() {
 fn a_damaged_table_is_an_error_rather_than_a_missing_row() {
     let dir = temporary();
     let db = made(&dir);
-    db.append((1..=2000).map(|seq| Row { seq, retention: Retention::Bulk, parts: [b"a row", b""] }), &[])
-        .expect("a write");
+    db.append(
+        (1..=2000).map(|seq| Row { seq, retention: Retention::Bulk, follows: None, parts: [b"a row", b""] }),
+        &[],
+    )
+    .expect("a write");
     db.flush().expect("a flush");
     let path = db.dir().to_owned();
     drop(db);

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
-use openraft::raft::{self, StreamAppendError, TransferLeaderError};
+use openraft::raft::{self, TransferLeaderError};
 use quartermaster_core::codec::Malformed;
 use serde::{Deserialize, Serialize};
 
@@ -36,7 +36,8 @@ macro_rules! layout {
 
 // The types are spelled out: through openraft's aliases, the compiler cannot tell them apart.
 type TheirLeaderId = openraft::vote::leader_id_adv::LeaderId<u64, u64>;
-type TheirPayload = EntryPayload<Batch, u64, Member>;
+type TheirMembership = openraft::Membership<u64, Member>;
+type TheirPayload = EntryPayload<Batch, TheirMembership>;
 
 layout!(LeaderId for TheirLeaderId { term: u64, node_id: u64 });
 layout!(LogId for openraft::LogId<TheirLeaderId> { leader_id: LeaderId, index: u64 });
@@ -47,11 +48,6 @@ layout!(AppendRequest for raft::AppendEntriesRequest<TypeConfig> {
     prev_log_id: Option<LogId>,
     entries: Vec<Entry>,
     leader_commit: Option<LogId>
-});
-layout!(VoteRequest for raft::VoteRequest<TypeConfig> {
-    vote: Vote,
-    last_log_id: Option<LogId>,
-    leadership_transfer: bool
 });
 layout!(VoteResponse for raft::VoteResponse<TypeConfig> { vote: Vote, vote_granted: bool, last_log_id: Option<LogId> });
 layout!(SnapshotResponse for raft::SnapshotResponse<TypeConfig> { vote: Vote });
@@ -90,7 +86,7 @@ pub(crate) struct Membership {
     nodes: BTreeMap<u64, Member>,
 }
 
-impl Encodable for openraft::Membership<u64, Member> {
+impl Encodable for TheirMembership {
     type Layout = Membership;
 
     fn to_layout(&self) -> Membership {
@@ -99,8 +95,8 @@ impl Encodable for openraft::Membership<u64, Member> {
     }
 
     fn from_layout(Membership { voters, nodes }: Membership) -> Result<Self, Malformed> {
-        if voters.is_empty() && nodes.is_empty() {
-            return Ok(Self::default());
+        if voters.iter().any(BTreeSet::is_empty) {
+            return Err(Malformed::Value("a set of voters is empty".to_owned()));
         }
         Self::new(voters, nodes).map_err(|error| Malformed::Value(error.to_string()))
     }
@@ -112,7 +108,7 @@ pub(crate) struct StoredMembership {
     membership: Membership,
 }
 
-impl Encodable for openraft::StoredMembership<TheirLeaderId, u64, Member> {
+impl Encodable for openraft::StoredMembership<TheirLeaderId, TheirMembership> {
     type Layout = StoredMembership;
 
     fn to_layout(&self) -> StoredMembership {
@@ -132,7 +128,7 @@ pub(crate) struct SnapshotMeta {
     reserved: String,
 }
 
-impl Encodable for openraft::SnapshotMeta<TheirLeaderId, u64, Member> {
+impl Encodable for openraft::SnapshotMeta<TheirLeaderId, TheirMembership> {
     type Layout = SnapshotMeta;
 
     fn to_layout(&self) -> SnapshotMeta {
@@ -157,19 +153,22 @@ pub(crate) enum AppendError {
     HigherVote(Vote),
 }
 
-impl Encodable for StreamAppendError<TypeConfig> {
+impl Encodable for raft::AppendError<TypeConfig> {
     type Layout = AppendError;
 
     fn to_layout(&self) -> AppendError {
         match self {
-            Self::Conflict(missing) => AppendError::Conflict(missing.to_layout()),
+            // The released layout has no room for the hint, which only shortens the leader's search.
+            Self::Conflict { log_id, hint: _ } => AppendError::Conflict(log_id.to_layout()),
             Self::HigherVote(vote) => AppendError::HigherVote(vote.to_layout()),
         }
     }
 
     fn from_layout(layout: AppendError) -> Result<Self, Malformed> {
         match layout {
-            AppendError::Conflict(missing) => Encodable::from_layout(missing).map(Self::Conflict),
+            AppendError::Conflict(missing) => {
+                Encodable::from_layout(missing).map(|log_id| Self::Conflict { log_id, hint: None })
+            }
             AppendError::HigherVote(vote) => Encodable::from_layout(vote).map(Self::HigherVote),
         }
     }

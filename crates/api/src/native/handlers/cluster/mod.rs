@@ -15,7 +15,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{MemberStatus, NodeHealth, Status, Unavailable};
+use quartermaster_replica::{MemberStatus, Status, Unavailable};
 
 use super::{Call, Result, bad_body, done};
 use crate::native::schema::MemberRole;
@@ -203,11 +203,10 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
 }
 
 fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Member {
-    let health = member.health.as_ref();
+    let report = &member.report;
     let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-    let mut all_health = status.members.iter().filter_map(|member| member.health.as_ref());
-    let room = member.obstacles.room;
-    let disk = member.build.as_ref().and_then(|build| build.disk);
+    let room = report.room;
+    let disk = report.disk;
     schema::Member {
         id: member.id,
         name: member.member.name.clone(),
@@ -217,36 +216,37 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         api: member.member.api.clone(),
         last_contact_ms: member.last_contact_ms,
         down_since: member.down_since.map(Into::into),
-        version: member.build.as_ref().map(|build| build.version.clone()),
-        newest_rules: member.build.as_ref().map(|build| build.newest_rules),
-        certificates_end: member
-            .build
-            .as_ref()
-            .filter(|build| build.certificates_end > 0)
-            .map(|build| Moment(build.certificates_end.saturating_mul(1_000)).into()),
-        certificates_site: member.obstacles.details.certificates.site.map(|site| hex(&site)),
-        certificates_error: member.obstacles.details.certificates.error.clone(),
+        version: report.version.clone(),
+        newest_rules: report.newest_rules,
+        certificates_end: (report.certificates.end > 0)
+            .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
+        certificates_site: report.certificates.site.map(|site| hex(&site)),
+        certificates_error: report.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,
         disk_free_bytes: disk.map(|disk| disk.free_bytes),
         disk_total_bytes: disk.map(|disk| disk.total_bytes),
         round_trip_us: member.round_trip.map(micros),
-        sync_us: health.and_then(|health| health.sync).map(micros),
-        takes_writes: health.map(|health| health.takes_writes),
-        busy: member.obstacles.is_busy,
-        overloaded: member.obstacles.details.is_overloaded,
-        machine: member.obstacles.details.machine.clone(),
-        lookup_problems: (member.obstacles.lookups.iter().cloned())
+        sync_us: report.sync.map(micros),
+        takes_writes: report.takes_writes,
+        busy: report.is_busy,
+        overloaded: report.is_overloaded,
+        machine: report.machine.clone(),
+        lookup_problems: (report.lookups.iter().cloned())
             .map(|lookup| schema::LookupProblem {
                 host: lookup.host,
                 error: lookup.error,
                 has_address: lookup.has_address,
             })
             .collect(),
-        disk_hangs_ms: health.and_then(NodeHealth::disk_hangs).map(|time| micros(time) / 1_000),
-        damaged_files: health.map(|health| health.damaged_files.clone()).unwrap_or_default(),
-        snapshot_error: all_health.find_map(|sender| sender.snapshot_errors.get(&member.id).cloned()),
-        short_past: health.and_then(|health| health.short_past).map(|past| schema::ShortPast {
+        disk_hangs_ms: report.disk_hangs().map(|time| micros(time) / 1_000),
+        damaged_files: report.damaged_files.clone(),
+        snapshot_error: status.members.iter().find_map(|sender| sender.report.snapshot_errors.get(&member.id).cloned()),
+        snapshot_transfer: report.snapshot_transfer.map(|transfer| schema::SnapshotTransfer {
+            received_bytes: transfer.received_bytes,
+            percent: transfer.percent.into(),
+        }),
+        short_past: report.short_past.map(|past| schema::ShortPast {
             days: past.days,
             retention_days: state.settings.retention_days,
             audit_bytes: past.audit_bytes,
@@ -260,6 +260,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         }),
         skips_merges: room.skips_merges,
         state_differs: member.state_differs,
+        unreachable_peers: member.unreachable_peers.clone(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Timeline;
 use crate::apply::journal::Unreadable;
 use crate::read::as_of::{Archive, AsOf, Query, Scope, When};
-use crate::{Replica, Unavailable};
+use crate::{Replica, Unavailable, host};
 
 impl Replica {
     /// Returns the runs up to record `last`. `times_set` is the number of times that cluster time had been set by then.
@@ -40,7 +40,6 @@ async fn set_at(as_of: &AsOf, archive: Arc<impl Archive>, query: Query) -> Resul
         }
         Ok(timeline.set_at.iter().rev().map(|set| set.seq).collect())
     };
-    let found =
-        tokio::task::spawn_blocking(search).await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+    let found = host::spawn_blocking(search).await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
     found.map_err(|error| Unavailable::NotServing(error.to_string()))
 }

@@ -1,0 +1,43 @@
+//! Marks the data directory with the rules version that its records need, so that an older binary refuses to open it.
+
+use std::io;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::host;
+
+/// A callback that stores the active rules version. If it fails, the node stops.
+pub type RulesObserver = Arc<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
+
+/// The version that applied records need, and the one that is on disk.
+#[derive(Default)]
+pub(crate) struct RulesMark {
+    observer: Option<RulesObserver>,
+    needed: AtomicU32,
+    stored: Mutex<u32>,
+}
+
+impl RulesMark {
+    pub(crate) fn new(observer: Option<RulesObserver>) -> RulesMark {
+        RulesMark { observer, ..RulesMark::default() }
+    }
+
+    /// Notes the version of records that are about to enter the journal.
+    pub(crate) fn require(&self, rules: u32) {
+        self.needed.fetch_max(rules, Ordering::Relaxed);
+    }
+
+    /// Stores the version if it has changed. Call this before the records reach the database. This function blocks.
+    pub(crate) fn store(&self) -> io::Result<()> {
+        host::may_block();
+        let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let needed = self.needed.load(Ordering::Relaxed);
+        if let Some(observer) = &self.observer
+            && needed > *stored
+        {
+            observer(needed)?;
+            *stored = needed;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,156 @@
+//! The last report of each peer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::clock;
+use crate::types::NodeReport;
+
+/// A report that is older than this no longer describes the node's condition.
+const RECENT: Duration = Duration::from_secs(5);
+/// If a peer has not polled this node for this long, it is assumed to be unable to connect. Peers poll at
+/// least every 2 seconds.
+const UNREACHED_AFTER: Duration = Duration::from_millis(2_250);
+/// A link counts as broken once this many reports in a row have lacked it. Peers notice a restart at different times.
+const MIN_MISSES: u32 = 3;
+
+/// The last report of one node.
+#[derive(Debug, Clone)]
+pub(crate) struct LastReport {
+    pub report: NodeReport,
+    /// The last record that this node had applied when it requested the report.
+    pub own_seq: u64,
+    /// The time at which the report was received.
+    pub at: Instant,
+    /// The running members that the node does not reach, with the number of consecutive reports that said so.
+    misses: BTreeMap<u64, u32>,
+}
+
+impl LastReport {
+    /// Returns the node's wall clock minus this node's, which may have been corrected since the report.
+    fn skew_ms(&self) -> i64 {
+        let age_ms = i64::try_from(self.at.elapsed().as_millis()).unwrap_or(i64::MAX);
+        self.report.status.wall_ms.saturating_add(age_ms).saturating_sub_unsigned(clock::wall().0)
+    }
+
+    /// Returns the running members that the node has been unable to work with for several seconds.
+    pub(crate) fn unreachable_peers(&self) -> Vec<u64> {
+        self.misses.iter().filter(|(_, count)| **count >= MIN_MISSES).map(|(&peer, _)| peer).collect()
+    }
+}
+
+/// The last report of each peer.
+#[derive(Default)]
+pub(crate) struct PeerReports {
+    /// The time of the first request to each peer.
+    first_asked: Mutex<BTreeMap<u64, Instant>>,
+    /// The time at which each peer last polled this node, which proves that the peer can connect to it.
+    asked_by: Mutex<BTreeMap<u64, Instant>>,
+    by_node: Mutex<BTreeMap<u64, LastReport>>,
+}
+
+impl PeerReports {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, LastReport>> {
+        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores the report that a node has just sent.
+    pub(crate) fn update(&self, node: u64, report: NodeReport, own_id: u64, own_seq: u64) {
+        let mut running = self.live();
+        running.insert(own_id);
+        running.remove(&node);
+        let before = self.get(node).map(|last| last.misses).unwrap_or_default();
+        let misses = match &report.reaches {
+            Some(reaches) => {
+                let count = |peer: &u64| (*peer, before.get(peer).copied().unwrap_or(0).saturating_add(1));
+                running.difference(reaches).map(count).collect()
+            }
+            None => before,
+        };
+
+        self.lock().insert(node, LastReport { report, own_seq, at: Instant::now(), misses });
+    }
+
+    /// Returns the last record that any peer is known to have applied.
+    #[must_use]
+    pub(crate) fn furthest(&self) -> u64 {
+        self.lock().values().map(|heard| heard.report.status.applied_seq).max().unwrap_or(0)
+    }
+
+    /// Records that the given node has contacted this one.
+    pub(crate) fn reached_by(&self, node: u64) {
+        self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
+    }
+
+    /// Returns true if the given node has contacted this one recently.
+    #[must_use]
+    pub(crate) fn is_reached_by(&self, node: u64) -> bool {
+        let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);
+        asked.get(&node).is_some_and(|at| at.elapsed() < UNREACHED_AFTER)
+    }
+
+    /// Starts a poll of the given peers, and forgets nodes that are no longer members.
+    pub(crate) fn begin_poll(&self, peers: &[u64]) {
+        self.lock().retain(|node, _| peers.contains(node));
+        let mut first_asked = self.first_asked.lock().unwrap_or_else(PoisonError::into_inner);
+        first_asked.retain(|node, _| peers.contains(node));
+        for &peer in peers {
+            first_asked.entry(peer).or_insert_with(Instant::now);
+        }
+    }
+
+    /// Returns the time of the first request to a peer.
+    #[must_use]
+    pub(crate) fn first_asked(&self, node: u64) -> Option<Instant> {
+        self.first_asked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+    }
+
+    /// Returns the last report of a node.
+    #[must_use]
+    pub(crate) fn get(&self, node: u64) -> Option<LastReport> {
+        self.lock().get(&node).cloned()
+    }
+
+    /// Returns true if a node has sent a report recently.
+    #[must_use]
+    pub(crate) fn is_live(&self, node: u64) -> bool {
+        self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
+    }
+
+    /// Returns the nodes that have sent a report recently.
+    #[must_use]
+    pub(crate) fn live(&self) -> BTreeSet<u64> {
+        self.lock().iter().filter(|(_, heard)| heard.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
+    }
+
+    /// Returns what is known about a node now. That is little if it has gone silent, and nothing if it never responded.
+    #[must_use]
+    pub(crate) fn current(&self, node: u64) -> NodeReport {
+        match self.lock().get(&node) {
+            Some(last) if last.at.elapsed() < RECENT => last.report.clone(),
+            Some(last) => last.report.lasting_facts(),
+            None => NodeReport::default(),
+        }
+    }
+
+    /// Returns a node's recently reported wall clock minus this node's, in milliseconds.
+    #[must_use]
+    pub(crate) fn skew_ms(&self, node: u64) -> Option<i64> {
+        self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT).map(LastReport::skew_ms)
+    }
+
+    /// Returns the largest difference between another node's wall clock and this one's, in milliseconds.
+    #[must_use]
+    pub(crate) fn largest_skew_ms(&self) -> u64 {
+        let heard = self.lock();
+        heard
+            .values()
+            .filter(|heard| heard.at.elapsed() < RECENT)
+            .map(|heard| heard.skew_ms().unsigned_abs())
+            .max()
+            .unwrap_or(0)
+    }
+}

@@ -1,0 +1,124 @@
+//! Chooses the voter to which a leader transfers leadership.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
+
+use crate::node::shared::{Raft, Shared};
+
+/// The reason why a leader gives up leadership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Stopping,
+    /// A majority cannot connect to the leader.
+    Unreachable,
+    /// An operator is removing the leader.
+    Removed,
+    /// The leader's disk hangs, or its files are damaged.
+    Faulty,
+}
+
+/// What the leader knows about another live voter.
+#[derive(Debug, Clone, Copy, Default)]
+struct Candidate {
+    node: u64,
+    is_cut_off: bool,
+    is_lagging: bool,
+    has_damaged_files: bool,
+    reaches_leader: bool,
+}
+
+/// Returns the best successor, or `None` if no voter is suitable. `synced` has the members whose logs are up to date.
+pub(crate) fn choose(shared: &Shared, raft: &Raft, reason: Reason, synced: &BTreeSet<u64>) -> Option<u64> {
+    let voters: BTreeSet<u64> = shared.published.newest().membership.voter_ids().collect();
+    let describe = |node: u64| {
+        let report = shared.peer_reports.current(node);
+        Candidate {
+            node,
+            is_cut_off: report.is_cut_off(node, &voters),
+            is_lagging: !synced.contains(&node),
+            has_damaged_files: !report.damaged_files.is_empty(),
+            reaches_leader: shared.peer_reports.is_reached_by(node),
+        }
+    };
+
+    let live = voters.iter().copied().filter(|&node| node != shared.node && is_live(shared, raft, node));
+    best(shared.node, reason, live.map(describe))
+}
+
+fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candidate>) -> Option<u64> {
+    let best = candidates.into_iter().min_by_key(|candidate| {
+        let may_share_firewall = reason == Reason::Unreachable && candidate.reaches_leader;
+        // Equal candidates take turns, so that two nodes do not keep passing leadership to each other.
+        let turn = (candidate.node < leader, candidate.node);
+        (candidate.is_cut_off, may_share_firewall, candidate.is_lagging, candidate.has_damaged_files, turn)
+    })?;
+
+    let can_win = !best.is_cut_off && !best.is_lagging;
+    let is_suitable = match reason {
+        // This leader cannot go on serving, so even a doubtful transfer is worth trying.
+        Reason::Stopping | Reason::Unreachable => true,
+        Reason::Removed => can_win,
+        Reason::Faulty => can_win && !best.has_damaged_files,
+    };
+    is_suitable.then_some(best.node)
+}
+
+/// Returns true if a peer has responded recently, shares this node's history, and has a disk that does not hang.
+pub(crate) fn is_live(shared: &Shared, raft: &Raft, node: u64) -> bool {
+    let recent = Duration::from_millis(2 * shared.timing.election_max_ms);
+    let acked =
+        raft.metrics().borrow_watched().heartbeat.as_ref().and_then(|acked| acked.get(&node).copied().flatten());
+    let responds = acked.is_some_and(|acked| acked.elapsed() < recent) || shared.peer_reports.is_live(node);
+    let hangs = shared.peer_reports.current(node).disk_hangs().is_some();
+    responds && !hangs && shared.peers.history().allows_raft(node).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REASONS: [Reason; 4] = [Reason::Stopping, Reason::Unreachable, Reason::Removed, Reason::Faulty];
+
+    fn healthy(node: u64) -> Candidate {
+        Candidate { node, ..Candidate::default() }
+    }
+
+    /// Returns nodes 2 to 4, from the worst flaw to the least.
+    fn flawed() -> [Candidate; 3] {
+        [
+            Candidate { is_cut_off: true, ..healthy(2) },
+            Candidate { is_lagging: true, ..healthy(3) },
+            Candidate { has_damaged_files: true, ..healthy(4) },
+        ]
+    }
+
+    #[test]
+    fn a_healthy_voter_is_preferred_for_every_reason() {
+        for candidate in flawed() {
+            assert_eq!(REASONS.map(|reason| best(1, reason, [candidate, healthy(5)])), [Some(5); 4]);
+        }
+    }
+
+    #[test]
+    fn a_leader_that_can_still_serve_demands_more_of_its_successor() {
+        let [cut_off, lagging, _] = flawed();
+        assert_eq!(REASONS.map(|reason| best(1, reason, flawed())), [Some(4), Some(4), Some(4), None]);
+        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off, lagging])), [Some(3), Some(3), None, None]);
+        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off])), [Some(2), Some(2), None, None]);
+    }
+
+    #[test]
+    fn an_unreachable_leader_prefers_a_voter_outside_its_firewall() {
+        let candidates = [Candidate { reaches_leader: true, ..healthy(2) }, healthy(3)];
+        assert_eq!(REASONS.map(|reason| best(1, reason, candidates)), [2, 3, 2, 2].map(Some));
+    }
+
+    #[test]
+    fn equal_voters_take_turns() {
+        assert_eq!(best(2, Reason::Unreachable, [1, 3].map(healthy)), Some(3));
+        assert_eq!(best(3, Reason::Unreachable, [1, 2].map(healthy)), Some(1));
+    }
+}

@@ -1,0 +1,156 @@
+//! The simulated network: its links and their faults, and how connections are opened.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep};
+
+use super::socket::{Pipe, Socket};
+use super::{TcpListener, lock};
+
+/// The delay of a perfect link. It is the resolution of Tokio's timers.
+const MIN_DELAY: Duration = Duration::from_millis(1);
+/// Maximum number of connections that a node has not accepted yet.
+const MAX_BACKLOG: usize = 128;
+
+/// One direction between two nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Link {
+    /// The time that bytes travel.
+    pub delay: Duration,
+    /// The bandwidth that all connections share, if it is limited.
+    pub bits_per_second: Option<u32>,
+    /// True if packets are lost. As with TCP, they arrive once the link works again, if the connection is still open.
+    pub drops: bool,
+    /// True if the sender's connections are reset, and its new ones refused.
+    pub rejects: bool,
+}
+
+/// The sender's id and the receiver's.
+pub(crate) type Direction = (u64, u64);
+/// The links that are not perfect.
+pub(crate) type Links = BTreeMap<Direction, Link>;
+
+#[derive(Default)]
+pub(crate) struct Network {
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    links: Links,
+    without_power: BTreeSet<u64>,
+    listeners: BTreeMap<u64, mpsc::Sender<Socket>>,
+    /// Both pipes of every connection, with the direction in which it was opened.
+    pipes: Vec<(Direction, Weak<Mutex<Pipe>>)>,
+    /// The time until which each throttled link is busy.
+    busy: BTreeMap<Direction, Instant>,
+    received: BTreeMap<u64, u64>,
+}
+
+/// Returns a node's address. No real socket can have its port.
+pub(crate) fn address(node: u64) -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::new(127, 0, 0, u8::try_from(node).expect("a small id")), 0))
+}
+
+impl Network {
+    /// Opens a node's port, which stays open until the listener is dropped.
+    pub(crate) fn listen(&self, node: u64) -> TcpListener {
+        let (sender, backlog) = mpsc::channel(MAX_BACKLOG);
+        lock(&self.state).listeners.insert(node, sender);
+        TcpListener::Simulated(Mutex::new(backlog))
+    }
+
+    /// Replaces all links.
+    pub(crate) fn set_links(&self, links: Links) {
+        lock(&self.state).links = links;
+        self.update(|direction| self.link(direction).rejects);
+    }
+
+    /// Silences a machine. Its peers do not even learn that its connections have closed.
+    pub(crate) fn power_off(&self, node: u64) {
+        lock(&self.state).without_power.insert(node);
+    }
+
+    pub(crate) fn power_on(&self, node: u64) {
+        if lock(&self.state).without_power.remove(&node) {
+            self.reset_connections(&[node]);
+        }
+    }
+
+    /// Resets all connections from and to these nodes, with whatever is in flight. New ones work.
+    pub(crate) fn reset_connections(&self, nodes: &[u64]) {
+        self.update(|(from, to)| nodes.contains(&from) || nodes.contains(&to));
+    }
+
+    /// Returns the bytes that each node has received since the last call.
+    pub(crate) fn take_received(&self) -> BTreeMap<u64, u64> {
+        std::mem::take(&mut lock(&self.state).received)
+    }
+
+    /// Resets some connections, and lets all others notice that their links may have changed.
+    fn update(&self, is_reset: impl Fn(Direction) -> bool) {
+        lock(&self.state).pipes.retain(|(_, pipe)| pipe.strong_count() > 0);
+        let pipes = lock(&self.state).pipes.clone();
+        for (opened, pipe) in pipes {
+            let Some(pipe) = pipe.upgrade() else { continue };
+            let mut pipe = lock(&pipe);
+            pipe.is_reset |= is_reset(opened);
+            pipe.wake();
+        }
+        self.changed.notify_waiters();
+    }
+
+    pub(super) fn link(&self, direction: Direction) -> Link {
+        let state = lock(&self.state);
+        let link = state.links.get(&direction).copied().unwrap_or_default();
+        let is_dark = state.without_power.contains(&direction.0) || state.without_power.contains(&direction.1);
+        Link { delay: link.delay.max(MIN_DELAY), drops: link.drops || is_dark, ..link }
+    }
+
+    /// Queues bytes on a throttled link, and returns when the last of them has passed.
+    pub(super) fn occupy(&self, direction: Direction, bytes: usize, bits_per_second: u32) -> Instant {
+        let mut state = lock(&self.state);
+        let until = state.busy.entry(direction).or_insert_with(Instant::now);
+        *until = Instant::now().max(*until) + Duration::from_secs(8 * bytes as u64) / bits_per_second;
+        *until
+    }
+
+    pub(super) fn count_received(&self, node: u64, bytes: usize) {
+        *lock(&self.state).received.entry(node).or_default() += bytes as u64;
+    }
+
+    pub(super) async fn connect(self: &Arc<Self>, from: u64, address: SocketAddr) -> io::Result<Socket> {
+        let IpAddr::V4(ip) = address.ip() else { return Err(ErrorKind::AddrNotAvailable.into()) };
+        let to = u64::from(ip.octets()[3]);
+
+        // The nodes do not spend CPU time on TLS, but its handshake still takes a second round trip.
+        self.handshake(from, to).await?;
+        let listener = self.handshake(from, to).await?;
+
+        let (client, server) = Socket::pair(self, (from, to));
+        lock(&self.state).pipes.extend(client.pipes().map(|pipe| ((from, to), pipe)));
+        listener.try_send(server).map_err(|_full| io::Error::from(ErrorKind::TimedOut))?;
+        Ok(client)
+    }
+
+    async fn handshake(&self, from: u64, to: u64) -> io::Result<mpsc::Sender<Socket>> {
+        for direction in [(from, to), (to, from)] {
+            while self.link(direction).drops {
+                self.changed.notified().await;
+            }
+            sleep(self.link(direction).delay).await;
+        }
+
+        let listener = lock(&self.state).listeners.get(&to).cloned();
+        match listener {
+            Some(listener) if !listener.is_closed() && !self.link((from, to)).rejects => Ok(listener),
+            Some(_) | None => Err(ErrorKind::ConnectionRefused.into()),
+        }
+    }
+}

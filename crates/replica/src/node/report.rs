@@ -1,0 +1,95 @@
+//! Builds this node's report, and polls those of its peers.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_system::space::Space;
+use tokio::time::{Instant, sleep};
+
+use super::obstacles::addresses;
+use super::shared::Shared;
+use super::stats;
+use crate::cluster::clock;
+use crate::host;
+use crate::types::{Disk, NodeReport, PeerStatus};
+
+/// Pause between two polls of the peers, and the timeout of a poll.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum number of damaged files listed by name.
+const MAX_NAMED_FILES: usize = 10;
+
+/// Returns this node's report without accessing the disk.
+pub(crate) fn own(shared: &Shared) -> NodeReport {
+    let findings = shared.maintenance.findings().clone();
+    let disk = *shared.disk.lock().unwrap_or_else(PoisonError::into_inner);
+    let certificates = shared.certificates.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let mut reaches = shared.peer_reports.live();
+    reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok());
+
+    NodeReport {
+        version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        newest_rules: Some(NEWEST_RULES),
+        machine: shared.machine.clone(),
+        certificates,
+        lacks_backup_folder: !shared.has_backup_folder,
+        status: own_status(shared),
+        takes_writes: Some(stats::quorum_lost(shared).is_none() && !shared.busy.get()),
+        is_busy: shared.busy.get(),
+        is_overloaded: shared.overload.is_current(),
+        reaches: Some(reaches),
+        lookups: addresses::problems(shared),
+        snapshot_errors: shared.peers.snapshot_errors(),
+        snapshot_transfer: shared.peers.incoming_snapshot().get(),
+        disk,
+        room: findings.room,
+        short_past: findings.short_past,
+        sync: shared.sync_times.average(),
+        pending_sync: shared.sync_times.pending(),
+        damaged_files: findings.damage.into_keys().take(MAX_NAMED_FILES).collect(),
+    }
+}
+
+/// Returns this node's position and clock.
+pub(super) fn own_status(shared: &Shared) -> PeerStatus {
+    let newest = shared.published.newest();
+    PeerStatus {
+        applied_seq: newest.state.heads.seq,
+        digest: newest.state.journal_digest(),
+        states: shared.state_digests.digests(),
+        wall_ms: i64::try_from(clock::wall().0).unwrap_or(i64::MAX),
+    }
+}
+
+/// Keeps [`Shared::disk`] up to date. If the file system hangs, only this task and one blocking thread wait for it.
+pub(super) async fn measure_disk(shared: Arc<Shared>) {
+    loop {
+        let dir = shared.dirs.log();
+        let space = host::file_io(move || host::space(&dir)).await.ok().and_then(Space::known);
+        let disk = space.map(|space| Disk { free_bytes: space.free, total_bytes: space.total });
+        *shared.disk.lock().unwrap_or_else(PoisonError::into_inner) = disk;
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Keeps [`Shared::peer_reports`] up to date, and compares the digests of the peers' states with this node's.
+pub(super) async fn poll_peers(shared: Arc<Shared>) {
+    loop {
+        let members = Arc::clone(&shared.published.newest().membership);
+        let nodes: Vec<u64> = members.nodes().map(|(&node, _)| node).filter(|&node| node != shared.node).collect();
+        shared.peer_reports.begin_poll(&nodes);
+        shared.state_digests.keep(|node| nodes.contains(&node));
+
+        join_all(nodes.into_iter().map(|node| poll_peer(&shared, node))).await;
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn poll_peer(shared: &Shared, node: u64) {
+    let own_seq = shared.published.newest().state.heads.seq;
+    let Some(report) = shared.peers.report(node, Instant::now() + POLL_INTERVAL).await else { return };
+
+    shared.state_digests.compare(node, &report.status.states);
+    shared.peer_reports.update(node, report, shared.node, own_seq);
+}

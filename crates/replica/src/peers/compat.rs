@@ -1,0 +1,166 @@
+//! Exchanges reports with versions 0.1 to 0.5, which need a separate call for each part. The layouts here are released,
+//! and must not change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use quartermaster_core::domain::state::FIRST_RULES;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::client::{CallFailed, Peers};
+use super::messages::{PeerCall, PeerReply};
+use crate::types::{CertificateStatus, Disk, LookupProblem, NodeReport, Room, ShortPast};
+
+/// The oldest message set that contains [`PeerCall::Report`].
+pub(super) const REPORT_MESSAGES: u8 = 6;
+
+/// The part of a [`NodeReport`] that message set 2 added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Build {
+    version: String,
+    newest_rules: u32,
+    certificates_end: u64,
+    disk: Option<Disk>,
+}
+
+/// The part of a [`NodeReport`] that message set 3 added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Health {
+    takes_writes: bool,
+    reaches: BTreeSet<u64>,
+    sync: Option<Duration>,
+    pending_sync: Duration,
+    damaged_files: Vec<String>,
+    snapshot_errors: BTreeMap<u64, String>,
+    short_past: Option<ShortPast>,
+}
+
+/// The part of a [`NodeReport`] that message set 4 added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Obstacles {
+    is_busy: bool,
+    lookups: Vec<LookupProblem>,
+    room: Room,
+    lacks_backup_folder: bool,
+}
+
+/// The part of a [`NodeReport`] that message set 5 added.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Details {
+    is_overloaded: bool,
+    machine: Option<String>,
+    certificates: CertificateStatus,
+}
+
+impl From<NodeReport> for Build {
+    fn from(report: NodeReport) -> Build {
+        Build {
+            version: report.version.unwrap_or_default(),
+            newest_rules: report.newest_rules.unwrap_or(FIRST_RULES),
+            certificates_end: report.certificates.end,
+            disk: report.disk,
+        }
+    }
+}
+
+impl From<NodeReport> for Health {
+    fn from(report: NodeReport) -> Health {
+        Health {
+            takes_writes: report.takes_writes.unwrap_or_default(),
+            reaches: report.reaches.unwrap_or_default(),
+            sync: report.sync,
+            pending_sync: report.pending_sync,
+            damaged_files: report.damaged_files,
+            snapshot_errors: report.snapshot_errors,
+            short_past: report.short_past,
+        }
+    }
+}
+
+impl From<NodeReport> for Obstacles {
+    fn from(NodeReport { is_busy, lookups, room, lacks_backup_folder, .. }: NodeReport) -> Obstacles {
+        Obstacles { is_busy, lookups, room, lacks_backup_folder }
+    }
+}
+
+impl From<NodeReport> for Details {
+    fn from(NodeReport { is_overloaded, machine, certificates, .. }: NodeReport) -> Details {
+        Details { is_overloaded, machine, certificates }
+    }
+}
+
+/// Asks an older peer for all parts of its report. The transport does not send the calls that the peer lacks.
+pub(super) async fn request_parts(peers: &Peers, node: u64, deadline: Instant) -> Option<NodeReport> {
+    let calls = [PeerCall::Status, PeerCall::Build, PeerCall::Health, PeerCall::Obstacles, PeerCall::Details];
+    let replies = join_all(calls.into_iter().map(|call| peers.call(node, call, deadline))).await;
+    assemble(peers.messages(node)?, replies)
+}
+
+/// Combines the replies, which are in the order of their message sets. Returns `None` if one that the peer supports is
+/// missing, so that a late reply does not clear a warning.
+fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallFailed>>) -> Option<NodeReport> {
+    // Only version 0.1 cannot name its build.
+    let mut report =
+        NodeReport { version: Some("0.1.0".to_owned()), newest_rules: Some(FIRST_RULES), ..NodeReport::default() };
+
+    for reply in replies.into_iter().take(usize::from(messages)) {
+        match reply.ok()? {
+            PeerReply::Status(status) => report.status = status,
+            PeerReply::Build(build) => {
+                report.version = Some(build.version);
+                report.newest_rules = Some(build.newest_rules);
+                report.certificates.end = build.certificates_end;
+                // These versions send zeros for a file system that reports no size.
+                report.disk = build.disk.filter(|disk| disk.total_bytes > 0);
+            }
+            PeerReply::Health(health) => {
+                report.takes_writes = Some(health.takes_writes);
+                report.reaches = Some(health.reaches);
+                report.sync = health.sync;
+                report.pending_sync = health.pending_sync;
+                report.damaged_files = health.damaged_files;
+                report.snapshot_errors = health.snapshot_errors;
+                report.short_past = health.short_past;
+            }
+            PeerReply::Obstacles(Obstacles { is_busy, lookups, room, lacks_backup_folder }) => {
+                report = NodeReport { is_busy, lookups, room, lacks_backup_folder, ..report };
+            }
+            PeerReply::Details(Details { is_overloaded, machine, certificates }) => {
+                report = NodeReport { is_overloaded, machine, certificates, ..report };
+            }
+            _ => return None,
+        }
+    }
+    Some(report)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(report: &NodeReport) -> Vec<Result<PeerReply, CallFailed>> {
+        vec![
+            Ok(PeerReply::Status(report.status.clone())),
+            Ok(PeerReply::Build(report.clone().into())),
+            Ok(PeerReply::Health(report.clone().into())),
+            Ok(PeerReply::Obstacles(report.clone().into())),
+            Ok(PeerReply::Details(report.clone().into())),
+        ]
+    }
+
+    #[test]
+    fn a_part_may_be_missing_only_if_the_peer_does_not_support_it() {
+        let mut replies = parts(&NodeReport { is_busy: true, ..NodeReport::default() });
+        replies[4] = Err(CallFailed::Deadline { node: 2 });
+        assert!(assemble(4, replies.clone()).unwrap().is_busy);
+        assert_eq!(assemble(5, replies), None);
+    }
+
+    #[test]
+    fn a_disk_without_a_size_is_unknown_instead_of_full() {
+        let report = NodeReport { disk: Some(Disk { free_bytes: 0, total_bytes: 0 }), ..NodeReport::default() };
+        assert_eq!(assemble(5, parts(&report)).unwrap().disk, None);
+    }
+}

@@ -1,0 +1,166 @@
+//! The report that each node gives its peers about itself.
+//!
+//! A report is sent as JSON, so [`NodeReport`] can gain fields, but none may be renamed. The types of its fields cannot
+//! change at all, because most are also part of the positional messages in `peers::compat`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use quartermaster_core::codec::sha256::Hash;
+use serde::{Deserialize, Serialize};
+
+/// A disk counts as hanging once a sync has taken this long, which is four times the slowest supported sync time.
+const HANGS_AFTER: Duration = Duration::from_secs(2);
+
+/// What a node reports about itself. A field that the node's version lacks has its default value, which must therefore
+/// mean "unknown" or "no known problem".
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeReport {
+    pub version: Option<String>,
+    /// The newest rules version that the node supports.
+    pub newest_rules: Option<u32>,
+    /// The machine that the node runs on, which it may share with others.
+    pub machine: Option<String>,
+    pub certificates: CertificateStatus,
+    /// True if the node has no `backup_folder`, and therefore never makes scheduled backups.
+    pub lacks_backup_folder: bool,
+
+    /// The node's position and clock, which every version reports.
+    pub status: PeerStatus,
+    /// True if a majority confirms the node's leader, entries are being committed, and the node is not busy.
+    pub takes_writes: Option<bool>,
+    /// True if the node has a leader but cannot get writes committed.
+    pub is_busy: bool,
+    /// True if the node has turned clients away within the last minute.
+    pub is_overloaded: bool,
+
+    /// The peers that respond to the node, and that it has not rejected.
+    pub reaches: Option<BTreeSet<u64>>,
+    /// The names of peers whose lookups fail or are slow.
+    pub lookups: Vec<LookupProblem>,
+    /// On the leader, the peers that need a snapshot but did not get it, with the error.
+    pub snapshot_errors: BTreeMap<u64, String>,
+    /// Set while the node is receiving a snapshot.
+    pub snapshot_transfer: Option<SnapshotTransfer>,
+
+    /// The file system that holds the node's data; `None` if its size is unknown.
+    pub disk: Option<Disk>,
+    pub room: Room,
+    /// Set if the node retains fewer days than configured.
+    pub short_past: Option<ShortPast>,
+    /// The average duration of recent syncs; `None` if there has been no sync yet.
+    pub sync: Option<Duration>,
+    /// Elapsed time of the sync in progress.
+    pub pending_sync: Duration,
+    /// The names of the first few damaged files.
+    pub damaged_files: Vec<String>,
+}
+
+impl NodeReport {
+    /// Returns how long the node's disk has been hanging, or `None` if it is not.
+    #[must_use]
+    pub fn disk_hangs(&self) -> Option<Duration> {
+        Some(self.pending_sync).filter(|pending| *pending >= HANGS_AFTER)
+    }
+
+    /// Returns true if the node `own` is known to reach too few of these voters to win an election.
+    pub(crate) fn is_cut_off(&self, own: u64, voters: &BTreeSet<u64>) -> bool {
+        let Some(reaches) = &self.reaches else { return false };
+        voters.iter().filter(|voter| **voter == own || reaches.contains(voter)).count() * 2 <= voters.len()
+    }
+
+    /// Returns the part of the report that is still worth showing after the node has gone silent.
+    pub(crate) fn lasting_facts(&self) -> NodeReport {
+        NodeReport {
+            version: self.version.clone(),
+            newest_rules: self.newest_rules,
+            certificates: CertificateStatus { end: self.certificates.end, ..CertificateStatus::default() },
+            status: self.status.clone(),
+            disk: self.disk,
+            ..NodeReport::default()
+        }
+    }
+}
+
+/// A node's position in the journal, and its clock.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeerStatus {
+    /// The last applied record.
+    pub applied_seq: u64,
+    /// The journal's digest at that record.
+    pub digest: Hash,
+    /// Digests of the state at the newest checkpoints, by their positions.
+    pub states: Vec<(u64, Hash)>,
+    /// The node's wall clock, in milliseconds since the Unix epoch.
+    pub wall_ms: i64,
+}
+
+/// The size of a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Disk {
+    /// Free space available to the node.
+    pub free_bytes: u64,
+    /// Total size.
+    pub total_bytes: u64,
+}
+
+/// The state of a node's free disk space.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Room {
+    /// Set if the disk is too small for the configured retention.
+    pub fills_up: Option<FillsUp>,
+    /// True if a merge of tables is waiting for free space.
+    pub skips_merges: bool,
+    /// True if the node's [`ShortPast`] was caused by a full disk.
+    pub dropped_for_room: bool,
+}
+
+/// A forecast of when a disk will be full, based on the journal's recent growth.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FillsUp {
+    /// Whole days until the disk is full.
+    pub days_left: u32,
+    /// The journal's recent growth.
+    pub bytes_per_day: u64,
+    /// True if the node will then drop its oldest usage records and continue. Otherwise it will stop.
+    pub drops_records: bool,
+}
+
+/// Describes a node that has dropped days within its retention period.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShortPast {
+    /// Number of closed days that the node still has.
+    pub days: u32,
+    /// The part of the size limit that is taken by audit records, which are never dropped.
+    pub audit_bytes: u64,
+}
+
+/// The progress of a snapshot that a node is receiving or installing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotTransfer {
+    pub received_bytes: u64,
+    /// The estimated share that has arrived, from 0 to 99.
+    pub percent: u8,
+}
+
+/// The state of the certificates that a node uses.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateStatus {
+    /// The earliest expiry of the certificates from the cluster's CA, in Unix seconds; 0 if unknown.
+    pub end: u64,
+    /// The site id of the CA that issued them, if the node trusts that CA.
+    pub site: Option<[u8; 32]>,
+    /// The reason why the node could not work with its current files after a restart.
+    pub error: Option<String>,
+}
+
+/// A peer's host name whose lookup is failing or slow.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LookupProblem {
+    pub host: String,
+    /// A human-readable description of the problem.
+    pub error: String,
+    /// True if the node still has a cached address for the host.
+    pub has_address: bool,
+}
