@@ -1,4 +1,4 @@
-# `docker build .` compiles the binary, which takes about 30 minutes on two cores. RocksDB and the other dependencies have
+# `docker build .` compiles the binary, which is slow the first time. RocksDB and the other dependencies have
 # their own layers, so later builds only compile Quartermaster.
 FROM rust:1.95-bookworm AS tools
 WORKDIR /source
@@ -21,7 +21,7 @@ COPY . .
 # Without this argument, the binary's revision comes from .git/HEAD.
 ARG QM_REVISION
 # cargo compares modification times, and the skeleton's files may be newer than the real sources.
-RUN find src crates -type f -exec touch {} + \
+RUN find build.rs src crates -type f -exec touch {} + \
     && QUARTERMASTER_REVISION=$QM_REVISION scripts/tool packages.image /image
 
 # The images. `scripts/stack` reuses the rest of this file, and fills /image from a locally built binary.

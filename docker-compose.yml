@@ -1,6 +1,6 @@
 # For evaluation on one machine, not for production: the `setup` volume exposes the CA key and admin password to every node.
 #
-# `docker compose up` builds the images and starts the services; see docs/containers.md. Requires Compose 1.29 or newer.
+# `docker compose up` builds the images and starts the services; see docs/operate/containers.md. Requires Compose 1.29 or newer.
 
 x-service: &service
   restart: unless-stopped
@@ -58,7 +58,7 @@ services:
     volumes: ["prometheus:/prometheus"]
     ports: ["127.0.0.1:${QM_PROMETHEUS_PORT:-9090}:9090"]
 
-  # Set QM_ALERTS to another file in prometheus/ to send notifications; see docs/monitoring.md.
+  # Set QM_ALERTS to another file in prometheus/ to send notifications; see docs/operate/monitoring.md.
   alertmanager:
     <<: *service
     image: quartermaster-alertmanager:local

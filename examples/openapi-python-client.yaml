@@ -1,4 +1,4 @@
-# Settings for openapi-python-client; see docs/api.md.
+# Settings for openapi-python-client; see docs/reference/api.md.
 package_name_override: quartermaster_api
 # The generator has no support for these types, so let it treat licenses and archives as files.
 content_type_overrides:

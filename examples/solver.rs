@@ -1,4 +1,4 @@
-//! A licensed program. It runs until its standard input is closed. docs/vendors.md explains it step by step.
+//! A licensed program. It runs until its standard input is closed. docs/guides/vendors.md explains it step by step.
 //!
 //!     cargo run -p quartermaster-client --example solver
 //!

@@ -1,6 +1,6 @@
 """Verify a Quartermaster seat proof. Needs Python 3.10+ and `cryptography` 38+.
 
-Run it as a command, or copy it and call `verify`. The numbers are the checks in docs/vendors.md, "Verify a proof".
+Run it as a command, or copy it and call `verify`. The numbers are the checks in docs/reference/proofs.md, "Verify a proof".
 """
 
 import argparse

@@ -1,4 +1,4 @@
-# Sends alerts by email. Change the addresses before use; see docs/monitoring.md.
+# Sends alerts by email. Change the addresses before use; see docs/operate/monitoring.md.
 templates: [alertmanager.tmpl]
 route:
   receiver: mail

@@ -1,4 +1,4 @@
-# Sends alerts to Slack. The file named below must contain an incoming webhook URL; see docs/monitoring.md.
+# Sends alerts to Slack. The file named below must contain an incoming webhook URL; see docs/operate/monitoring.md.
 templates: [alertmanager.tmpl]
 route:
   receiver: slack

@@ -1,9 +1,9 @@
-# promtool test rules alerts.test.yml
+# Run these tests with `scripts/tool packages.alerts`, which passes the rules to promtool without their `runbook_text`.
 #
 # In most tests the cluster `bad` has a problem and `good` has nearly the same numbers without it. An alert must then name
 # `bad` only.
 #
-# `scripts/tool packages.alerts` also runs each test that uses the `cluster` label with the Prometheus Operator's labels
+# The tool also runs each test that uses the `cluster` label with the Prometheus Operator's labels
 # instead, next to other releases and with pods that are missing as targets.
 rule_files: [alerts.rules.yml]
 evaluation_interval: 1m
@@ -33,7 +33,7 @@ tests:
             exp_annotations:
               summary: License Main 2027 expires in 30 days
               description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it."
-              runbook_url: docs/monitoring.md#licenseexpiressoon
+              runbook_url: docs/reference/alerts.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
   - name: expiry ladder, the last hour
     interval: 1m
@@ -49,13 +49,13 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/monitoring.md#licenseexpired }
+            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpired }
   - name: sources
     interval: 1m
     external_labels: { manual: "https://n1/ui/manual" }
@@ -79,27 +79,27 @@ tests:
         alertname: SourceLicenseExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, license: a, label: Ten }
-            exp_annotations: { summary: "License Ten on lm expires in 10 days", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpiressoon" }
+            exp_annotations: { summary: "License Ten on lm expires in 10 days", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/reference/alerts.md#sourcelicenseexpiressoon" }
       - eval_time: 20m
         alertname: SourceLicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, license: b, label: Gone }
-            exp_annotations: { summary: "License Gone on lm has expired", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcelicenseexpired" }
+            exp_annotations: { summary: "License Gone on lm has expired", description: "Install a renewal on that server.", runbook_url: "https://n1/ui/manual/reference/alerts.md#sourcelicenseexpired" }
       - eval_time: 20m
         alertname: SourceNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: lm, meter: pool a, unit: bytes }
-            exp_annotations: { summary: "lm: pool a has used 95% of today's quota", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenearlimit" }
+            exp_annotations: { summary: "lm: pool a has used 95% of today's quota", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/reference/alerts.md#sourcenearlimit" }
       - eval_time: 20m
         alertname: SourceOverLimit
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: lm, meter: shards, unit: shards }
-            exp_annotations: { summary: "lm: shards is at 150% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/monitoring.md#sourceoverlimit" }
+            exp_annotations: { summary: "lm: shards is at 150% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "https://n1/ui/manual/reference/alerts.md#sourceoverlimit" }
       - eval_time: 20m
         alertname: SourceNotRead
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es }
-            exp_annotations: { summary: "No recent data from license server es", description: "Run `quartermaster source check` on the agent's machine.", runbook_url: "https://n1/ui/manual/monitoring.md#sourcenotread" }
+            exp_annotations: { summary: "No recent data from license server es", description: "Run `quartermaster source check` on the agent's machine.", runbook_url: "https://n1/ui/manual/reference/alerts.md#sourcenotread" }
   - name: each cause on a source raises one alert
     interval: 1m
     input_series:
@@ -145,27 +145,27 @@ tests:
         alertname: SourceWarningsNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: four, meter: stack e }
-            exp_annotations: { summary: "four: stack e has 4 warnings; one more will cause a violation", description: "Keep usage on that server within its quota.", runbook_url: "docs/monitoring.md#sourcewarningsnearlimit" }
+            exp_annotations: { summary: "four: stack e has 4 warnings; one more will cause a violation", description: "Keep usage on that server within its quota.", runbook_url: "docs/reference/alerts.md#sourcewarningsnearlimit" }
       - eval_time: 70m
         alertname: SourceInViolation
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: locked }
-            exp_annotations: { summary: "License server locked is in violation of its license", description: "Search may be disabled. Ask the vendor to reset the warnings.", runbook_url: "docs/monitoring.md#sourceinviolation" }
+            exp_annotations: { summary: "License server locked is in violation of its license", description: "Search may be disabled. Ask the vendor to reset the warnings.", runbook_url: "docs/reference/alerts.md#sourceinviolation" }
       - eval_time: 70m
         alertname: SourceNeedsAttention
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: orphan }
-            exp_annotations: { summary: "License server orphan has a message that needs attention", description: "Run `quartermaster source show` to read it.", runbook_url: "docs/monitoring.md#sourceneedsattention" }
+            exp_annotations: { summary: "License server orphan has a message that needs attention", description: "Run `quartermaster source show` to read it.", runbook_url: "docs/reference/alerts.md#sourceneedsattention" }
       - eval_time: 70m
         alertname: SourceUnlicensed
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: bare }
-            exp_annotations: { summary: "License server bare has no valid license", description: "Install a license on that server.", runbook_url: "docs/monitoring.md#sourceunlicensed" }
+            exp_annotations: { summary: "License server bare has no valid license", description: "Install a license on that server.", runbook_url: "docs/reference/alerts.md#sourceunlicensed" }
       - eval_time: 70m
         alertname: SourceLicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: old1, license: x, label: Gone }
-            exp_annotations: { summary: "License Gone on old1 has expired", description: "Install a renewal on that server.", runbook_url: "docs/monitoring.md#sourcelicenseexpired" }
+            exp_annotations: { summary: "License Gone on old1 has expired", description: "Install a renewal on that server.", runbook_url: "docs/reference/alerts.md#sourcelicenseexpired" }
       - eval_time: 70m
         alertname: SourceNearLimit
         exp_alerts: []
@@ -173,19 +173,19 @@ tests:
         alertname: SourceOverLimit
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: full, meter: stack e, unit: bytes }
-            exp_annotations: { summary: "full: stack e is at 130% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "docs/monitoring.md#sourceoverlimit" }
+            exp_annotations: { summary: "full: stack e is at 130% of its limit", description: "Reduce usage on that server, or raise its limit.", runbook_url: "docs/reference/alerts.md#sourceoverlimit" }
       - eval_time: 70m
         alertname: SourceSharedLicenseOverLimit
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, source: es1, license: both, label: Both, unit: nodes, estimated: "false" }
-            exp_annotations: { summary: "The servers that share license Both use 130% of its limit", description: "Reduce usage on those servers, or raise the limit.", runbook_url: "docs/monitoring.md#sourcesharedlicenseoverlimit" }
+            exp_annotations: { summary: "The servers that share license Both use 130% of its limit", description: "Reduce usage on those servers, or raise the limit.", runbook_url: "docs/reference/alerts.md#sourcesharedlicenseoverlimit" }
       - eval_time: 70m
         alertname: SourceEstimateOverLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: big, meter: resource units, unit: resource units }
-            exp_annotations: { summary: "big: the estimated resource units are at 150% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/monitoring.md#sourceestimateoverlimit" }
+            exp_annotations: { summary: "big: the estimated resource units are at 150% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/reference/alerts.md#sourceestimateoverlimit" }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, source: es5, license: units, label: Units, unit: resource units, estimated: "true" }
-            exp_annotations: { summary: "Shared license Units: the estimated resource units are at 120% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/monitoring.md#sourceestimateoverlimit" }
+            exp_annotations: { summary: "Shared license Units: the estimated resource units are at 120% of the limit", description: "Compare the estimate with your contract.", runbook_url: "docs/reference/alerts.md#sourceestimateoverlimit" }
   - name: more shards than licensed
     interval: 1m
     input_series:
@@ -196,7 +196,7 @@ tests:
         alertname: LimitExceeded
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, kind: level, name: shards }
-            exp_annotations: { summary: "level shards: 6 over the licensed limit", runbook_url: docs/monitoring.md#limitexceeded }
+            exp_annotations: { summary: "level shards: 6 over the licensed limit", runbook_url: docs/reference/alerts.md#limitexceeded }
       - { eval_time: 12m, alertname: LimitExceeded }
   - name: three nodes export the same state and give one alert, not three
     interval: 1m
@@ -220,14 +220,14 @@ tests:
         alertname: StackNearQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/monitoring.md#stacknearquota }
+            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/reference/alerts.md#stacknearquota }
       - { eval_time: 8m, alertname: StackOverQuota }
       - { eval_time: 20m, alertname: StackNearQuota }
       - eval_time: 20m
         alertname: StackOverQuota
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise is 10B over today's quota, runbook_url: docs/monitoring.md#stackoverquota }
+            exp_annotations: { summary: Stack enterprise is 10B over today's quota, runbook_url: docs/reference/alerts.md#stackoverquota }
       - { eval_time: 20m, alertname: ProjectionsDisagree }
   # After its licenses have ended, a stack has a quota of 0: all use is over it, and no use is not.
   - name: a stack without quota
@@ -244,7 +244,7 @@ tests:
         alertname: StackOverQuota
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, stack: ended }
-            exp_annotations: { summary: Stack ended is 5GiB over today's quota, runbook_url: docs/monitoring.md#stackoverquota }
+            exp_annotations: { summary: Stack ended is 5GiB over today's quota, runbook_url: docs/reference/alerts.md#stackoverquota }
   # n3 was cut off before midnight. It still has yesterday's use, a license that was removed since, and silent slaves.
   - name: the old state of a node that was cut off
     interval: 1m
@@ -277,7 +277,7 @@ tests:
         alertname: StackNearQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise }
-            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/monitoring.md#stacknearquota }
+            exp_annotations: { summary: Stack enterprise has used 95% of today's quota, runbook_url: docs/reference/alerts.md#stacknearquota }
       - { eval_time: 40m, alertname: SlavesSilent }
   # The pool `rest` gets what the others leave of the stack, which is nothing.
   - name: pools over their quota
@@ -301,9 +301,9 @@ tests:
         alertname: PoolOverQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: over }
-            exp_annotations: { summary: Pool over is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool over is 2B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
-            exp_annotations: { summary: Pool rest is 3B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool rest is 3B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
   # In c1, n3 is partitioned and still exports an earlier owner, and the pool `rest` has none. The pool of the same name in
   # c2 has another owner, and its n2 runs a version without owners.
   - name: pool alerts name the owner
@@ -335,21 +335,21 @@ tests:
         alertname: PoolOverQuota
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: web, owner: web-team }
-            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: rest }
-            exp_annotations: { summary: Pool rest is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool rest is 2B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c2, stack: enterprise, pool: web, owner: shop-team }
-            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/monitoring.md#pooloverquota }
+            exp_annotations: { summary: Pool web is 2B over today's quota, runbook_url: docs/reference/alerts.md#pooloverquota }
       - eval_time: 10m
         alertname: PoolWarningsNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: web, owner: web-team }
-            exp_annotations: { summary: "Pool web has 4 warnings; one more will cause a violation", runbook_url: docs/monitoring.md#poolwarningsnearlimit }
+            exp_annotations: { summary: "Pool web has 4 warnings; one more will cause a violation", runbook_url: docs/reference/alerts.md#poolwarningsnearlimit }
       - eval_time: 10m
         alertname: PoolInViolation
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c2, stack: enterprise, pool: web, owner: shop-team }
-            exp_annotations: { summary: Pool web is in violation, runbook_url: docs/monitoring.md#poolinviolation }
+            exp_annotations: { summary: Pool web is in violation, runbook_url: docs/reference/alerts.md#poolinviolation }
   - name: nodes that disagree about the owner cause one alert
     interval: 1m
     input_series:
@@ -385,12 +385,12 @@ tests:
         alertname: PoolWarningsNearLimit
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: enterprise, pool: four }
-            exp_annotations: { summary: "Pool four has 4 warnings; one more will cause a violation", runbook_url: docs/monitoring.md#poolwarningsnearlimit }
+            exp_annotations: { summary: "Pool four has 4 warnings; one more will cause a violation", runbook_url: docs/reference/alerts.md#poolwarningsnearlimit }
       - eval_time: 15m
         alertname: PoolInViolation
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, stack: enterprise, pool: five }
-            exp_annotations: { summary: Pool five is in violation, runbook_url: docs/monitoring.md#poolinviolation }
+            exp_annotations: { summary: Pool five is in violation, runbook_url: docs/reference/alerts.md#poolinviolation }
   - name: seats in use
     interval: 1m
     input_series:
@@ -407,9 +407,9 @@ tests:
         alertname: SeatsNearlyGone
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: review }
-            exp_annotations: { summary: 90% of the review seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 90% of the review seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim }
-            exp_annotations: { summary: 100% of the sim seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 100% of the sim seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
   - name: unused seats that no job can get
     interval: 1m
     input_series:
@@ -436,9 +436,9 @@ tests:
         alertname: SeatsNearlyGone
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: no_workers }
-            exp_annotations: { summary: 100% of the no_workers seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 100% of the no_workers seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: queued }
-            exp_annotations: { summary: 100% of the queued seats are unavailable, runbook_url: docs/monitoring.md#seatsnearlygone }
+            exp_annotations: { summary: 100% of the queued seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
   # What a rule of the seat type forbids needs no more seats.
   - name: denied logins
     interval: 1m
@@ -451,7 +451,7 @@ tests:
         alertname: SeatCheckoutsDenied
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: enterprise-workstation, reason: no_seats }
-            exp_annotations: { summary: 15 checkouts of enterprise-workstation seats were denied (no_seats) in the last 15 minutes, runbook_url: docs/monitoring.md#seatcheckoutsdenied }
+            exp_annotations: { summary: 15 checkouts of enterprise-workstation seats were denied (no_seats) in the last 15 minutes, runbook_url: docs/reference/alerts.md#seatcheckoutsdenied }
   - name: slaves that are silent or in no pool
     interval: 1m
     input_series:
@@ -467,12 +467,12 @@ tests:
         alertname: SlavesSilent
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 2 slaves have stopped reporting, runbook_url: docs/monitoring.md#slavessilent }
+            exp_annotations: { summary: 2 slaves have stopped reporting, runbook_url: docs/reference/alerts.md#slavessilent }
       - eval_time: 30m
         alertname: SlavesOrphaned
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 3 slaves do not belong to any pool, runbook_url: docs/monitoring.md#slavesorphaned }
+            exp_annotations: { summary: 3 slaves do not belong to any pool, runbook_url: docs/reference/alerts.md#slavesorphaned }
   # When clocks are set back, a day has 25 hours. A node that was cut off stays on its old day.
   - name: the license day
     interval: 1m
@@ -485,7 +485,7 @@ tests:
         alertname: DayRolloverMissed
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The license day has not rolled over for 1d 1h 30m 0s, runbook_url: docs/monitoring.md#dayrollovermissed }
+            exp_annotations: { summary: The license day has not rolled over for 1d 1h 30m 0s, runbook_url: docs/reference/alerts.md#dayrollovermissed }
   # A node's own labels `cluster` and `bdb` are Redis Enterprise's; Prometheus keeps them as exported_cluster and bdb.
   - name: shards in use of what the license allows
     interval: 1m
@@ -520,25 +520,25 @@ tests:
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/reference/alerts.md#nofaulttoleranceleft }
       - { eval_time: 15m, alertname: MemberDown }
       - eval_time: 20m
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/reference/alerts.md#memberdown }
       - { eval_time: 20m, alertname: InsufficientMembers }
       - { eval_time: 20m, alertname: NoLeader }
       - eval_time: 40m
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "At least half of the members are down (1 up)", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (1 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
       - eval_time: 40m
         alertname: NoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/monitoring.md#noleader }
+            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/reference/alerts.md#noleader }
   - name: all members are down
     interval: 1m
     input_series:
@@ -553,16 +553,16 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
       - eval_time: 20m
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n1 }
-            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/reference/alerts.md#memberdown }
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n2 }
-            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n2 is down or keeps restarting", runbook_url: docs/reference/alerts.md#memberdown }
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, instance: n3 }
-            exp_annotations: { summary: "n3 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n3 is down or keeps restarting", runbook_url: docs/reference/alerts.md#memberdown }
   # A service discovery may drop nodes that are down.
   - name: Prometheus has no member to scrape
     interval: 1m
@@ -573,7 +573,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster }
-            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
   - name: one of five pods is pending, and therefore not a target
     interval: 1m
     input_series:
@@ -593,7 +593,7 @@ tests:
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, namespace: prod, service: qm-peers }
-            exp_annotations: { summary: Prometheus has no target for 1 of the voters, runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: Prometheus has no target for 1 of the voters, runbook_url: docs/reference/alerts.md#memberdown }
       - { eval_time: 12m, alertname: InsufficientMembers }
   - name: a release that starts to set the cluster label has not lost its targets
     interval: 1m
@@ -619,7 +619,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "At least half of the members are down (2 up)", runbook_url: docs/monitoring.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members are down (2 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
   # n1 ends every five minutes and is up again at the next scrape. n2 was restarted twice.
   - name: a member that restarts again and again
     interval: 1m
@@ -633,7 +633,7 @@ tests:
         alertname: MemberDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/monitoring.md#memberdown }
+            exp_annotations: { summary: "n1 is down or keeps restarting", runbook_url: docs/reference/alerts.md#memberdown }
   # All processes run, but the network between them is gone: at first for n3, then for all.
   - name: members that cannot reach each other
     interval: 1m
@@ -655,18 +655,18 @@ tests:
         alertname: MemberNotReady
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n3 }
-            exp_annotations: { summary: "n3 is running but not ready", runbook_url: docs/monitoring.md#membernotready }
+            exp_annotations: { summary: "n3 is running but not ready", runbook_url: docs/reference/alerts.md#membernotready }
       - eval_time: 20m
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/reference/alerts.md#nofaulttoleranceleft }
       - { eval_time: 20m, alertname: NoLeader }
       - eval_time: 33m
         alertname: NoLeader
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/monitoring.md#noleader }
+            exp_annotations: { summary: "The cluster has no leader and cannot accept writes", runbook_url: docs/reference/alerts.md#noleader }
       - { eval_time: 40m, alertname: InsufficientMembers }
   # Three voters and a learner survive the loss of a voter. Of `bad`, a voter is down, and the learner cannot replace it.
   # A cluster of one never had any tolerance. n9 was removed when there were five voters, and knows nothing else.
@@ -692,7 +692,7 @@ tests:
         alertname: NoFaultToleranceLeft
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/monitoring.md#nofaulttoleranceleft }
+            exp_annotations: { summary: The cluster cannot tolerate another node failure, runbook_url: docs/reference/alerts.md#nofaulttoleranceleft }
   - name: leaders
     interval: 1m
     input_series:
@@ -707,12 +707,12 @@ tests:
         alertname: TwoLeaders
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 2 nodes claim to be the leader, runbook_url: docs/monitoring.md#twoleaders }
+            exp_annotations: { summary: 2 nodes claim to be the leader, runbook_url: docs/reference/alerts.md#twoleaders }
       - eval_time: 30m
         alertname: LeaderChangesOften
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The leader changed 15 times in the last 15 minutes, runbook_url: docs/monitoring.md#leaderchangesoften }
+            exp_annotations: { summary: The leader changed 15 times in the last 15 minutes, runbook_url: docs/reference/alerts.md#leaderchangesoften }
   # Only the leader has these series, and only for members. In `good`, n1 led until a change; then n2 leads, whose peer 3 has
   # caught up, and peer 4 is removed.
   - name: only the leader knows who lags
@@ -731,7 +731,7 @@ tests:
         alertname: FollowerLagging
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad, peer: "3" }
-            exp_annotations: { summary: Peer 3 trails the leader by 20000 entries, runbook_url: docs/monitoring.md#followerlagging }
+            exp_annotations: { summary: Peer 3 trails the leader by 20000 entries, runbook_url: docs/reference/alerts.md#followerlagging }
   # n1 hangs, n2 catches up after a long absence, n3 has nothing to do.
   - name: committed entries that are not applied
     interval: 1m
@@ -747,7 +747,7 @@ tests:
         alertname: ApplyStuck
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: n1 is not applying committed log entries (3 behind), runbook_url: docs/monitoring.md#applystuck }
+            exp_annotations: { summary: n1 is not applying committed log entries (3 behind), runbook_url: docs/reference/alerts.md#applystuck }
   # n2 lost many results at once, when its leader stopped.
   - name: proposals without a result
     interval: 1m
@@ -760,7 +760,7 @@ tests:
         alertname: ProposalsFailing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: n1 has 1 failed proposals per second, runbook_url: docs/monitoring.md#proposalsfailing }
+            exp_annotations: { summary: n1 has 1 failed proposals per second, runbook_url: docs/reference/alerts.md#proposalsfailing }
   # In `good`, n2 is cut off and does not know the newest license.
   - name: nodes that disagree
     interval: 1m
@@ -779,7 +779,7 @@ tests:
         alertname: ProjectionsDisagree
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad, stack: enterprise }
-            exp_annotations: { summary: The nodes report different quotas for stack enterprise, runbook_url: docs/monitoring.md#projectionsdisagree }
+            exp_annotations: { summary: The nodes report different quotas for stack enterprise, runbook_url: docs/reference/alerts.md#projectionsdisagree }
   - name: states that differ
     interval: 1m
     input_series:
@@ -792,7 +792,7 @@ tests:
         alertname: StatesDiffer
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The nodes' states differ at the same journal position, runbook_url: docs/monitoring.md#statesdiffer }
+            exp_annotations: { summary: The nodes' states differ at the same journal position, runbook_url: docs/reference/alerts.md#statesdiffer }
   # One wrong clock is far from all others, so every node reports the same distance.
   - name: clocks that differ give one alert
     interval: 1m
@@ -805,7 +805,7 @@ tests:
         alertname: ClockSkew
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The nodes' clocks differ by 9s, runbook_url: docs/monitoring.md#clockskew }
+            exp_annotations: { summary: The nodes' clocks differ by 9s, runbook_url: docs/reference/alerts.md#clockskew }
   - name: a cluster that serves although no majority of clocks agrees
     interval: 1m
     input_series:
@@ -820,7 +820,7 @@ tests:
         alertname: ClocksDisagree
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "Too few node clocks agree to confirm the cluster time", runbook_url: docs/monitoring.md#clocksdisagree }
+            exp_annotations: { summary: "Too few node clocks agree to confirm the cluster time", runbook_url: docs/reference/alerts.md#clocksdisagree }
   # One wrong clock of three is no matter for an administrator.
   - name: cluster time that is far from most clocks gives an alert
     interval: 1m
@@ -834,7 +834,7 @@ tests:
         alertname: ClusterTimeWrong
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "Cluster time differs from the nodes' clocks by 2d 0h 0m 0s", runbook_url: docs/monitoring.md#clustertimewrong }
+            exp_annotations: { summary: "Cluster time differs from the nodes' clocks by 2d 0h 0m 0s", runbook_url: docs/reference/alerts.md#clustertimewrong }
 
   # Storage.
   # On n1 every sync takes over half a second, on n2 one in 200. n3 writes nothing.
@@ -855,7 +855,7 @@ tests:
         alertname: FsyncSlow
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: 99th percentile log fsync latency on n1 is 1.985s, runbook_url: docs/monitoring.md#fsyncslow }
+            exp_annotations: { summary: 99th percentile log fsync latency on n1 is 1.985s, runbook_url: docs/reference/alerts.md#fsyncslow }
   # n1's disk hangs from the start, n2's is slow, and n3's hangs once. n2 finds a damaged file after five minutes.
   - name: hanging disks and damaged files
     interval: 1m
@@ -870,12 +870,12 @@ tests:
         alertname: DiskHangs
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: A log sync on n1 has been pending for 5m 0s, runbook_url: docs/monitoring.md#diskhangs }
+            exp_annotations: { summary: A log sync on n1 has been pending for 5m 0s, runbook_url: docs/reference/alerts.md#diskhangs }
       - eval_time: 5m
         alertname: FilesDamaged
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: "n2 has damaged files: 1", runbook_url: docs/monitoring.md#filesdamaged }
+            exp_annotations: { summary: "n2 has damaged files: 1", runbook_url: docs/reference/alerts.md#filesdamaged }
   # All disks have 100 GiB, but n3's has 4 GiB. n1 has plenty left, n2 less than a tenth, n3 less than 1 GiB.
   - name: free space
     interval: 1m
@@ -891,9 +891,9 @@ tests:
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: "The disk on n2 is filling up (9GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n2 is filling up (9GiB free)", runbook_url: docs/reference/alerts.md#diskfillsup }
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n3 }
-            exp_annotations: { summary: "The disk on n3 is filling up (900MiB free)", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n3 is filling up (900MiB free)", runbook_url: docs/reference/alerts.md#diskfillsup }
   # All disks have 100 GiB. n1 and n2 have just started: each writes 2 GiB in ten minutes and little after that. n3 loses 1.2 GiB
   # an hour and has 36; n4 loses 3.75 and has 30.
   - name: a forecast from enough data
@@ -914,12 +914,12 @@ tests:
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n4 }
-            exp_annotations: { summary: "The disk on n4 is filling up (25GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n4 is filling up (25GiB free)", runbook_url: docs/reference/alerts.md#diskfillsup }
       - eval_time: 290m
         alertname: DiskFillsUp
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n4 }
-            exp_annotations: { summary: "The disk on n4 is filling up (11.88GiB free)", runbook_url: docs/monitoring.md#diskfillsup }
+            exp_annotations: { summary: "The disk on n4 is filling up (11.88GiB free)", runbook_url: docs/reference/alerts.md#diskfillsup }
   - name: RocksDB is stalling writes
     interval: 1m
     input_series:
@@ -930,7 +930,7 @@ tests:
         alertname: WritesStalled
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, instance: n1, db: state }
-            exp_annotations: { summary: RocksDB on n1 is stalling writes (state), runbook_url: docs/monitoring.md#writesstalled }
+            exp_annotations: { summary: RocksDB on n1 is stalling writes (state), runbook_url: docs/reference/alerts.md#writesstalled }
   - name: backups that are not made any more, twice the interval or a week after the last one
     interval: 1m
     input_series:
@@ -946,7 +946,7 @@ tests:
         alertname: BackupTooOld
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The last verified backup of bad is 1h 30m 0s old, runbook_url: docs/monitoring.md#backuptooold }
+            exp_annotations: { summary: The last verified backup of bad is 1h 30m 0s old, runbook_url: docs/reference/alerts.md#backuptooold }
 
   # API.
   - name: answers that are errors
@@ -961,7 +961,7 @@ tests:
         alertname: ApiErrors
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, dialect: redis }
-            exp_annotations: { summary: 10% of redis API responses are 5xx errors, runbook_url: docs/monitoring.md#apierrors }
+            exp_annotations: { summary: 10% of redis API responses are 5xx errors, runbook_url: docs/reference/alerts.md#apierrors }
   # Clients of the native API wait for the next record and for seats.
   - name: slow answers
     interval: 1m
@@ -982,7 +982,7 @@ tests:
         alertname: ApiSlow
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: redis }
-            exp_annotations: { summary: 99th percentile response time of the redis API is 2.485s, runbook_url: docs/monitoring.md#apislow }
+            exp_annotations: { summary: 99th percentile response time of the redis API is 2.485s, runbook_url: docs/reference/alerts.md#apislow }
   # After five failures a guesser is locked out and goes on failing: both count. A missing right does not.
   - name: wrong passwords
     interval: 1m
@@ -996,7 +996,7 @@ tests:
         alertname: LoginGuessing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, dialect: native }
-            exp_annotations: { summary: 2 failed logins per second on the native API, runbook_url: docs/monitoring.md#loginguessing }
+            exp_annotations: { summary: 2 failed logins per second on the native API, runbook_url: docs/reference/alerts.md#loginguessing }
   # The burst on n3 lasts for only a minute.
   - name: overload
     interval: 1m
@@ -1009,9 +1009,9 @@ tests:
         alertname: NodeOverloaded
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1 }
-            exp_annotations: { summary: n1 is overloaded and turns away 2 requests per second, runbook_url: docs/monitoring.md#nodeoverloaded }
+            exp_annotations: { summary: n1 is overloaded and turns away 2 requests per second, runbook_url: docs/reference/alerts.md#nodeoverloaded }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n2 }
-            exp_annotations: { summary: n2 is overloaded and turns away 3 requests per second, runbook_url: docs/monitoring.md#nodeoverloaded }
+            exp_annotations: { summary: n2 is overloaded and turns away 3 requests per second, runbook_url: docs/reference/alerts.md#nodeoverloaded }
   # Time starts at 0. Token 7 is revoked after 30 minutes; only n3, which is cut off, still has token 9.
   - name: tokens
     interval: 1m
@@ -1028,14 +1028,14 @@ tests:
         alertname: TokenExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "7" }
-            exp_annotations: { summary: API token 7 is in use and expires in 10 days, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 7 is in use and expires in 10 days, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/reference/alerts.md#tokenexpiressoon }
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
-            exp_annotations: { summary: API token 8 is in use and expires in 1h 40m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 40m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/reference/alerts.md#tokenexpiressoon }
       - eval_time: 40m
         alertname: TokenExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, token: "8" }
-            exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/monitoring.md#tokenexpiressoon }
+            exp_annotations: { summary: API token 8 is in use and expires in 1h 20m 0s, description: "Switch the program to a new token, then revoke this one.", runbook_url: docs/reference/alerts.md#tokenexpiressoon }
   # The reading of sim is stale from minute 10. That of cad only appears stale on n2, which lags. At minute 20,
   # the cluster loses its leader.
   - name: bound seat types
@@ -1052,7 +1052,7 @@ tests:
         alertname: SeatReadingStale
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: sim, source: eda, feature: simulator }
-            exp_annotations: { summary: "No sim seats are granted, because simulator on eda has no recent reading", description: "Check the agent, and run `quartermaster source check` on its machine.", runbook_url: docs/monitoring.md#seatreadingstale }
+            exp_annotations: { summary: "No sim seats are granted, because simulator on eda has no recent reading", description: "Check the agent, and run `quartermaster source check` on its machine.", runbook_url: docs/reference/alerts.md#seatreadingstale }
       - { eval_time: 30m, alertname: SeatReadingStale, exp_alerts: [] }
   # The pool is near for 10 minutes, and then closed for 10. The cluster loses its leader after 30 minutes.
   - name: gates and agents
@@ -1070,23 +1070,23 @@ tests:
         alertname: PoolGateNear
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: s, pool: web, owner: web-team }
-            exp_annotations: { summary: "Pool web is running out of today's budget", description: "Its gate closes when the budget is spent, unless it is in warn-only mode.", runbook_url: docs/monitoring.md#poolgatenear }
+            exp_annotations: { summary: "Pool web is running out of today's budget", description: "Its gate closes when the budget is spent, unless it is in warn-only mode.", runbook_url: docs/reference/alerts.md#poolgatenear }
       - { eval_time: 15m, alertname: PoolGateNear, exp_alerts: [] }
       - eval_time: 15m
         alertname: PoolGateClosed
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, stack: s, pool: web, owner: web-team }
-            exp_annotations: { summary: "Pool web is closed until 1970-01-02 00:00:00 +0000 UTC", description: "Its logs are being diverted. An operator can raise the quota, or run `quartermaster pool open`.", runbook_url: docs/monitoring.md#poolgateclosed }
+            exp_annotations: { summary: "Pool web is closed until 1970-01-02 00:00:00 +0000 UTC", description: "Its logs are being diverted. An operator can raise the quota, or run `quartermaster pool open`.", runbook_url: docs/reference/alerts.md#poolgateclosed }
       - eval_time: 15m
         alertname: AgentFailing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, host: h1, problem: counter }
-            exp_annotations: { summary: "The counter of the agent on h1 is failing", description: "Run `quartermaster agent list` to see the cause.", runbook_url: docs/monitoring.md#agentfailing }
+            exp_annotations: { summary: "The counter of the agent on h1 is failing", description: "Run `quartermaster agent list` to see the cause.", runbook_url: docs/reference/alerts.md#agentfailing }
       - eval_time: 15m
         alertname: AgentSilent
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, host: h2 }
-            exp_annotations: { summary: "The agent on h2 has stopped checking in", description: "Usage on that host is not being counted, and its gate no longer changes.", runbook_url: docs/monitoring.md#agentsilent }
+            exp_annotations: { summary: "The agent on h2 has stopped checking in", description: "Usage on that host is not being counted, and its gate no longer changes.", runbook_url: docs/reference/alerts.md#agentsilent }
       - { eval_time: 25m, alertname: PoolGateClosed, exp_alerts: [] }
       - { eval_time: 35m, alertname: AgentSilent, exp_alerts: [] }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
@@ -1101,12 +1101,12 @@ tests:
         alertname: CertificateExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1, use: server }
-            exp_annotations: { summary: The server certificate of n1 expires in 20m 0s, runbook_url: docs/monitoring.md#certificateexpiressoon }
+            exp_annotations: { summary: The server certificate of n1 expires in 20m 0s, runbook_url: docs/reference/alerts.md#certificateexpiressoon }
       - eval_time: 95m
         alertname: CertificateExpiresSoon
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, instance: n1, use: server }
-            exp_annotations: { summary: The server certificate of n1 has expired, runbook_url: docs/monitoring.md#certificateexpiressoon }
+            exp_annotations: { summary: The server certificate of n1 has expired, runbook_url: docs/reference/alerts.md#certificateexpiressoon }
   # n2 is restarted with n1's settings after 40 minutes, and can then reach the provider.
   - name: OpenID Connect
     interval: 1m
@@ -1123,11 +1123,11 @@ tests:
         alertname: OidcProviderDown
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, provider: corp }
-            exp_annotations: { summary: 1 of the nodes cannot use OpenID Connect provider corp, runbook_url: docs/monitoring.md#oidcproviderdown }
+            exp_annotations: { summary: 1 of the nodes cannot use OpenID Connect provider corp, runbook_url: docs/reference/alerts.md#oidcproviderdown }
       - eval_time: 35m
         alertname: OidcSettingsDiffer
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: The nodes have 2 different sets of OpenID Connect settings, runbook_url: docs/monitoring.md#oidcsettingsdiffer }
+            exp_annotations: { summary: The nodes have 2 different sets of OpenID Connect settings, runbook_url: docs/reference/alerts.md#oidcsettingsdiffer }
       - { eval_time: 45m, alertname: OidcProviderDown, exp_alerts: [] }
       - { eval_time: 45m, alertname: OidcSettingsDiffer, exp_alerts: [] }

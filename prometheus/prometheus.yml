@@ -1,4 +1,4 @@
-# Used by docker-compose.yml. See docs/monitoring.md to configure your own Prometheus.
+# Used by docker-compose.yml. See docs/operate/monitoring.md to configure your own Prometheus.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s

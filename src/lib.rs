@@ -2,6 +2,6 @@
 //!
 //! [`client`] (`quartermaster::client`) is what this crate offers to other programs. It is the crate
 //! `quartermaster-client`, which builds much faster on its own. All other crates are internal and may change in
-//! any release. `docs/architecture.md` describes them.
+//! any release. `docs/contributing/architecture.md` describes them.
 
 pub use quartermaster_client as client;

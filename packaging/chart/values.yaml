@@ -1,4 +1,4 @@
-# See docs/kubernetes.md for how to install, upgrade, scale and repair a cluster.
+# See docs/operate/kubernetes.md for how to install and upgrade a cluster.
 
 # Three or five. Each node needs a prepared file in the Secret. 0 stops the cluster and keeps its data.
 replicas: 3
@@ -15,11 +15,11 @@ tlsSecret: ""
 # A name that this certificate is valid for. The client Job needs it unless the certificate lists the pods' host names.
 tlsServerName: ""
 
-# Node settings, using the keys listed in docs/configuration.md.
+# Node settings, using the keys listed in docs/reference/settings.md.
 settings:
   # A stopping node keeps serving for this long, so that the Service has time to remove it.
   shutdown_delay_ms: 5000
-  # OpenID Connect providers; see docs/oidc.md. The audience is any name for this cluster, such as its URL.
+  # OpenID Connect providers; see docs/reference/oidc.md. The audience is any name for this cluster, such as its URL.
   # oidc:
   #   - { name: gitlab, issuer: "https://gitlab.com", audience: "https://quartermaster.example" }
   #   - { name: github, issuer: "https://token.actions.githubusercontent.com", audience: "https://quartermaster.example" }
@@ -39,7 +39,7 @@ settings:
 
 storage:
   # A new cluster limits its retention to fit this size. 75Gi holds the full default retention.
-  # Kubernetes does not allow changing either value later; docs/kubernetes.md describes how to grow the claims.
+  # Kubernetes does not allow changing either value later; to grow the claims, see docs/operate/kubernetes-maintenance.md.
   size: 10Gi
   # If empty, the default storage class is used.
   className: ""
@@ -127,7 +127,7 @@ prometheusRule:
   enabled: false
   labels: {}
 
-# A Job for a one-time procedure. Render it with `helm template`, as docs/kubernetes.md describes.
+# A Job for a one-time procedure. Render it with `helm template`, as docs/operate/kubernetes-recovery.md describes.
 job:
   # restore, rescue, verify, reset-admin, cert or client
   run: ""

@@ -1,4 +1,4 @@
-# Scheduled backups on a shared volume, as in docs/kubernetes.md.
+# Scheduled backups on a shared volume, as in docs/operate/kubernetes.md.
 settings:
   backup_folder: /backups
 extraVolumes:

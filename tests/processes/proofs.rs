@@ -1,4 +1,5 @@
-//! Seat proofs, tampered with as a customer could. The client crate and the Python example must follow docs/vendors.md.
+//! Seat proofs, tampered with as a customer could. The client crate and the Python example must follow
+//! docs/reference/proofs.md.
 
 use std::fs;
 use std::path::Path;

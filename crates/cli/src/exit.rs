@@ -17,8 +17,8 @@ Exit codes:
     1  failure without a more specific code
     2  usage error: an invalid argument, or a missing or invalid file
     3  no node could be reached
-    4  not signed in, or not allowed
-    5  the cluster is not healthy, or has no quorum
+    4  not signed in, locked out, or not allowed
+    5  the cluster is not healthy, has no quorum, or did not respond in time
     6  refused by a rule: a bad signature, an expired license, over the limit
     7  not found
     8  config apply --check: the cluster differs from the file

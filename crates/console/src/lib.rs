@@ -23,7 +23,8 @@ use api::{Api, Problem, Result};
 use forms::Values;
 use hyper::StatusCode;
 use hyper::header::CACHE_CONTROL;
-pub use manual::Manual;
+use manual::Site;
+pub use manual::{Manual, ManualEntry};
 use quartermaster_api::Context;
 use quartermaster_api::error::BadRequest;
 use quartermaster_api::request::{Head, Request};
@@ -44,14 +45,14 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 pub struct Console {
     cx: Arc<Context>,
     sessions: Arc<Sessions>,
-    manual: Manual,
+    manual: Arc<Site>,
 }
 
 impl Console {
     /// Creates a console for this API.
     #[must_use]
     pub fn new(cx: Arc<Context>, manual: Manual) -> Console {
-        Console { cx, sessions: Arc::default(), manual }
+        Console { cx, sessions: Arc::default(), manual: Arc::new(Site::new(manual)) }
     }
 
     /// Handles a request.
@@ -78,7 +79,9 @@ impl Console {
         let response = match (request.head.method.as_str(), request.head.path.as_slice()) {
             (_, []) => Ok(Url::page("").redirect()),
             ("GET" | "HEAD", [_, folder, name]) if folder == "assets" => assets::serve(name),
-            ("GET" | "HEAD", [_, folder, page @ ..]) if folder == "manual" => self.manual.serve(&page.join("/")),
+            ("GET" | "HEAD", [_, folder, page @ ..]) if folder == "manual" => {
+                Ok(self.manual.serve(&page.join("/"), Url::of(&request.head).param("q")))
+            }
             ("GET", [_, folder, step]) if folder == "oidc" && step == "start" => {
                 oidc::start(&self.cx, &request.head).await
             }

@@ -1,4 +1,4 @@
-# Runs a cocotb test under a seat of the type `sim`; see docs/seats.md.
+# Runs a cocotb test under a seat of the type `sim`; see docs/guides/schedulers.md.
 SIM ?= icarus
 SIM_CMD_PREFIX = quartermaster seat run sim --wait 2h --
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tells Slurm how many seats of each type its jobs can get, through the remote license TYPE@quartermaster.
 
-The cluster's address and a token are taken from the QUARTERMASTER_ variables. See "Under Slurm" in docs/seats.md.
+The cluster's address and a token are taken from the QUARTERMASTER_ variables. See "Under Slurm" in docs/guides/schedulers.md.
 """
 
 import argparse

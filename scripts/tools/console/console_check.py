@@ -80,7 +80,7 @@ class Day:
         assert re.search(r" of \d{1,4}(\.\d)? [MGTP]B", disk), disk
 
     def read_the_manual(self) -> None:
-        """follows each screen's link to the manual"""
+        """follows each screen's link to the manual and an old alert's link, and searches"""
         for page in SCREENS:
             self.open(page)
             self.browser.press("Read more in the manual")
@@ -88,6 +88,14 @@ class Day:
             assert self.browser.driver.execute_script("return !location.hash || !!document.querySelector(':target')"), page
         self.browser.press("Quartermaster manual")
         self.inspect("manual")
+
+        self.open("manual/monitoring.md#noleader")
+        wait_until("the old link leads on", lambda: self.browser.driver.current_url.endswith("/reference/alerts.md#noleader"))
+
+        self.browser.find('//input[@name="q"]').send_keys("replace a node")
+        self.browser.press("Search")
+        self.browser.sees("› Replace a node")
+        self.inspect("manual-search")
         self.browser.press("Console")
 
     def use_a_phone(self) -> None:

@@ -101,6 +101,9 @@ def run_test(file: Json, test: Json, groups: list[Json], rules: dict[str, Json])
 def main() -> None:
     groups = yaml.safe_load((FOLDER / "alerts.rules.yml").read_text(encoding="utf-8"))["groups"]
     listed = [rule for group in groups for rule in group["rules"]]
+    for rule in listed:
+        # promtool compares all annotations, so every test would have to repeat this constant text.
+        rule.get("annotations", {}).pop("runbook_text", None)
     rules = {name_of(rule): rule for rule in listed}
     file = yaml.safe_load((FOLDER / "alerts.test.yml").read_text(encoding="utf-8"))
 

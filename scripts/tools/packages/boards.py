@@ -19,6 +19,7 @@ from testkit.checks import expect
 from testkit.tool import run_main
 from testkit.web import request
 
+from packages import manual
 from packages.promql import IDENTITY, promtool, selectors, series
 
 FOLDER = ROOT / "grafana/dashboards"
@@ -269,8 +270,7 @@ def empty_panels(prometheus: str, minutes: int = 0) -> list[str]:
 
 def mistakes(panel: Panel, metrics: str) -> list[str]:
     page, _, anchor = panel.manual.partition("#")
-    headings = re.findall(r"^#+ (.*)", (ROOT / "docs" / page).read_text(encoding="utf-8"), re.MULTILINE)
-    anchors = ["", *(re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings)]
+    anchors = ["", *manual.anchors(ROOT / "docs" / page)]
     wrong = [] if anchor in anchors else [f"the manual has no {panel.manual}"]
     for name, selector in selectors(expanded(" ".join(queries(panel).values()))):
         if name.startswith("quartermaster_") and f'"{name.removesuffix("_bucket")}"' not in metrics:

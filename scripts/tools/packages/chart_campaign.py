@@ -1,4 +1,4 @@
-"""Runs the procedures of docs/kubernetes.md on a real API server, controllers and scheduler, under load.
+"""Runs the procedures of docs/operate/kubernetes*.md on a real API server, controllers and scheduler, under load.
 
 Needs root and conda-forge, but no container engine. Each scenario starts a new Kubernetes cluster, and acts as the
 administrator of one namespace, which has a quota and enforces the restricted Pod Security Standard.

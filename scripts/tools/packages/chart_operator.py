@@ -81,7 +81,7 @@ class Slave(threading.Thread):
 
 
 class Operator:
-    """Has the CA, `kubectl` and `helm`, and runs the commands of docs/kubernetes.md in a shell."""
+    """Has the CA, `kubectl` and `helm`, and runs the commands of docs/operate/kubernetes*.md in a shell."""
 
     def __init__(self, home: Path, kubelet: Kubelet, binary: Path) -> None:
         self.home, self.kubelet = home, kubelet

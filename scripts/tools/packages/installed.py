@@ -1,4 +1,4 @@
-"""Does what docs/install.md says on four machines with real systemd: a new cluster, and one upgraded from 0.2.
+"""Does what docs/operate/install.md says on four machines with real systemd: a new cluster, and one upgraded from 0.2.
 
 Each has nothing but Debian's base and what the package asks for. Needs root, and Debian's mirror.
 """
@@ -197,7 +197,7 @@ def main() -> None:
     connect()
     new_cluster(work, deb, tarball)
     upgraded_cluster(work, old, deb)
-    say("the packages do all that docs/install.md says")
+    say("the packages do all that docs/operate/install.md says")
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from testkit.checks import expect
 from testkit.process import host_environment, run
 from testkit.tool import run_main, temp_dir
 
-from packages import image_check
+from packages import image_check, manual
 
 ALL = [
     ("bin/quartermaster", 0o755),
@@ -25,7 +25,7 @@ ALL = [
     ("share/fish/vendor_completions.d/quartermaster.fish", 0o644),
     ("share/man/man1/quartermaster.1.gz", 0o644),
     ("share/man/man1/quartermaster-cluster-init.1.gz", 0o644),
-    ("share/doc/quartermaster/docs/install.md", 0o644),
+    ("share/doc/quartermaster/docs/operate/install.md", 0o644),
     ("share/doc/quartermaster/third-party-licenses.gz", 0o644),
 ]
 """What all packages have, and its mode: below /usr, and in the tarball."""
@@ -90,12 +90,7 @@ def check_content(usr: Path, work: Path) -> None:
         text = unit.read_text(encoding="utf-8").replace("/usr/bin/quartermaster", str(usr / "bin/quartermaster"))
         (work / unit.name).write_text(text, encoding="utf-8")
         output("systemd-analyze", "verify", "--man=no", work / unit.name)
-    for page in (usr / "share/doc/quartermaster").rglob("*.md"):
-        for link in re.findall(r"\]\(([^)#:]+)[)#]", page.read_text(encoding="utf-8")):
-            # The tour tells its readers that packages have no source code. tidy checks these links in the repository.
-            if page.name == "tour.md" and link.startswith("../crates/"):
-                continue
-            expect((page.parent / link).exists(), f"{link} is installed, because {page.name} links to it")
+    manual.check_links(usr / "share/doc/quartermaster")
 
 
 def check_rpm(package: Path, work: Path) -> None:

@@ -1,4 +1,4 @@
-"""Three nodes, Prometheus and Grafana in containers. See docs/containers.md."""
+"""Three nodes, Prometheus and Grafana in containers. See docs/operate/containers.md."""
 
 import argparse
 import functools

@@ -45,6 +45,7 @@ class Workload:
         client.call(204, "DELETE", "/api/v1/agents/forgotten")
 
         client.report("flapping@relay", self.rounds, 10, epoch=gates.TRANSIENT)
+        self.repeat_reports(client)
         rules_9.adjust(client, 204, client.call(200, "GET", "/api/v1/cluster")["day"], "flapping", -self.rounds)
 
         client.call(200, "PUT", "/api/v1/seats/hpc/binding", surveys.BINDING)
@@ -63,3 +64,10 @@ class Workload:
             expect_equal(pool["adjusted_bytes"], 9 * self.rounds, f"the adjusted usage on {node.name}")
             sessions = node.request("GET", "sessions?type=hpc").json()["items"]
             expect_equal([session["seat"] for session in sessions], [self.long_job], f"the jobs on {node.name}")
+
+    def repeat_reports(self, client: Client) -> None:
+        """Sends a report with a key, and repeats those of earlier rounds, which other builds and rules may have recorded."""
+        for number in range(1, self.rounds + 1):
+            report = {"slave": "flapping@relay", "epoch": f"{gates.TRANSIENT}-keyed", "sequence": number, "rows": []}
+            response = client.call(200, "POST", "/api/v1/usage", report, idempotency_key=f"report {number}")
+            expect_equal(response["results"][0]["status"], "accepted", f"the status of the report of round {number}")

@@ -1,4 +1,4 @@
-"""Mock license servers with synthetic data. docs/sources.md lists the recordings that their fields were compared with."""
+"""Mock license servers with synthetic data. docs/reference/sources.md lists the recordings that they follow."""
 
 import json
 import time

@@ -10,8 +10,9 @@ use super::provider::{Key, Provider, base64};
 
 /// Returns the provider's name and its settings for each row.
 fn table() -> Vec<(&'static str, String)> {
-    let (_, section) =
-        include_str!("../../../docs/oidc.md").split_once("\n## Providers\n").expect("the guide lists providers");
+    let (_, section) = include_str!("../../../docs/reference/oidc.md")
+        .split_once("\n## Providers\n")
+        .expect("the guide lists providers");
     let rows =
         section.lines().skip_while(|line| !line.starts_with("|---")).skip(1).take_while(|line| line.starts_with('|'));
     let profile = |row: &'static str| {

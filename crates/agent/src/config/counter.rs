@@ -21,17 +21,20 @@ with_connection_keys! {
     #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
     pub struct CounterSettings {
-        /// The URL of one process's metrics.
+        /// The URL of one process's metrics, in the Prometheus text format. Plain HTTP is only allowed on loopback.
+        /// Required.
         pub url: String,
-        /// The metric's name, as it appears in the samples.
+        /// The name of a counter of bytes, including any `_total` suffix. Required.
         pub metric: String,
-        /// The label values that a series must have to be counted.
+        /// The label values that a series must have, such as `{ sink = "store" }`, `{ sink = ["eu", "us"] }` or
+        /// `{ sink = { not = ["archive"] } }`. [default: all series]
         #[serde(default, rename = "match")]
         pub matching: BTreeMap<String, LabelMatch>,
-        /// True if the exporter restarts a series from zero after it has left it out of a response.
+        /// True if the exporter restarts a series from zero after it has left it out of a response. [default: false]
         #[serde(default)]
         pub resets_when_missing: bool,
-        /// The label that names the team. Each team is reported as the slave `TEAM@HOST`.
+        /// The label that names the team. Each team is reported as the slave `TEAM@HOST`, where `HOST` is the agent's
+        /// `host` setting. Without it, usage is reported for the agent's own slave.
         pub slave_label: Option<String>,
         /// The label that names the sourcetype.
         pub sourcetype_label: Option<String>,

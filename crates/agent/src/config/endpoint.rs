@@ -36,23 +36,26 @@ macro_rules! with_connection_keys {
         $(#[$attribute])*
         $visibility struct $table {
             $($fields)*
-            /// CA certificates to trust instead of the system's.
+            /// File with the CA certificates for verifying the server. [default: the system's CAs]
             pub ca: Option<PathBuf>,
-            /// The SHA-256 of the CA certificate to trust, which the server must send along with its own.
+            /// An alternative to `ca`: the fingerprint of a CA certificate that the server sends along with its own.
+            /// The host name is still verified.
             pub ca_sha256: Option<String>,
-            /// The SHA-256 of each certificate of the server, to pin them instead of verifying a CA and a name.
+            /// An alternative to `ca`: the fingerprint of the only certificate to accept, or a list of them, regardless
+            /// of host names and dates. Get it on the server with `openssl x509 -noout -fingerprint -sha256 -in FILE`.
             pub certificate_sha256: Option<OneOrMany>,
-            /// File with a client certificate.
+            /// PEM file with a client certificate.
             pub client_cert: Option<PathBuf>,
-            /// File with the client certificate's key, if it is not in the same file.
+            /// PEM file with the client certificate's unencrypted key, if it is not in the same file.
             pub client_key: Option<PathBuf>,
-            /// The HTTP proxy through which the server is reached.
+            /// An HTTP proxy for this server. The agent's top-level `proxy` only applies to connections to the cluster,
+            /// and `HTTPS_PROXY` is ignored.
             pub proxy: Option<String>,
             /// The user to log in as.
             pub user: Option<String>,
             /// File with that user's password.
             pub password_file: Option<PathBuf>,
-            /// File with a bearer token.
+            /// File with a bearer token, as an alternative to a password.
             pub token_file: Option<PathBuf>,
         }
 

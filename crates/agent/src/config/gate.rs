@@ -18,21 +18,23 @@ const TIME_RANGE: std::ops::RangeInclusive<u64> = 100..=3_600_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GateSettings {
-    /// The file that lists each team's state.
+    /// The absolute path of the file that lists each team's state. The agent replaces it atomically, and only when its
+    /// content changes.
     pub file: Option<PathBuf>,
-    /// The format of that file.
+    /// The format of that file: `csv`, or `rsyslog` for a lookup table with values such as `closed 1796169600`.
+    /// [default: `csv`]
     pub format: Option<GateFormat>,
-    /// The share of the quota at which a team is near, such as `90%`. It overrides the pool's setting.
+    /// The share of the quota at which any pool is near on this host, such as `"90%"`. [default: each pool's setting]
     #[serde(deserialize_with = "percentage")]
     pub near_at: Option<String>,
-    /// The share of the quota at which a team is closed, such as `98%`. It overrides the pool's setting.
+    /// The share of the quota at which any pool is closed on this host, such as `"98%"`. [default: each pool's setting]
     #[serde(deserialize_with = "percentage")]
     pub close_at: Option<String>,
-    /// Interval between requests for the pools' usage, in milliseconds.
+    /// Interval between requests for the pools' usage, in milliseconds. [default: 10000]
     pub check_interval_ms: Option<u64>,
-    /// The program and its arguments to run when a state changes.
+    /// A program's absolute path and its arguments, to run when a state changes.
     pub command: Option<Vec<String>>,
-    /// The command's time limit, in milliseconds.
+    /// The time after which the command and its children are killed, in milliseconds. [default: 30000]
     pub command_timeout_ms: Option<u64>,
 }
 

@@ -57,7 +57,8 @@ pub struct AgentSettings {
     /// Slave id [default: the host name at the first start, kept in the state directory]
     #[arg(long, value_name = "ID")]
     pub slave: Option<String>,
-    /// Directory for the agent's state, including usage that has not been reported yet
+    /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own.
+    /// Required.
     #[arg(long, env = "QUARTERMASTER_AGENT_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     /// Host name to include in reports [default: this machine's name]
@@ -82,7 +83,7 @@ pub struct AgentSettings {
     /// Address for /livez, /readyz and /metrics, without TLS or credentials [default: none]
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
-    /// Leave the cluster's list of agents when stopped, as a pod should
+    /// Leave the cluster's list of agents when stopped, as a pod should [default: false]
     #[arg(long)]
     pub ephemeral: bool,
     /// Log filter, such as info or quartermaster=debug [default: info]
@@ -91,10 +92,10 @@ pub struct AgentSettings {
     /// Format of log lines [default: auto]
     #[arg(long, env = "QUARTERMASTER_LOG_FORMAT", value_name = "FORMAT")]
     pub log_format: Option<LogFormat>,
-    /// The nodes' addresses.
+    /// The nodes' addresses. [default: as for `--addr`]
     #[arg(skip)]
     pub addr: Vec<String>,
-    /// CA certificates that are trusted for the nodes.
+    /// CA certificates that are trusted for the nodes. [default: the system's CAs]
     #[arg(skip)]
     pub ca: Option<PathBuf>,
     /// The HTTP proxy through which the nodes are reached.
@@ -130,23 +131,27 @@ pub struct AgentSettings {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchSettings {
-    /// A file, a directory (watched recursively), or a pattern with `*`, `?` and `**`.
+    /// A file, a directory (watched recursively), or a pattern. A relative path is resolved against the directory of
+    /// the configuration file, or against the current directory for `--watch`. Required.
     pub path: String,
     /// The sourcetype to report.
     pub sourcetype: Option<String>,
     /// Sourcetypes by file name pattern; the longest pattern that matches overrides `sourcetype`.
     pub sourcetypes: BTreeMap<String, String>,
-    /// Overrides the agent's host.
+    /// The host name to report. [default: the top-level setting]
     pub host: Option<String>,
-    /// Overrides the agent's index.
+    /// The index name to report. [default: the top-level setting]
     pub index: Option<String>,
-    /// Patterns of files that are not measured: file names, or whole paths if the pattern contains a `/`.
+    /// Patterns for files to ignore, matched against the file name, or against the full path if they contain `/`.
+    /// Setting this key replaces the default. [default: archives, compressed files, and editors' temporary files]
     pub exclude: Option<Vec<String>>,
-    /// True if compressed files count. By default they do only if `path` ends in an extension such as `.gz`.
+    /// Whether to count compressed files and archives, using their size on disk. [default: false, unless `path` ends in
+    /// an extension such as `.gz`]
     pub count_compressed: Option<bool>,
-    /// Overrides the agent's setting for content that files already have when the watch starts.
+    /// How to treat content that files already have when the watch starts: `count`, `skip` or `recent`. [default: the
+    /// top-level setting]
     pub existing: Option<Existing>,
-    /// The format of files that describe usage. By default, the files' own bytes are counted.
+    /// `splunk_license_usage` to parse Splunk's usage log. Without a format, the bytes in the files are counted.
     pub format: Option<WatchFormat>,
 }
 

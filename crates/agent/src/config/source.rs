@@ -20,29 +20,34 @@ with_connection_keys! {
     #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
     #[serde(deny_unknown_fields)]
     pub struct SourceSettings {
-        /// The source's name in the cluster.
+        /// The source's name in the cluster. Required.
         pub name: String,
-        /// The product that the source runs.
+        /// `splunk`, `elastic` or `redis`, which are read over HTTP, or `flexnet`, `rlm` or `command`, which are read
+        /// by a program. Required.
         pub kind: SourceKind,
-        /// The URL of its management API, or the URLs of several of its nodes.
+        /// For HTTP: the URL of the server's management API, or a list of URLs of its nodes. Plain `http` is only
+        /// allowed for loopback addresses. Required.
         pub url: Option<OneOrMany>,
-        /// The absolute path of the status program, for the kinds `flexnet`, `rlm` and `command`.
+        /// For a program: the absolute path of `lmutil` or `rlmutil`, of a link to it that is named `lmstat` or
+        /// `rlmstat`, or of your own program for the kind `command`. Required.
         pub program: Option<PathBuf>,
-        /// The license server that `lmstat` or `rlmstat` queries.
+        /// For `flexnet` and `rlm`: the value for `-c`, which is `PORT@HOST`, three of those separated by commas for a
+        /// redundant FlexNet server, or the path of a license file. Required.
         pub server: Option<String>,
-        /// The arguments of the program, for the kind `command`.
+        /// For `command`: the program's arguments.
         pub args: Option<Vec<String>>,
-        /// The names or patterns of the features to report; defaults to all of them.
+        /// For a program: the features to report, as names or patterns such as `"sim*"`. [default: all]
         pub features: Option<Vec<String>>,
-        /// Whether to send the names of the users who hold seats to the cluster.
+        /// For a program: whether to send the names of the users who hold seats to the cluster. [default: false]
         pub user_names: Option<bool>,
-        /// The time between two runs of the program, in milliseconds.
+        /// For a program: the time between two readings, in milliseconds. [default: 30000]
         pub interval_ms: Option<u64>,
-        /// The program's time limit, in milliseconds.
+        /// For a program: the time after which it and its children are killed, in milliseconds. [default: 25000]
         pub timeout_ms: Option<u64>,
-        /// File with an Elasticsearch API key in its encoded form.
+        /// For `elastic`: a file with an encoded API key, as an alternative to a password.
         pub api_key_file: Option<PathBuf>,
-        /// The time zone of the source's license day.
+        /// The time zone of the server's clock, in which its license day and a license's last day end. [default: UTC,
+        /// but required for `splunk`]
         pub zone: Option<String>,
     }
 }

@@ -82,7 +82,9 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     match (same, problems.is_empty()) {
         (true, true) => Ok(()),
         (true, false) => Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster members")),
-        (false, _) => Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operations.md")),
+        (false, _) => {
+            Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operate/rollback.md"))
+        }
     }
 }
 

@@ -186,7 +186,9 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     settings.source.retain(|source| name.as_ref().is_none_or(|name| source.name == *name));
     if settings.source.is_empty() {
         let named = name.map(|name| format!(" named {name}")).unwrap_or_default();
-        return Err(Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/sources.md"));
+        return Err(
+            Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/guides/sources.md")
+        );
     }
     let checked = quartermaster_agent::check_sources(settings.source).await?;
     let items: Vec<_> = checked

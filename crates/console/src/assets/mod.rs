@@ -1,4 +1,4 @@
-//! The style sheet, script and icon. Their URLs contain a hash of all three, so browsers can cache them indefinitely.
+//! The style sheet, scripts and icon. Their URLs contain a hash of them all, so browsers can cache them indefinitely.
 
 use std::sync::LazyLock;
 
@@ -9,9 +9,10 @@ use quartermaster_core::domain::name::hex;
 
 use super::api::{Problem, Result};
 
-const FILES: [(&str, &str, &str); 3] = [
+const FILES: [(&str, &str, &str); 4] = [
     ("console.css", "text/css; charset=utf-8", include_str!("console.css")),
     ("console.js", "text/javascript; charset=utf-8", include_str!("console.js")),
+    ("manual.js", "text/javascript; charset=utf-8", include_str!("manual.js")),
     ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
 ];
 

@@ -189,7 +189,7 @@ impl Page {
     }
 
     /// Returns the page of the manual that explains this screen, unless this is an error page.
-    fn topic(&self) -> Option<&'static str> {
+    fn topic(&self) -> Option<String> {
         self.screen.map(manual::page_about)
     }
 

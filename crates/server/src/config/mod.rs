@@ -80,14 +80,14 @@ pub struct Settings {
     /// Alternative address at which to reach a node, such as 2=10.0.0.12:8090; may be given several times
     #[arg(long, env = "QUARTERMASTER_PEER_ADDRESS", value_name = "ID=HOST:PORT", value_delimiter = ',')]
     pub peer_address: Option<Vec<String>>,
-    /// Address for unauthenticated metrics and health checks [default: 127.0.0.1:8091]
+    /// Address for metrics and health checks, without TLS or authentication [default: 127.0.0.1:8091]
     #[arg(long, env = "QUARTERMASTER_METRICS_LISTEN", value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
-    /// Serve the API without TLS; on loopback addresses only
+    /// Serve the API without TLS; on loopback addresses only [default: false]
     #[arg(long, env = "QUARTERMASTER_PLAIN_HTTP", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub plain_http: Option<bool>,
-    /// Connect to the other nodes without TLS; on loopback addresses only
+    /// Connect to the other nodes without TLS; on loopback addresses only [default: false]
     #[arg(long, env = "QUARTERMASTER_PLAIN_PEERS", num_args = 0..=1, default_missing_value = "true", require_equals = true,
           value_parser = clap::builder::BoolishValueParser::new(), value_name = "BOOL")]
     pub plain_peers: Option<bool>,
@@ -101,10 +101,11 @@ pub struct Settings {
     /// are loaded from it. Ignored if it does not exist [default: none]
     #[arg(long, env = "QUARTERMASTER_PREPARED", value_name = "FILE")]
     pub prepared: Option<PathBuf>,
-    /// The only directory from which license files can be installed by name [default: none]
+    /// Absolute path of the only directory from which Splunk's API may install license files [default: none]
     #[arg(long, env = "QUARTERMASTER_LICENSE_FOLDER", value_name = "DIR")]
     pub license_folder: Option<PathBuf>,
-    /// Directory for scheduled backups (see `settings set --backup-every`) [default: no backups on this node]
+    /// Absolute path of the directory for scheduled backups (see `settings set --backup-every`), outside the data
+    /// directory; backups fail if it does not exist [default: no backups on this node]
     #[arg(long, env = "QUARTERMASTER_BACKUP_FOLDER", value_name = "DIR")]
     pub backup_folder: Option<PathBuf>,
     /// When the disk is nearly full, delete the oldest usage records before their retention period ends; otherwise a
@@ -129,8 +130,8 @@ pub struct Settings {
     /// several times [default: none]
     #[arg(long, env = "QUARTERMASTER_TRUSTED_PROXY", value_name = "ADDRESS", value_delimiter = ',')]
     pub trusted_proxy: Option<Vec<Network>>,
-    /// Number of threads that handle requests; with 0, short requests run on the replica's thread [default: 0 on one
-    /// or two cores, otherwise one less than the number of cores, at most 8]
+    /// Number of threads that handle requests; with 0, short requests run on the replica's thread, and one more thread
+    /// handles the rest [default: 0 on one or two cores, otherwise one less than the number of cores, at most 8]
     #[arg(long, env = "QUARTERMASTER_REQUEST_THREADS", value_name = "N")]
     pub request_threads: Option<usize>,
     /// How long a request may wait for the cluster, in milliseconds [default: 5000]
@@ -139,14 +140,15 @@ pub struct Settings {
     /// Interval of the leader's heartbeats, in milliseconds [default: 50]
     #[arg(long, env = "QUARTERMASTER_HEARTBEAT_MS", value_name = "MS")]
     pub heartbeat_ms: Option<u64>,
-    /// Minimum time without a heartbeat before an election, in milliseconds [default: 150]
+    /// Minimum election timeout, in milliseconds; at least two heartbeat intervals [default: 150]
     #[arg(long, env = "QUARTERMASTER_ELECTION_MIN_MS", value_name = "MS")]
     pub election_min_ms: Option<u64>,
-    /// Maximum time without a heartbeat before an election, in milliseconds [default: 300]
+    /// Maximum election timeout, in milliseconds; must exceed the minimum. It is also the leader's lease, for which
+    /// followers wait for a heartbeat before their election timeout starts [default: 300]
     #[arg(long, env = "QUARTERMASTER_ELECTION_MAX_MS", value_name = "MS")]
     pub election_max_ms: Option<u64>,
-    /// How long a stopping node reports that it is not ready before it closes its listeners, in milliseconds [default:
-    /// 0]
+    /// How long a stopping node fails /readyz before it closes its listeners, so that load balancers have time to
+    /// react, in milliseconds [default: 0]
     #[arg(long, env = "QUARTERMASTER_SHUTDOWN_DELAY_MS", value_name = "MS")]
     pub shutdown_delay_ms: Option<u64>,
     /// How long to wait for in-flight requests when the node stops, in milliseconds [default: 10000]

@@ -73,7 +73,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let mut text = Exposition::default();
     build_info(&mut text, &status, view.as_ref().map(|view| &*view.state.cluster_id).unwrap_or_default());
     raft(&mut text, &status);
-    let lag = state.context.replica.stats().map(|stats| stats.lag).unwrap_or_default();
+    let lag = state.context.replica.peer_lag();
     text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
     health(state, &mut text).await;
     let oidc = &state.context.oidc;

@@ -1,4 +1,4 @@
-//! What `docs/guarantees.md` promises about jobs. The numbers come from the manual, and times are in seconds.
+//! What `docs/reference/guarantees.md` promises about jobs. The numbers come from the manual, and times are in seconds.
 
 use quartermaster_cli::job_seats::{OnLoss, RunError};
 use quartermaster_core::domain::state::State;

@@ -1,15 +1,16 @@
-//! Checks README and docs: what they name exists, every alert has a runbook, and every metric in the table is used.
+//! Checks README and docs: what they name exists, and every metric in the table is used.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use super::{File, Violation, expect_none, files, line_of, read, root, snippet, sources};
 
 const METRICS: &str = "crates/replica/src/metrics.rs";
 
-fn pages() -> Vec<File> {
-    let mut all: Vec<File> =
-        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md"].iter().map(|name| read(&root().join(name))).collect();
+pub(super) fn pages() -> Vec<File> {
+    let mut all: Vec<File> = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]
+        .iter()
+        .map(|name| read(&root().join(name)))
+        .collect();
     all.extend(files("docs", ".md"));
     all
 }
@@ -23,20 +24,6 @@ fn commands(file: &File, exists: impl Fn(&str) -> bool) -> Vec<Violation> {
         let name = rest[..length.unwrap_or(rest.len())].trim_end_matches('.');
         let path = format!("scripts/{name}");
         (!name.is_empty() && !exists(&path)).then(|| file.violation(line_of(&file.text, at), format!("no {path}")))
-    });
-    found.collect()
-}
-
-/// Links to missing files; `exists` gets a path from the root.
-fn links(file: &File, exists: impl Fn(&str) -> bool) -> Vec<Violation> {
-    let folder = Path::new(&file.path).parent().unwrap_or(Path::new(""));
-    let found = file.text.match_indices("](").filter_map(|(at, open)| {
-        let rest = &file.text[at + open.len()..];
-        let target = rest[..rest.find(')')?].split('#').next()?;
-        let outside = target.is_empty() || target.contains("://") || target.starts_with("mailto:");
-        let path = folder.join(target).to_string_lossy().into_owned();
-        (!outside && !exists(&path))
-            .then(|| file.violation(line_of(&file.text, at), format!("a link to a missing file: {target}")))
     });
     found.collect()
 }
@@ -57,46 +44,8 @@ fn in_tree(path: &str) -> bool {
 }
 
 #[test]
-fn the_pages_name_scripts_and_files_that_exist() {
-    let all = pages();
-    expect_none(&all.iter().flat_map(|file| commands(file, in_tree)).collect::<Vec<_>>());
-    expect_none(&all.iter().flat_map(|file| links(file, in_tree)).collect::<Vec<_>>());
-}
-
-/// Whether the page at a path from the root has a heading with this anchor.
-fn has_anchor(path: &Path, anchor: &str) -> bool {
-    let text = std::fs::read_to_string(root().join(path)).unwrap_or_default();
-    text.lines().filter_map(|line| line.strip_prefix('#')).any(|heading| {
-        let heading = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
-        heading.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).eq(anchor.chars())
-    })
-}
-
-#[test]
-fn every_link_leads_to_its_heading() {
-    let mut violations = Vec::new();
-    for file in pages() {
-        for (at, open) in file.text.match_indices("](") {
-            let target = file.text[at + open.len()..].split(')').next().unwrap_or_default();
-            let Some((page, anchor)) = target.split_once('#') else { continue };
-            let own = Path::new(&file.path);
-            if !has_anchor(&if page.is_empty() { own.to_owned() } else { own.with_file_name(page) }, anchor) {
-                violations.push(file.violation(line_of(&file.text, at), format!("no heading {target}")));
-            }
-        }
-    }
-    expect_none(&violations);
-}
-
-#[test]
-fn the_links_of_released_alerts_and_hints_lead_somewhere() {
-    for release in ["f014c14", "35f2d7e", "7a7d9ae", "1158ab4", "4e5e9b6"] {
-        for link in read(&root().join(format!("tests/released/{release}/links.txt"))).text.lines() {
-            let leads =
-                link.split_once('#').map_or(in_tree(link), |(page, anchor)| has_anchor(Path::new(page), anchor));
-            assert!(leads, "{release}: {link}");
-        }
-    }
+fn the_pages_name_scripts_that_exist() {
+    expect_none(&pages().iter().flat_map(|file| commands(file, in_tree)).collect::<Vec<_>>());
 }
 
 #[test]
@@ -125,36 +74,34 @@ fn every_metric_in_the_table_is_used() {
 #[test]
 fn the_guarantees_name_tests_that_exist() {
     let code: String = super::rust_files().into_iter().map(|file| file.text).collect();
-    for page in ["docs/guarantees.md", "docs/install.md"] {
-        let text = read(&root().join(page)).text;
-        let is_test = |name: &&str| {
-            name.matches('_').count() >= 3
-                && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
-        };
-        let tests: Vec<&str> = text.split('`').filter(is_test).collect();
-        assert!(!tests.is_empty(), "{page} names no test");
-        for test in tests {
-            assert!(code.contains(&format!("fn {test}(")), "{page} names `{test}`, which does not exist");
-        }
+    let page = "docs/reference/guarantees.md";
+    let text = read(&root().join(page)).text;
+    let is_test = |name: &&str| {
+        name.matches('_').count() >= 3 && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
+    };
+    let tests: Vec<&str> = text.split('`').filter(is_test).collect();
+    assert!(!tests.is_empty(), "{page} names no test");
+    for test in tests {
+        assert!(code.contains(&format!("fn {test}(")), "{page} names `{test}`, which does not exist");
     }
 }
 
 #[test]
-fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
-    let rules = read(&root().join("prometheus/alerts.rules.yml")).text;
-    let page = read(&root().join("docs/monitoring.md")).text;
-    let after = |text: &str, begin: &str| -> Vec<String> {
-        text.lines().filter_map(|line| line.trim_start().strip_prefix(begin)).map(str::to_owned).collect()
-    };
-    let base = r#"{{ or $externalLabels.manual "docs" }}"#;
-    let mut alerts = after(&rules, "- alert: ");
-    let anchors: Vec<String> =
-        alerts.iter().map(|alert| format!("'{base}/monitoring.md#{}'", alert.to_lowercase())).collect();
-    assert_eq!(after(&rules, "runbook_url: "), anchors);
-    let mut headings = after(&page, "### ");
-    alerts.sort();
-    headings.sort();
-    assert_eq!(headings, alerts);
+fn the_architecture_lists_every_task() {
+    let page = read(&root().join("docs/contributing/architecture.md")).text;
+    for (path, before_name) in [
+        ("crates/replica/src/node/start.rs", " (\""),
+        ("crates/replica/src/node/start.rs", "supervise(Arc::clone(shared), \""),
+        ("crates/server/src/node/mod.rs", "tasks.spawn(\""),
+        ("crates/server/src/node/mod.rs", "tasks.spawn_finite(\""),
+    ] {
+        let code = read(&root().join(path)).text;
+        let names: Vec<&str> = code.split(before_name).skip(1).filter_map(|rest| rest.split('"').next()).collect();
+        assert!(!names.is_empty(), "{path} starts no task with {before_name}");
+        for name in names {
+            assert!(page.contains(&format!("| `{name}` |")), "the task `{name}` is not listed");
+        }
+    }
 }
 
 /// The names of all metrics in the table.
@@ -221,8 +168,6 @@ fn a_metric_that_is_not_there_is_found() {
 fn a_page_that_names_missing_things_is_found() {
     let nothing = |_: &str| false;
     assert_eq!(commands(&snippet("README.md", "run `scripts/fly` and\n`scripts/swim.`"), nothing).len(), 2);
-    assert_eq!(links(&snippet("docs/a.md", "see [it](b.md) and [that](https://x.y/z)"), nothing).len(), 1);
-    assert_eq!(links(&snippet("docs/a.md", "[up](../README.md#x)"), |path| path == "docs/../README.md"), vec![]);
     let table = "    ONE = \"quartermaster_one\";\n    TWO = \"quartermaster_two\";";
     assert_eq!(unused_metrics(table, "counter!(metrics::ONE); gauge!(metrics::TWO_MORE)"), vec!["TWO".to_owned()]);
 }

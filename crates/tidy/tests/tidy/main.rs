@@ -4,8 +4,10 @@
 //! Each check is a function from text to violations, so that a test can show that it fails on a bad snippet.
 
 mod docs;
+mod host;
 mod idioms;
 mod imports;
+mod links;
 mod recipes;
 mod source;
 mod style;

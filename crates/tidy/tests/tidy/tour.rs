@@ -9,9 +9,9 @@ use super::{File, Violation, expect_none, line_of, read, root, snippet};
 /// Returns the source links that do not lead to their function. `read_source` gets a path from the root.
 fn broken_links(page: &File, read_source: impl Fn(&str) -> String) -> Vec<Violation> {
     let mut violations = Vec::new();
-    for (at, _) in page.text.match_indices("](../crates/") {
+    for (at, _) in page.text.match_indices("](../../crates/") {
         let name = page.text[..at].rsplit('[').next().unwrap_or_default().trim_matches('`');
-        let path = page.text[at + "](../".len()..].split(')').next().unwrap_or_default();
+        let path = page.text[at + "](../../".len()..].split(')').next().unwrap_or_default();
 
         if !defines(path, &read_source(path), name) {
             violations.push(page.violation(line_of(&page.text, at), format!("{path} does not define `{name}`")));
@@ -46,7 +46,7 @@ fn defines(path: &str, source: &str, name: &str) -> bool {
 
 #[test]
 fn the_tour_links_to_functions_that_exist() {
-    let tour = read(&root().join("docs/tour.md"));
+    let tour = read(&root().join("docs/contributing/tour.md"));
     assert!(!broken_links(&tour, |_| String::new()).is_empty(), "the tour has no source links");
     expect_none(&broken_links(&tour, |path| std::fs::read_to_string(root().join(path)).unwrap_or_default()));
 }
@@ -55,7 +55,7 @@ fn the_tour_links_to_functions_that_exist() {
 fn a_renamed_or_moved_function_is_found() {
     let source = "// fn old()\npub fn decide<T>() {}\nimpl Wal {\n    fn append() {}\n}\nimpl Other {}\n";
     let is_broken = |name: &str| {
-        let page = snippet("docs/tour.md", &format!("See [`{name}`](../crates/seat/mod.rs)."));
+        let page = snippet("docs/contributing/tour.md", &format!("See [`{name}`](../../crates/seat/mod.rs)."));
         !broken_links(&page, |_| source.to_owned()).is_empty()
     };
 

@@ -3,6 +3,7 @@
 
 mod forms;
 mod journal;
+mod manual;
 mod navigation;
 mod overview;
 mod owners;

@@ -31,34 +31,40 @@ const MAX_TOKEN_DAYS: u64 = MAX_PERSONAL_TOKEN_MS / (24 * 3_600_000);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProviderSettings {
-    /// The name that trust rules and group links refer to.
+    /// The name that trust rules, group links and the sign-in page use. Required.
     pub name: String,
-    /// The exact `iss` claim of its tokens.
+    /// The exact `iss` claim of the tokens, and the URL under which the provider publishes its metadata. Required.
     pub issuer: String,
-    /// The `aud` claim of a job's token.
+    /// For jobs: the `aud` claim of the tokens. Required.
     pub audience: Option<String>,
-    /// The URL of the key set, instead of the one in the issuer's metadata.
+    /// The URL of the provider's JSON Web Key Set. [default: the URL in the metadata]
     pub keys_url: Option<String>,
-    /// A file with the key set.
+    /// For jobs: a file with the provider's JSON Web Key Set.
     pub keys_file: Option<PathBuf>,
-    /// A file with a bearer token for `keys_url`.
+    /// A file with a bearer token to send to `keys_url`.
     pub token_file: Option<PathBuf>,
-    /// A PEM file with the CAs to trust instead of the system's.
+    /// A PEM file with the CAs to trust for this provider. [default: the system's CAs]
     pub ca: Option<PathBuf>,
-    /// An HTTP proxy.
+    /// An HTTP proxy through which to reach the provider.
     pub proxy: Option<String>,
+    /// For people: the client's id at the provider. Required.
     pub client_id: Option<String>,
+    /// For people: a file with the client's secret. Without it, the client is public.
     pub client_secret_file: Option<PathBuf>,
-    /// The redirect URI that is registered with the provider. By default, each node uses its own address.
+    /// For people: the redirect URI that is registered with the provider. [default: the node's own URL, followed by
+    /// `/ui/oidc/callback`]
     pub redirect: Option<String>,
-    /// The scopes to request in addition to `openid`.
+    /// For people: the scopes to request in addition to `openid`. [default: `profile` and `email`, and `groups` if the
+    /// provider offers it]
     pub scopes: Option<Vec<String>>,
+    /// For people: the claim that lists a person's groups, such as `roles` or `/realm_access/roles`.
+    /// [default: `groups`]
     pub groups_claim: Option<String>,
-    /// The claim that names a new account.
+    /// For people: the claim that names a new account. [default: `preferred_username`, or else `email`]
     pub name_claim: Option<String>,
-    /// False to rely on the ID token alone.
+    /// For people: whether to ask the UserInfo endpoint for claims that the ID token lacks. [default: true]
     pub userinfo: Option<bool>,
-    /// A shorter maximum lifetime for people's API tokens.
+    /// For people: the maximum lifetime of their API tokens, from 1 to 30 days. [default: 30]
     pub max_token_days: Option<u64>,
 }
 

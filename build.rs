@@ -1,0 +1,53 @@
+//! Turns `docs/SUMMARY.md` and `docs/redirects.txt` into the `Manual` that `src/main.rs` embeds.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::{env, fs};
+
+fn main() {
+    let mut paths = BTreeSet::from(["docs/SUMMARY.md".to_owned()]);
+
+    let summary = read("docs/SUMMARY.md");
+    let mut contents = Vec::new();
+    let mut part = "";
+    for line in summary.lines().filter(|line| !line.is_empty()) {
+        if let Some(heading) = line.strip_prefix("# ") {
+            part = heading;
+            continue;
+        }
+
+        let link = line.strip_prefix("- [").and_then(|rest| rest.strip_suffix(')')?.split_once("]("));
+        let (title, target) = link.unwrap_or_else(|| panic!("expected `- [TITLE](PATH)` in docs/SUMMARY.md: {line}"));
+        let path = target.strip_prefix("../").map_or_else(|| format!("docs/{target}"), str::to_owned);
+        contents.push(format!("ManualEntry {{ part: {part:?}, title: {title:?}, path: {path:?} }}"));
+        paths.insert(path);
+    }
+
+    let table = read("docs/redirects.txt");
+    let mut redirects = Vec::new();
+    for line in table.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (old, new) =
+            line.split_once(' ').unwrap_or_else(|| panic!("expected `OLD NEW` in docs/redirects.txt: {line}"));
+        redirects.push((old, new));
+        // An old address must also work if its text has left the table of contents.
+        paths.insert(new.split('#').next().unwrap_or(new).to_owned());
+    }
+
+    let root = r#"env!("CARGO_MANIFEST_DIR"), "/""#;
+    let files: Vec<String> =
+        paths.iter().map(|path| format!("({path:?}, include_str!(concat!({root}, {path:?})))")).collect();
+    let code = format!(
+        "Manual {{ contents: &[{}], files: &[{}], redirects: &{redirects:?}, \
+         screenshot: include_bytes!(concat!({root}, \"docs/console.png\")) }}",
+        contents.join(",\n"),
+        files.join(",\n"),
+    );
+
+    let out = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");
+    fs::write(Path::new(&out).join("manual.rs"), code).expect("cannot write manual.rs");
+}
+
+fn read(path: &str) -> String {
+    println!("cargo::rerun-if-changed={path}");
+    fs::read_to_string(path).unwrap_or_else(|error| panic!("cannot read {path}: {error}"))
+}

@@ -1,0 +1,99 @@
+//! Finds the sections that contain all significant words of a query. There are no operators.
+
+use std::cmp::Reverse;
+
+use super::address;
+use super::markdown::Article;
+
+// Anyone can search, so these limit the work for one request.
+const MAX_QUERY_CHARS: usize = 200;
+const MAX_WORDS: usize = 20;
+const MAX_RESULTS: usize = 30;
+
+const MAX_EXCERPT_WORDS: usize = 36;
+const MAX_WORDS_BEFORE_MATCH: usize = 10;
+
+/// The words of a question that its answer need not contain.
+const FILLER_WORDS: [&str; 11] = ["a", "an", "can", "do", "does", "how", "i", "my", "the", "to", "why"];
+/// Its long sections match most queries, so they come last.
+const CHANGELOG: &str = "CHANGELOG.md";
+
+/// A link to a section, with a sample of its text.
+pub(super) struct Hit {
+    pub(super) address: String,
+    pub(super) title: String,
+    pub(super) excerpt: String,
+}
+
+pub(super) struct Results {
+    /// A sentence that says how many sections match.
+    pub(super) summary: String,
+    pub(super) hits: Vec<Hit>,
+}
+
+/// Returns the best matches among the listed pages, or the reason why the query is invalid.
+pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, String> {
+    if query.chars().count() > MAX_QUERY_CHARS || query.split_whitespace().count() > MAX_WORDS {
+        return Err(format!("A search can have at most {MAX_WORDS} words and {MAX_QUERY_CHARS} characters."));
+    }
+
+    let query = query.to_ascii_lowercase();
+    let words = significant_words(&query);
+    if words.is_empty() {
+        return Ok(Results { summary: "Enter the words to search for.".to_owned(), hits: Vec::new() });
+    }
+
+    let phrase = query.split_whitespace().collect::<Vec<_>>().join(" ");
+    let mut found = Vec::new();
+    for article in articles.iter().filter(|article| article.part.is_some()) {
+        let title = article.title.to_ascii_lowercase();
+        for section in &article.sections {
+            let heading = section.heading.to_ascii_lowercase();
+            let text = section.text.to_ascii_lowercase();
+            if words.iter().all(|word| heading.contains(word) || title.contains(word) || text.contains(word)) {
+                let words_in = |place: &str| words.iter().filter(|word| place.contains(**word)).count();
+                let is_current = article.path != CHANGELOG;
+                let rank =
+                    (is_current, heading == phrase, words_in(&heading), text.contains(&phrase), words_in(&title));
+                found.push((rank, article, section));
+            }
+        }
+    }
+    // The sort is stable, so equal matches stay in reading order.
+    found.sort_by_key(|(rank, _, _)| Reverse(*rank));
+
+    let hits = found.iter().take(MAX_RESULTS).map(|(_, article, section)| Hit {
+        address: format!("{}#{}", address(article.path), section.anchor),
+        title: article.breadcrumbs(&section.anchor),
+        excerpt: excerpt(&section.text, &words),
+    });
+    Ok(Results { summary: summary(found.len()), hits: hits.collect() })
+}
+
+fn significant_words(query: &str) -> Vec<&str> {
+    let (fillers, others): (Vec<&str>, Vec<&str>) =
+        query.trim_end_matches('?').split_whitespace().partition(|word| FILLER_WORDS.contains(word));
+    if others.is_empty() { fillers } else { others }
+}
+
+fn summary(count: usize) -> String {
+    match count {
+        0 => "No section contains all of these words.".to_owned(),
+        1 => "1 section matches.".to_owned(),
+        2..=MAX_RESULTS => format!("{count} sections match."),
+        _ => format!("{count} sections match. These are the best {MAX_RESULTS}."),
+    }
+}
+
+/// Returns the text around the longest word of the query, which is usually the most specific one.
+fn excerpt(text: &str, query: &[&str]) -> String {
+    let longest = query.iter().copied().max_by_key(|word| word.len()).unwrap_or_default();
+    let words: Vec<&str> = text.split(' ').collect();
+    let found = words.iter().position(|word| word.to_ascii_lowercase().contains(longest)).unwrap_or(0);
+
+    let start = found.saturating_sub(MAX_WORDS_BEFORE_MATCH);
+    let end = words.len().min(start + MAX_EXCERPT_WORDS);
+    let before = if start > 0 { "… " } else { "" };
+    let after = if end < words.len() { " …" } else { "" };
+    format!("{before}{}{after}", words[start..end].join(" "))
+}
