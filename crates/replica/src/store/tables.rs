@@ -59,3 +59,12 @@ pub(super) fn runs(db: &DB) -> Result<[Vec<Run>; 2], rocksdb::Error> {
         tables
     }))
 }
+
+#[cfg(test)]
+impl super::StateDb {
+    /// Returns the name of a table that holds the newest bulk rows.
+    pub(crate) fn newest_bulk_table(&self) -> String {
+        let [_, mut bulk] = runs(&self.db).expect("a list of tables");
+        bulk.pop().and_then(|mut run| run.files.pop()).expect("a table of bulk rows")
+    }
+}

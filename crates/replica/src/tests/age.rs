@@ -1,6 +1,7 @@
 //! Tests of nodes that have flushed many times, and of nodes with damaged files.
 
 use std::fs;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,14 +31,18 @@ async fn report_and_flush(node: &Node, sequence: u64) {
     node.cluster.parts().flusher.flushed.subscribe().wait_for(|flushed| *flushed > before).await.unwrap();
 }
 
-/// Flips a bit in the largest table, which holds rows. A second call repairs it.
-fn flip(node: &Node) -> String {
-    let tables = files(node).into_iter().filter(|file| file.extension().is_some_and(|kind| kind == "sst"));
-    let table = tables.max_by_key(|table| fs::metadata(table).map_or(0, |about| about.len())).unwrap();
-    let mut bytes = fs::read(&table).unwrap();
-    bytes[20] ^= 1;
-    fs::write(&table, bytes).unwrap();
-    table.file_name().unwrap().to_str().unwrap().to_owned()
+/// Damages the table of the newest reports, which an incremental snapshot has to read, and returns its name.
+fn damage_reports(node: &Node) -> String {
+    let table = node.cluster.parts().journal.with_db(|db| Ok(db.newest_bulk_table())).unwrap();
+    flip(node, &table);
+    table
+}
+
+/// Flips a bit in the rows of a table. A second call repairs it.
+fn flip(node: &Node, table: &str) {
+    let path = node.dir.join("state").join(table);
+    let flipped = fs::read(&path).unwrap()[20] ^ 1;
+    fs::File::options().write(true).open(path).unwrap().write_all_at(&[flipped], 20).unwrap();
 }
 
 fn is_empty(dir: &Path) -> bool {
@@ -103,7 +108,7 @@ async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
     let two = fixture.join(&one).await;
     two.replica.stop().await;
     reports_and_purge(&one, 1).await;
-    let table = flip(&one);
+    let table = damage_reports(&one);
     let two = fixture.restart(&two);
     wait_until("the leader shows the refusal", || {
         one.report_of(one.id)
@@ -118,7 +123,7 @@ async fn a_damaged_snapshot_is_refused_and_shown_and_tried_again() {
     wait_until("nothing of it stays", || is_empty(&two.dir.join("snapshots/received"))).await;
     reports(&one, 46..=50).await;
 
-    assert_eq!(flip(&one), table);
+    flip(&one, &table);
     two.wait_until_serving().await;
     assert_eq!(two.used("s1").await, 500);
     wait_until("the refusal is gone", || one.report_of(one.id).snapshot_errors.is_empty()).await;
@@ -132,7 +137,7 @@ async fn a_leader_with_a_damaged_file_hands_over_and_every_node_shows_why() {
     let [one, two, three] = fixture.three().await;
     reports(&one, 1..=40).await;
     drop(one.replica.backup().await.unwrap());
-    let table = flip(&one);
+    let table = damage_reports(&one);
     let (scrubbed, damage) = one.replica.scrub(0).await.unwrap();
     assert!(scrubbed.next.is_none() && damage.keys().eq([&table]), "{damage:?}");
     wait_until("another node leads", || two.replica.status().leader.is_some_and(|leader| leader != one.id)).await;
