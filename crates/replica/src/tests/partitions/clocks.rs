@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::plan::Fault::{Crash, OneWay, WrongClock};
+use super::plan::Fault::{RoundTrip, WrongClock};
 use super::testbed::{Setup, Testbed};
 use crate::cluster::{clock, time};
 
@@ -13,14 +13,19 @@ const DAY_MS: i64 = 86_400_000;
 #[test]
 fn a_clock_that_is_wrong_only_when_a_poll_ends_does_not_step_cluster_time() {
     Setup::voters(3).check(async |testbed: &Testbed| {
-        // The responses are held back until the leader's clock is wrong, and no later poll gets any.
-        testbed.set_faults(&[OneWay(vec![1, 2], vec![0])]);
-        sleep(Duration::from_millis(1_500)).await;
-        testbed.set_faults(&[Crash(vec![1, 2]), WrongClock(0, -DAY_MS)]);
-        sleep(Duration::from_millis(100)).await;
-        testbed.set_faults(&[Crash(vec![1, 2])]);
+        // A poll takes longer than each phase, so some polls begin with the right time and end with the wrong one.
+        let distance = RoundTrip(vec![0], 300);
+        let phase = Duration::from_millis(200);
+        for _ in 0..30 {
+            testbed.set_faults(&[distance.clone(), WrongClock(0, -DAY_MS)]);
+            sleep(phase).await;
+            testbed.set_faults(std::slice::from_ref(&distance));
+            assert_eq!(testbed.node(1).cluster.parts().clock.pending_step_ms(), 0);
+            sleep(phase).await;
+        }
 
-        assert_eq!(testbed.node(1).cluster.parts().clock.pending_step_ms(), 0);
+        let cluster_time = testbed.node(1).cluster.parts().clock.now();
+        assert!(cluster_time.0.abs_diff(clock::wall().0) < 10_000, "{cluster_time}");
     });
 }
 
