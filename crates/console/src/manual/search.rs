@@ -15,7 +15,7 @@ const MAX_WORDS_BEFORE_MATCH: usize = 10;
 
 /// The words of a question that its answer need not contain.
 const FILLER_WORDS: [&str; 11] = ["a", "an", "can", "do", "does", "how", "i", "my", "the", "to", "why"];
-/// Its long sections match most queries, so they come last.
+/// Results from this page are ranked last, because its long sections match most queries.
 const CHANGELOG: &str = "CHANGELOG.md";
 
 /// A link to a section, with a sample of its text.
