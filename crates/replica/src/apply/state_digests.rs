@@ -24,6 +24,9 @@ struct Known {
     digests: BTreeMap<u64, Hash>,
     /// The nodes whose digest did not match in the latest comparison.
     differing: BTreeSet<u64>,
+    /// The newest state that is waiting for the thread, with its position.
+    waiting: Option<(u64, Arc<State>)>,
+    has_thread: bool,
 }
 
 impl StateDigests {
@@ -32,19 +35,44 @@ impl StateDigests {
     }
 
     /// Computes the digest of a state on a separate thread, because a large state takes seconds.
+    ///
+    /// Marks can arrive faster than that, so only the newest state waits for the thread. Nodes may skip different
+    /// marks, but all of them compute the last one.
     pub(crate) fn compute(&self, seq: u64, state: Arc<State>) {
+        {
+            let mut known = self.lock();
+            known.waiting = Some((seq, state));
+            if known.has_thread {
+                return;
+            }
+            known.has_thread = true;
+        }
+
         let digests = self.clone();
-        let work = move || {
+        if let Err(error) = host::spawn_thread("state-digest", move || digests.compute_waiting()) {
+            tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
+            let mut known = self.lock();
+            known.waiting = None;
+            known.has_thread = false;
+        }
+    }
+
+    fn compute_waiting(&self) {
+        while let Some((seq, state)) = self.take_waiting() {
             let digest = Ledger { state: State::clone(&state) }.state_digest();
-            let mut known = digests.lock();
+            let mut known = self.lock();
             known.digests.insert(seq, digest);
             while known.digests.len() > MAX_DIGESTS {
                 known.digests.pop_first();
             }
-        };
-        if let Err(error) = host::spawn_thread("state-digest", work) {
-            tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
         }
+    }
+
+    /// Returns the next state. If there is none, the thread must end, because the next mark starts another.
+    fn take_waiting(&self) -> Option<(u64, Arc<State>)> {
+        let mut known = self.lock();
+        known.has_thread = known.waiting.is_some();
+        known.waiting.take()
     }
 
     /// Returns the digests with their positions, oldest first.

@@ -51,7 +51,8 @@ pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
 
 /// Polls the peers' clocks and steps cluster time when needed.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut waits_since = Instant::now();
+    let started = Instant::now();
+    let mut waits_since = started;
     let mut stamped = None;
     let mut warned = None;
     loop {
@@ -67,10 +68,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         {
             shared.clock.note(clocks, when);
         }
+
+        // A follower that is still applying old records would not see a new stamp, and each request for one makes every
+        // node compute a digest of its whole state.
+        let has_caught_up = shared.published.was_fresh_after(stamped.unwrap_or(started));
         let leader = shared.leadership.borrow().leader;
         match (shared.clock.status(shared.leads()), leader) {
             (TimeStatus::Behind, Some(leader)) if leader == shared.node => shared.proposals.tick(),
-            (TimeStatus::Behind, Some(leader)) if is_due(&mut stamped, INTERVAL) => {
+            (TimeStatus::Behind, Some(leader)) if has_caught_up && is_due(&mut stamped, INTERVAL) => {
                 shared.clock.abandon_step(&shared.published.newest().state);
                 ask_for_stamp(&shared, leader).await;
             }

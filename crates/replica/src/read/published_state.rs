@@ -101,6 +101,12 @@ impl PublishedState {
         *fresh = at.max(*fresh);
     }
 
+    /// Returns true if the state is known to have been up to date at some time after `instant`.
+    #[must_use]
+    pub(crate) fn was_fresh_after(&self, instant: Instant) -> bool {
+        *self.fresh.read().unwrap_or_else(PoisonError::into_inner) > instant
+    }
+
     /// Returns the time since the state was last known to be up to date.
     #[must_use]
     pub(crate) fn age(&self) -> Duration {
