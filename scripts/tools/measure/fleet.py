@@ -25,9 +25,10 @@ from measure.balancer import configuration
 
 # The generator starts its clients over this time, which is also the default report interval.
 WARM_UP_SECONDS = 60
-# A generator has one thread, and needs an open file for each connected client.
+# A generator has one thread, and needs an open file for each connected client. With too many clients, its requests time
+# out although the nodes still serve other generators.
 MAX_JOBS_PER_GENERATOR = 12_000
-MAX_AGENTS_PER_GENERATOR = 25_000
+MAX_AGENTS_PER_GENERATOR = 10_000
 
 
 class Site:
