@@ -1,5 +1,7 @@
 //! Reads doc comments and constants from formatted source code, so that they need not be public to be documented.
 
+const FROM_SECONDS: &str = "Duration::from_secs(";
+
 /// Returns the text of a file below `crates/`.
 pub(super) fn read(file: &str) -> String {
     super::read(&format!("crates/{file}"))
@@ -37,9 +39,16 @@ pub(super) fn comment(file: &str, item: &str, member: &str) -> String {
     found.unwrap_or_else(|| panic!("`{item}` has no `{member}`")).1
 }
 
-/// Evaluates an expression of numbers, names that `code` defines, `*`, `/` and `<<`. Panics on anything else.
+/// Evaluates an expression of numbers, names that `code` defines, `*`, `/` and `<<`. A duration is evaluated in
+/// seconds. Panics on anything else.
 pub(super) fn evaluate(code: &str, expression: &str) -> u64 {
-    let expression = expression.trim();
+    let expression = expression.trim().trim_end_matches(" as usize");
+    if let Some(seconds) = expression.strip_prefix(FROM_SECONDS).and_then(|rest| rest.strip_suffix(')')) {
+        return evaluate(code, seconds);
+    }
+    if expression == "u32::MAX" {
+        return u32::MAX.into();
+    }
     if let Some((left, right)) = expression.rsplit_once("<<") {
         return evaluate(code, left) << evaluate(code, right);
     }
@@ -60,13 +69,19 @@ fn definition<'a>(code: &'a str, name: &str) -> Option<&'a str> {
         return rest.split(['=', ';']).nth(1);
     }
     let mut values = code.lines().filter_map(|line| line.trim().strip_prefix(name)?.strip_prefix(": "));
-    values.find(|value| value.starts_with(char::is_numeric))?.strip_suffix(',')
+    values.find(|value| value.starts_with(char::is_numeric) || value.starts_with(FROM_SECONDS))?.strip_suffix(',')
 }
 
 #[test]
 fn expressions_have_the_precedence_of_rust() {
     let code = "const A: u64 = 1_000;\nconst B: u64 = A / 3 * 2;\nsize: usize,\nsize: 3 << 2 * 5,";
     assert_eq!(["A", "B", "size"].map(|name| evaluate(code, name)), [1_000, 666, 3_072]);
+}
+
+#[test]
+fn casts_and_durations_are_evaluated() {
+    let code = "const A: usize = u32::MAX as usize;\nwait: Duration,\nwait: Duration::from_secs(2 * 90),";
+    assert_eq!(["A", "wait / 60"].map(|expression| evaluate(code, expression)), [4_294_967_295, 3]);
 }
 
 #[test]
