@@ -15,6 +15,7 @@ mod commands;
 mod markdown;
 mod metrics;
 mod permissions;
+mod phrases;
 mod routes;
 mod settings;
 mod source;
@@ -46,18 +47,22 @@ fn expand(placeholder: &str, parts: &[(&str, String)]) -> String {
     }
 }
 
-/// Fills in the template of a page, and compares the result with the page.
-fn check_page(name: &str, parts: &[(&str, String)]) {
-    let template = read(&format!("{TEMPLATES}/{name}"));
-    let mut expected = String::new();
-    let mut rest = template.as_str();
+fn fill_in(template: &str, parts: &[(&str, String)]) -> String {
+    let mut text = String::new();
+    let mut rest = template;
     while let Some((before, after)) = rest.split_once("{{") {
         let (placeholder, after) = after.split_once("}}").expect("a placeholder is not closed");
-        expected += before;
-        expected += &expand(placeholder, parts);
+        text += before;
+        text += &expand(placeholder, parts);
         rest = after;
     }
-    expected += &format!("{rest}\n<!-- Generated from {TEMPLATES}/{name}. Do not edit. -->\n");
+    text + rest
+}
+
+/// Fills in the template of a page, and compares the result with the page.
+fn check_page(name: &str, parts: &[(&str, String)]) {
+    let text = fill_in(&read(&format!("{TEMPLATES}/{name}")), parts);
+    let expected = format!("{text}\n<!-- Generated from {TEMPLATES}/{name}. Do not edit. -->\n");
 
     let path = format!("docs/reference/{name}");
     if std::env::var_os("UPDATE").is_some() {

@@ -1,6 +1,7 @@
 //! Reads doc comments and constants from formatted source code, so that they need not be public to be documented.
 
 const FROM_SECONDS: &str = "Duration::from_secs(";
+const FROM_HOURS: &str = "Duration::from_hours(";
 
 /// Returns the text of a file below `crates/`.
 pub(super) fn read(file: &str) -> String {
@@ -46,6 +47,9 @@ pub(super) fn evaluate(code: &str, expression: &str) -> u64 {
     if let Some(seconds) = expression.strip_prefix(FROM_SECONDS).and_then(|rest| rest.strip_suffix(')')) {
         return evaluate(code, seconds);
     }
+    if let Some(hours) = expression.strip_prefix(FROM_HOURS).and_then(|rest| rest.strip_suffix(')')) {
+        return evaluate(code, hours) * 3_600;
+    }
     if expression == "u32::MAX" {
         return u32::MAX.into();
     }
@@ -82,6 +86,7 @@ fn expressions_have_the_precedence_of_rust() {
 fn casts_and_durations_are_evaluated() {
     let code = "const A: usize = u32::MAX as usize;\nwait: Duration,\nwait: Duration::from_secs(2 * 90),";
     assert_eq!(["A", "wait / 60"].map(|expression| evaluate(code, expression)), [4_294_967_295, 3]);
+    assert_eq!(evaluate(code, "Duration::from_hours(2)"), 7_200);
 }
 
 #[test]
