@@ -39,8 +39,10 @@ pub const RULES_8: u32 = 8;
 pub const RULES_9: u32 = 9;
 /// The rules introduced in version 0.6.
 pub const RULES_10: u32 = 10;
+/// The rules introduced in version 0.7.
+pub const RULES_11: u32 = 11;
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_10;
+pub const NEWEST_RULES: u32 = RULES_11;
 
 /// The heads of the two chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
