@@ -9,7 +9,7 @@
 //! | skip a test whose prerequisite is missing | [`require!`], or [`skip`] |
 //! | test the domain rules | [`world`], [`history`] and [`invariants`] |
 //!
-//! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness.rs`.
+//! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness`.
 
 mod command;
 mod environment;

@@ -9,7 +9,7 @@ use rustix::process::{Pid, kill_process_group};
 
 use super::steps::Step;
 use crate::harness::Cluster;
-use crate::node::BINARY;
+use crate::harness::node::BINARY;
 
 /// The addresses by which the pages refer to the nodes.
 const API_ADDRESSES: [&str; 3] = ["127.0.0.1:8089", "127.0.0.1:8189", "127.0.0.1:8289"];

@@ -8,7 +8,7 @@ use quartermaster_testkit::{assert_contains, wait_for, wait_for_text};
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::node::quartermaster;
+use crate::harness::node::quartermaster;
 
 /// Starts a cluster with one seat each of `sim` and `cad`. The file `token` belongs to an account for jobs.
 fn with_connections(nodes: usize, connections: usize) -> (Cluster, String) {

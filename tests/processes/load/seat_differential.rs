@@ -7,8 +7,8 @@ use std::path::Path;
 
 use quartermaster_testkit::{Command, require};
 
-use crate::node::BINARY;
-use crate::schedule::wait_for_turn;
+use crate::harness::node::BINARY;
+use crate::harness::schedule::wait_for_turn;
 
 #[test]
 fn a_job_behaves_the_same_with_and_without_seat_run() {

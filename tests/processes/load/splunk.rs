@@ -8,7 +8,7 @@ use std::thread;
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
-use crate::splunk::{content, request};
+use crate::vendors::splunk::{content, request};
 
 /// How many edit at once.
 const EDITORS: usize = 200;

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 
 use super::configure;
 use super::provider::{AUDIENCE, Key, Provider, base64};
-use crate::files::{contains_text, files_under};
 use crate::harness::Cluster;
+use crate::harness::files::{contains_text, files_under};
 
 fn settings(provider: &Provider) -> String {
     format!("[[oidc]]\nname = 'ci'\nissuer = '{}'\naudience = '{AUDIENCE}'\n", provider.server.url)

@@ -1,4 +1,4 @@
-//! Rendering, redirects and search, with a small manual. `tests/processes/manual.rs` checks the real one.
+//! Rendering, redirects and search, with a small manual. `tests/processes/api/manual.rs` checks the real one.
 
 use quartermaster_console::{Console, Manual, ManualEntry};
 

@@ -1,0 +1,5 @@
+//! Credentials, lockouts and secrets.
+
+mod lockouts;
+mod secrets;
+mod tokens;

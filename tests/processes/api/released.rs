@@ -1,0 +1,34 @@
+//! Programs written against earlier releases keep working.
+
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
+#[path = "../../released/4e5e9b6/client.rs"]
+mod fifth;
+#[path = "../../released/f014c14/client.rs"]
+mod first;
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
+#[path = "../../released/1158ab4/client.rs"]
+mod fourth;
+#[path = "../../released/35f2d7e/client.rs"]
+mod second;
+#[path = "../../released/7a7d9ae/client.rs"]
+mod third;
+
+use crate::harness::{ADMIN, PASSWORD};
+use crate::seat::example_program::{customer, example, license};
+
+#[test]
+fn the_programs_of_all_releases_run() {
+    let cluster = customer(1);
+    cluster.install(&cluster.signed_license("10TB"));
+    license(&cluster, &serde_json::json!({}));
+    let nodes = || cluster.nodes.iter().map(crate::harness::node::Node::url).collect();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let read = runtime.block_on(first::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    assert!(read > 0);
+    runtime.block_on(second::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    let issuer = std::fs::read_to_string(example("example-issuer.pem.pub")).expect("the example's key");
+    runtime.block_on(third::run(nodes(), ADMIN, PASSWORD, &issuer)).expect("it works as it did");
+    runtime.block_on(fourth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    let licenses = ["1GB", "2GB"].map(|quota| cluster.signed_license(quota));
+    runtime.block_on(fifth::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
+}

@@ -1,0 +1,12 @@
+//! The command line: its connections, inputs and output.
+
+pub(crate) mod config;
+mod config_rights;
+mod connecting;
+mod contexts;
+mod inputs;
+mod labels;
+mod offline;
+mod output;
+mod proxy;
+mod typos;

@@ -1,0 +1,129 @@
+//! The procedures for replacing certificates and the CA.
+
+use std::fs;
+use std::path::Path;
+
+use quartermaster_testkit::{Signal, wait_for, wait_for_text};
+
+use crate::harness::Cluster;
+use crate::harness::node::quartermaster;
+
+/// Copies files into the identity of a node that runs, and has it read them again.
+fn reload(cluster: &Cluster, index: usize, from: &Path) {
+    let node = &cluster.nodes[index];
+    let files: Vec<_> = if from.is_dir() {
+        fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry").path()).collect()
+    } else {
+        vec![from.to_owned()]
+    };
+    for file in files {
+        fs::copy(&file, node.data.join("identity").join(file.file_name().expect("a name"))).expect("copied");
+    }
+    let before = node.log_length();
+    node.signal(Signal::HUP);
+    wait_for_text("reloaded the peer certificate", || node.log_text()[before..].to_owned());
+}
+
+#[test]
+fn a_cluster_changes_its_ca_without_downtime() {
+    let mut cluster = Cluster::start(3);
+    let path = |name: &str| cluster.path(name).to_string_lossy().into_owned();
+    let (old, new, outdated) = (path("operator"), path("operator-2"), path("certs-old"));
+    let outs = [0, 1, 2].map(|index| path(&format!("certs-{index}")));
+    // Only new connections show whether the nodes trust each other.
+    let restart = |cluster: &mut Cluster, index: usize| {
+        cluster.restart(index);
+        cluster.report("DURING", 1);
+    };
+    let cert = |flags: &str| quartermaster("cluster cert").args(flags).run().succeeds().text();
+    cert(&format!("--operator-dir {old} --new-ca {new}"));
+    let ca = cluster.path("operator-2/ca.pem");
+    (0..3).for_each(|index| reload(&cluster, index, &ca));
+    for (index, out) in outs.iter().enumerate() {
+        let node = cluster.nodes[index].id.to_string();
+        let printed = cert(&format!("--operator-dir {new} --node {node} --out-dir {out} --host 127.0.0.1"));
+        assert!(printed.contains("no restart is needed"), "{printed}");
+        reload(&cluster, index, Path::new(out));
+        restart(&mut cluster, index);
+    }
+    cert(&format!("--operator-dir {new} --forget-old-ca"));
+    (0..3).for_each(|index| reload(&cluster, index, &ca));
+    (0..3).for_each(|index| restart(&mut cluster, index));
+    wait_for("a healthy status", || cluster.run("status").into_result());
+
+    // Old habits: a certificate from the old CA would cut the node off.
+    cert(&format!("--operator-dir {old} --node 1 --out-dir {outdated} --host 127.0.0.1"));
+    let (node, before) = (&cluster.nodes[0], cluster.nodes[0].log_length());
+    for file in fs::read_dir(&outdated).expect("a directory").map(|entry| entry.expect("an entry").path()) {
+        fs::copy(&file, node.data.join("identity").join(file.file_name().expect("a name"))).expect("copied");
+    }
+    node.signal(Signal::HUP);
+    wait_for_text("from an older CA than the one in use", || node.log_text()[before..].to_owned());
+}
+
+#[test]
+fn status_warns_of_certificates_that_would_fail_after_a_restart() {
+    let cluster = Cluster::start(2);
+    let cert = |flags: &str| cluster.anonymous("cluster cert").args(flags).run().succeeds().text();
+    let renew = |index: usize| {
+        let id = cluster.nodes[index].id;
+        cert(&format!("--operator-dir operator-2 --node {id} --out-dir certs-{id} --host 127.0.0.1"));
+        reload(&cluster, index, &cluster.path(&format!("certs-{id}")));
+    };
+    let distribute_ca = || (0..2).for_each(|index| reload(&cluster, index, &cluster.path("operator-2/ca.pem")));
+    // The problems are on the second node, so the first one has to learn of them from its peer.
+    let status = || cluster.run_at(&cluster.nodes[0], "status").text();
+    let unusable = format!("node {} has unusable certificate files", cluster.nodes[1].name);
+    let wait_for_no_warning = || {
+        wait_for("no warning about certificates", || {
+            let text = cluster.get(0, "/api/v1/attention").to_string();
+            if text.contains("certificate") { Err(text) } else { Ok(()) }
+        });
+    };
+
+    let key_file = cluster.nodes[1].data.join("identity/node-key.pem");
+    let key = fs::read(&key_file).unwrap();
+    fs::write(&key_file, "").unwrap();
+    wait_for_text(&format!("{unusable}: cannot read"), status);
+    fs::write(&key_file, key).unwrap();
+    wait_for_no_warning();
+
+    cert("--operator-dir operator --new-ca operator-2");
+    distribute_ca();
+    renew(0);
+    wait_for_text("certificates from different CAs", status);
+
+    // The operator ignores the warning. The nodes may now lose contact, so the second one is asked directly.
+    cert("--operator-dir operator-2 --forget-old-ca");
+    distribute_ca();
+    let own_status = || cluster.run_at(&cluster.nodes[1], "status").text();
+    wait_for_text(&format!("{unusable}: node.pem was not issued by any CA in ca.pem"), own_status);
+
+    renew(1);
+    wait_for_no_warning();
+}
+
+#[test]
+fn an_api_certificate_with_the_wrong_key_is_reported_and_the_old_one_stays_in_use() {
+    let mut cluster = Cluster::encrypted();
+    let identity = cluster.nodes[0].data.join("identity");
+    let [certificate, key] = ["own.pem", "own-key.pem"].map(|name| cluster.path(name).display().to_string());
+    fs::copy(identity.join("api.pem"), &certificate).unwrap();
+    fs::copy(identity.join("api-key.pem"), &key).unwrap();
+
+    cluster.kill_all();
+    cluster.nodes[0].arguments.extend(["--tls-cert", &certificate, "--tls-key", &key].map(str::to_owned));
+    cluster.start_all();
+    let status = || cluster.run("status --ca operator/ca.pem");
+    wait_for("a healthy node", || status().into_result());
+
+    // Each command opens a new connection, so an answer proves that the old key is still in use.
+    fs::copy(identity.join("node-key.pem"), &key).unwrap();
+    wait_for_text("has unusable certificate files: API certificate", || status().text());
+
+    fs::copy(identity.join("api-key.pem"), &key).unwrap();
+    wait_for("no warning about certificates", || {
+        let text = status().succeeds().text();
+        if text.contains("certificate files") { Err(text) } else { Ok(()) }
+    });
+}

@@ -1,0 +1,15 @@
+//! Forming a cluster, changing its members, and surviving the faults of nodes, links and clocks.
+
+mod addresses;
+mod certificate_hosts;
+mod certificates;
+pub(crate) mod clocks;
+mod dev;
+mod failover;
+mod health;
+mod membership;
+pub(crate) mod name_lookups;
+pub(crate) mod outages;
+mod prepared;
+mod serve_form;
+mod twins;

@@ -1,0 +1,4 @@
+//! Audits, and questions about the past.
+
+mod audit;
+mod past;

@@ -1,0 +1,9 @@
+//! Damaged and full disks, backups and recovery.
+
+pub(crate) mod backups;
+mod checksums;
+mod damage;
+mod disk;
+mod full_disk;
+mod newer_backups;
+mod recovery;

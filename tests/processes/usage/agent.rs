@@ -1,0 +1,153 @@
+//! Agents count every byte exactly once, even when agents and nodes are killed and files rotate.
+
+use std::fs::{self, OpenOptions};
+
+use quartermaster_testkit::{wait_for, wait_for_text};
+
+use crate::harness::agent_process::Agent;
+use crate::harness::files::copy;
+use crate::harness::node::tail;
+use crate::harness::{Cluster, DEFAULT_POOL, PASSWORD};
+
+#[test]
+fn an_agent_killed_while_nodes_die_counts_every_byte_once() {
+    let mut cluster = Cluster::licensed(3);
+    let mut agent = Agent::new(&cluster);
+    for round in 0..6_usize {
+        agent.append("a.log", 100 + round);
+        agent.start();
+        for line in 0..20 {
+            agent.append("a.log", line * 7);
+            agent.append("b.log", line);
+        }
+        match round % 3 {
+            0 => fs::rename(agent.logs.join("a.log"), agent.logs.join(format!("a.log.{round}"))).expect("renamed"),
+            1 => {
+                let (live, copy) = (agent.logs.join("a.log"), agent.logs.join(format!("a.log.{round}")));
+                fs::copy(&live, copy).expect("copied");
+                OpenOptions::new().write(true).open(live).and_then(|file| file.set_len(0)).expect("cut");
+            }
+            _ => agent.append("a.log", 5_000),
+        }
+        let node = round % 3;
+        if round % 2 == 0 {
+            cluster.nodes[node].kill();
+            cluster.nodes[node].start();
+        }
+        // killed at any point: during the first scan, during a report, or while idle
+        if round % 2 == 1 {
+            wait_for("something is counted", || if agent.counted()? > 0 { Ok(()) } else { Err("not yet".to_owned()) });
+        }
+        agent.kill();
+    }
+    for index in 0..3 {
+        cluster.wait_ready(index);
+    }
+    agent.start();
+    let written = agent.written;
+    wait_for("everything is counted", || match agent.counted()? {
+        counted if counted == written => Ok(()),
+        counted => Err(format!("{counted} of {written}: {}", tail(&agent.log_text()))),
+    });
+    agent.append("c.log", 10);
+    assert!(agent.stop().is_success(), "{}", agent.log_text());
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written, "told to stop, it reports what is there");
+    cluster.wait_until_equal();
+    assert!(!agent.log_text().contains(PASSWORD));
+}
+
+#[test]
+fn agent_once_reports_whether_its_usage_was_counted() {
+    let mut cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    agent.append("a.log", 500);
+
+    agent.once().succeeds();
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
+
+    agent.append("a.log", 50);
+    cluster.nodes[0].kill();
+    // No node could be reached.
+    agent.command("--once --timeout 1s").run().exits(3);
+    cluster.restart(0);
+    agent.once().succeeds();
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
+
+    // the user may report for its slave alone: nothing is counted, and nothing is lost
+    let other =
+        fs::read_to_string(&agent.config).expect("read").replace(Agent::SLAVE, "AGENT-2").replace("/agent\"", "/two\"");
+    fs::write(&agent.config, other).expect("written");
+    agent.once().exits(1).prints_to_stderr("not_your_slave");
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
+}
+
+#[test]
+fn copied_agent_state_reports_only_new_bytes() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    let snapshot = cluster.path("snapshot");
+    agent.append("a.log", 500);
+    agent.once().succeeds();
+    copy(&agent.state, &snapshot);
+    // more copies than a slave has epochs: the cluster has closed the snapshot's epoch in the end
+    for round in 0..7 {
+        let name = format!("{round}.log");
+        agent.append(&name, 100 + round);
+        let log = agent.once().succeeds().stderr();
+        assert_eq!(cluster.used(DEFAULT_POOL), agent.written, "round {round}: {log}");
+        assert_eq!(log.contains("another copy of this agent's state"), round > 0, "round {round}: {log}");
+        fs::remove_file(agent.logs.join(name)).expect("deleted");
+        fs::remove_dir_all(&agent.state).expect("deleted");
+        copy(&snapshot, &agent.state);
+    }
+}
+
+#[test]
+fn an_agent_with_a_wrong_password_does_not_lock_itself_out() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    agent.append("a.log", 500);
+    let password = cluster.path("agent.password");
+    fs::write(&password, "changed").expect("written");
+    for _ in 0..8 {
+        // Not signed in.
+        agent.once().exits(4);
+    }
+    // the same while it runs
+    agent.start();
+    fs::write(&password, "changed again").expect("written");
+    wait_for_text("the cluster rejected the login", || agent.log_text());
+    fs::write(&password, PASSWORD).expect("written");
+    let written = agent.written;
+    wait_for("everything is counted", || match agent.counted()? {
+        counted if counted == written => Ok(()),
+        counted => Err(format!("{counted} of {written}: {}", tail(&agent.log_text()))),
+    });
+}
+
+#[test]
+fn an_agent_fails_over_when_its_configured_node_is_gone() {
+    let mut cluster = Cluster::licensed(3);
+    let mut agent = Agent::new(&cluster);
+    let [first, second, third] = [0, 1, 2].map(|index| cluster.nodes[index].url());
+    let text = fs::read_to_string(&agent.config).expect("read");
+    let text = text.replace(&format!("[{first:?}, {second:?}, {third:?}]"), &format!("[{third:?}]"));
+    assert!(!text.contains(&first), "{text}");
+    fs::write(&agent.config, text).expect("written");
+    agent.append("a.log", 500);
+    agent.once().succeeds();
+    cluster.nodes[2].kill();
+    agent.append("a.log", 50);
+    let log = agent.once().succeeds().stderr();
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written, "{log}");
+}
+
+#[test]
+fn an_unreadable_password_file_is_reported_as_one_error() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    let password = cluster.path("agent.password");
+    fs::remove_file(&password).expect("removed");
+    agent.append("a.log", 500);
+    agent.once().exits(2).prints_to_stderr(&format!("error: {}: ", password.display())).does_not_print("error: error:");
+}

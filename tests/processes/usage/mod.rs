@@ -1,0 +1,8 @@
+//! Agents, pools, budgets and statements.
+
+mod agent;
+mod budgets;
+mod days;
+mod pools;
+mod silent_slaves;
+mod statements;
