@@ -2,6 +2,7 @@
 
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use serde_json::{Value, json};
 
 use super::adjustments::adjust;
@@ -18,7 +19,12 @@ fn report(sequence: u64, time: &str, bytes: u64) -> Value {
 
 /// A team has reported 10 bytes on the first day, and nothing for ten days.
 async fn after_holiday() -> Estate {
-    let estate = Estate::new();
+    after_holiday_under(NEWEST_RULES).await
+}
+
+async fn after_holiday_under(rules: u32) -> Estate {
+    let estate = Estate::of_first_release();
+    estate.run(Command::UpgradeRules { rules });
     estate.pool("web", 100, "web@*").await;
     estate.ask(200, "POST usage", report(1, START, 10)).await;
     estate.run_until(10 * DAY);
@@ -120,8 +126,8 @@ async fn an_expired_team_is_billed_for_unsent_reports_and_a_doubtful_one_is_note
 }
 
 #[tokio::test]
-async fn a_day_is_final_again_once_the_right_account_has_sent_its_report() {
-    let estate = after_holiday().await;
+async fn under_rules_10_a_report_without_permission_leaves_its_day_unknown_until_it_is_counted() {
+    let estate = after_holiday_under(RULES_10).await;
     estate.reporter("shop", Some("shop@*")).await;
     let sent = json!({"report": report(2, START, 20)});
 
@@ -134,10 +140,11 @@ async fn a_day_is_final_again_once_the_right_account_has_sent_its_report() {
 #[tokio::test]
 async fn an_adjustment_settles_the_refusals_of_its_own_pool_and_day() {
     let estate = after_holiday().await;
-    estate.reporter("shop", Some("shop@*")).await;
-    submit(&estate, "shop", json!({"report": report(2, START, 20)})).await;
+    let mut unidentified = json!({"report": report(2, START, 20)});
+    unidentified["report"]["sequence"] = Value::Null;
+    assert_eq!(submit(&estate, "admin", unidentified).await, "refused unidentified null null");
 
-    let steps = [("2026-11-22", Some("web"), false), ("2026-11-23", None, false), ("2026-11-22", None, true)];
+    let steps = [("2026-11-22", None, false), ("2026-11-23", Some("web"), false), ("2026-11-22", Some("web"), true)];
     for (day, pool, is_final) in steps {
         assert_eq!(adjust(&estate, "admin", json!({"day": day, "pool": pool, "bytes": 0})).await, 204);
         assert_eq!(statement(&estate).await["volume_coverage"]["final"], is_final);

@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -203,5 +203,9 @@ predicates! {
         shortens_report_hashes,
         /// Nodes compute the digests of bulk records when they read them, instead of storing them.
         computes_bulk_digests,
+    }
+    RULES_11 {
+        /// Late usage for a slave that the account may not report for does not make its day unknown.
+        ignores_foreign_late_usage,
     }
 }

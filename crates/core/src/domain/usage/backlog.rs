@@ -167,10 +167,13 @@ fn result_event(state: &State, actor: &Actor, sent: &BacklogReport, mut counted:
         return Event::ReportCounted(ReportCounted::from(&counted));
     }
 
-    // An account must not add to the statement of another's pool. The length of its names has not been checked either.
+    // A report without permission must not change anybody's statement. The length of its names has not been checked.
     let is_foreign = counted.status == ReportStatus::Refused(ReportRefusal::NotYourSlave);
     if is_foreign {
         shape::shorten(&mut counted.report);
+        if state.rules.ignores_foreign_late_usage() {
+            return Event::ReportCounted(ReportCounted::from(&counted));
+        }
     }
 
     let hash = blake3(&[&codec::encode(RECORD_FORMAT, &(canonical(slave), time, rows))]);
