@@ -3,6 +3,7 @@
 
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table, Width, presets};
 use quartermaster_client::types::Date;
+use unicode_width::UnicodeWidthStr as _;
 
 /// Number of spaces between columns.
 const GAP: usize = 2;
@@ -10,6 +11,8 @@ const GAP: usize = 2;
 const MAX_WORD_CHARS: usize = 36;
 /// Minimum width of a column of wrapped text.
 const MIN_TEXT_WIDTH: usize = 16;
+/// Maximum width to which a cell is padded. Without a limit, one long name would add its length to every row.
+const MAX_PADDED_WIDTH: usize = 100;
 
 /// Returns the width of the terminal, or `None` if standard output is not a terminal.
 pub(super) fn terminal_width() -> Option<usize> {
@@ -24,7 +27,7 @@ pub(super) fn grid(heads: &[&str], rows: Vec<Vec<String>>, right: &[usize]) -> S
 
 /// Fits a table into `width` by wrapping cells and, if that is not enough, by dropping the last columns.
 fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>, right: &[usize]) -> String {
-    let whole = render(heads, &rows, right, &[]);
+    let whole = render_unwrapped(heads, &rows, right);
     let Some(width) = width.filter(|width| whole.lines().any(|line| line.chars().count() > *width)) else {
         return whole;
     };
@@ -35,7 +38,7 @@ fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>,
     let widths = fit(heads, &rows, width);
     let (visible, hidden) = heads.split_at(widths.len());
     rows.iter_mut().for_each(|row| row.truncate(visible.len()));
-    let table = render(visible, &rows, right, &widths);
+    let table = render_wrapped(visible, &rows, right, &widths);
     if hidden.is_empty() {
         return table;
     }
@@ -75,7 +78,34 @@ fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
     columns.into_iter().map(|(width, _)| width).collect()
 }
 
-fn render(heads: &[&str], rows: &[Vec<String>], right: &[usize], widths: &[usize]) -> String {
+/// Puts each row on one line. A cell that is wider than [`MAX_PADDED_WIDTH`] only shifts the rest of its own row.
+fn render_unwrapped(heads: &[&str], rows: &[Vec<String>], right: &[usize]) -> String {
+    let heads: Vec<String> = heads.iter().map(|head| (*head).to_owned()).collect();
+    let lines = || std::iter::once(&heads).chain(rows);
+
+    let mut widths = vec![0; lines().map(Vec::len).max().unwrap_or_default()];
+    for (at, cell) in lines().flat_map(|cells| cells.iter().enumerate()) {
+        if cell.width() <= MAX_PADDED_WIDTH {
+            widths[at] = widths[at].max(cell.width());
+        }
+    }
+
+    let mut text = String::new();
+    for cells in lines() {
+        let mut line = String::new();
+        for (at, cell) in cells.iter().enumerate() {
+            let padding = " ".repeat(widths[at].saturating_sub(cell.width()));
+            line.extend(if right.contains(&at) { [padding.as_str(), cell] } else { [cell, padding.as_str()] });
+            line.push_str(&" ".repeat(GAP));
+        }
+        text.push_str(line.trim_end());
+        text.push('\n');
+    }
+    text
+}
+
+/// Wraps the cells of each column to its width.
+fn render_wrapped(heads: &[&str], rows: &[Vec<String>], right: &[usize], widths: &[usize]) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(heads).add_rows(rows);
@@ -143,6 +173,30 @@ mod tests {
     fn a_pipe_gets_everything_on_one_line() {
         assert_eq!(table(None).lines().count(), 2);
         assert_eq!(table(None), table(Some(200)));
+    }
+
+    #[test]
+    fn columns_are_aligned_by_their_width_on_the_screen() {
+        let rows = [["日本", "1", "a"], ["e\u{301}", "12345", ""]].map(|row| row.map(str::to_owned).into());
+        let expected = "ID     USED  X\n日本      1  a\ne\u{301}     12345\n";
+        assert_eq!(grid_within(None, &["ID", "USED", "X"], rows.into(), &[1]), expected);
+    }
+
+    #[test]
+    fn a_wide_cell_adds_nothing_to_the_other_rows() {
+        let wide = "x".repeat(70_000);
+        let table = |width, first: &str, right: &[usize]| {
+            let mut rows = vec![vec!["main".to_owned(), "1 B".to_owned()]; 1_000];
+            rows[0][0] = first.to_owned();
+            grid_within(width, &["INDEX", "USED"], rows, right)
+        };
+
+        for right in [&[0][..], &[]] {
+            let piped = table(None, &wide, right);
+            assert!(piped.lines().nth(1) == Some(&format!("{wide}  1 B")), "the cell is neither wrapped nor truncated");
+            assert!(piped.lines().skip(2).eq(table(None, "main", right).lines().skip(2)));
+            assert!(table(Some(80), &wide, right).len() < 2 * wide.len() + 1_000 * 80);
+        }
     }
 
     #[test]
