@@ -3,7 +3,8 @@
 Three voters, and clients that report all the time through all of them and try again until each report is counted. After each
 step every node must have counted exactly what was acknowledged, and all must agree on the journal. Nodes go back to the released
 build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
-upgrade is finalized while a node is killed, and the released build must refuse to start.
+upgrade is finalized while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must
+still keep a backup.
 
 Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. As soon as the cluster has
 rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Since 0.5, each build also
@@ -274,6 +275,14 @@ class Upgrade:
 
         restart(node, self.new)
 
+    def save_backup(self) -> None:
+        """Checks that the old build's `backup save` keeps a backup of the new rules, which the new build can load."""
+        file = self.cluster.home / "finalized.backup"
+        result = run(self.old, "backup", "save", file, *self.login_flags)
+        expect("could not be recorded" not in result.stderr, "the cluster has recorded the backup")
+        run(self.new, "backup", "verify", file, "--ca", self.cluster.ca)
+        say(f"the old build keeps a backup: {result.stdout.strip()}")
+
     def verify(self) -> None:
         """Verifies the journal by comparing the nodes, and then by recomputing it from each directory."""
         run(self.new, "journal", "verify", *self.login_flags)
@@ -292,6 +301,8 @@ class Upgrade:
             say(f"rules {max(before)} became rules {newest}")
             self.clients.workload = self.clients.workload or Workload(self.cluster)
             self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
+            if is_at_least(self.old, (0, 6)):
+                self.save_backup()
         self.verify()
 
 

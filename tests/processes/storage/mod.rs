@@ -1,5 +1,6 @@
 //! Damaged and full disks, backups and recovery.
 
+mod backup_layout;
 pub(crate) mod backups;
 mod checksums;
 mod damage;
