@@ -7,6 +7,7 @@ use quartermaster_agent::AgentError;
 use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of, port_of};
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
+use quartermaster_presentation::health::REGAIN_MAJORITY;
 use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_system::identity::IdentityError;
 
@@ -23,6 +24,9 @@ Exit codes:
     7  not found
     8  config apply --check: the cluster differs from the file
   130  interrupted";
+
+/// What a node says if it has lost its leader, and if it has found none since it started.
+const WITHOUT_MAJORITY: [&str; 2] = ["no leader is known", "catching up with the other nodes"];
 
 /// An exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -158,6 +162,11 @@ impl Failure {
         self
     }
 
+    /// Returns true if the command found no node to connect to, or has no valid credentials.
+    pub const fn lacks_cluster_or_login(&self) -> bool {
+        matches!(self.cause, Some(Cause::Unreachable | Cause::Unauthenticated))
+    }
+
     /// Lists the nodes that were tried before `other` occurred.
     pub fn with_attempts_of(self, other: Failure) -> Failure {
         Failure { tried: other.tried, ..self }
@@ -200,8 +209,12 @@ impl From<ClientError> for Failure {
                 (cause, hint) = diagnose(&tried);
                 (Exit::NoNode, Some(hint))
             }
+            ClientError::NotServed { tried, .. } if tried.iter().any(may_lack_majority) => {
+                (Exit::Unhealthy, Some(format!("if this persists, {REGAIN_MAJORITY}")))
+            }
             ClientError::NotServed { retry_after: Some(wait), .. } => {
-                (Exit::Unhealthy, Some(format!("try again in {} s", wait.as_secs())))
+                let hint = format!("try again in {} s; if that fails, see quartermaster status", wait.as_secs());
+                (Exit::Unhealthy, Some(hint))
             }
             ClientError::NotServed { retry_after: None, .. } => {
                 (Exit::Unhealthy, Some("see which nodes are up: quartermaster cluster members".to_owned()))
@@ -223,6 +236,10 @@ impl From<ClientError> for Failure {
         };
         Failure { exit, message, tried, hint, cause }
     }
+}
+
+fn may_lack_majority(attempt: &Attempt) -> bool {
+    WITHOUT_MAJORITY.iter().any(|words| attempt.why.contains(words))
 }
 
 /// Returns the cause and the hint for attempts that all failed to connect.

@@ -6,7 +6,9 @@ use quartermaster_client::types::{
 };
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
-use quartermaster_presentation::health::{self, Advice as _, Voters, backup_error, has_leader, problems};
+use quartermaster_presentation::health::{
+    self, Advice as _, REGAIN_MAJORITY, Voters, backup_error, has_leader, problems,
+};
 use quartermaster_types::quantity::{exact, human};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -65,11 +67,19 @@ impl Status {
             "attention": attention,
         });
         context.out.either(&status, || all.text(problems.is_empty(), &attention))?;
-        match problems.first() {
-            None => Ok(()),
-            Some(problem) => Err(Failure::unhealthy(problem.clone()).hint("see quartermaster cluster members")),
-        }
+        check_health(&all.cluster)
     }
+}
+
+/// Fails with the cluster's worst problem, if it has any.
+pub(super) fn check_health(cluster: &Cluster) -> Result<(), Failure> {
+    let Some(problem) = problems(cluster, |time| time.to_string()).into_iter().next() else { return Ok(()) };
+
+    // A removed node sees all others as down, although they may be serving.
+    let voters = Voters::of(cluster);
+    let lacks_majority = voters.up * 2 <= voters.all && !has_leader(cluster) && !cluster.removed;
+    let hint = if lacks_majority { REGAIN_MAJORITY } else { "see quartermaster cluster members" };
+    Err(Failure::unhealthy(problem).hint(hint))
 }
 
 pub(super) async fn part<T: DeserializeOwned>(

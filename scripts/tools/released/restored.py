@@ -45,6 +45,7 @@ DIFFERS = [
     (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),
     (r"/api/v1/.*", r"(\.items\[\d+\])?\.etag", "it has the newest rules, under which what can be edited has a tag"),
     (r"/api/v1/cluster", r"\.restored_from", "it says of which cluster it is"),
+    (r"/api/v1/cluster", r"\.former_members.*", "the nodes of the old cluster are no longer members"),
     (r"/api/v1/cluster", r"\.tickets", "tickets let nodes into the old cluster"),
     (r"/api/v1/journal.*", r"\.cluster_id", "it says of which cluster it is"),
     (r"/_nodes/(_all/)?http", r"\.nodes\.[15]", "named by the node's id"),

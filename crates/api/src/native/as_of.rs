@@ -146,6 +146,7 @@ pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
         clocks_ahead_ms: None,
         must_set_time: false,
         rejected_nodes: Vec::new(),
+        former_members: Vec::new(),
         ..live
     }
 }

@@ -271,7 +271,10 @@ fn unavailable(unavailable: &Unavailable) -> ErrorMessage {
     let message = unavailable.to_string();
     let retry = |message: ErrorMessage| message.with(RETRY_AFTER, "1");
     match unavailable {
-        Unavailable::NoLeader => retry(describe(busy, "no_leader", message, "try again on this node or another one")),
+        Unavailable::NoLeader => {
+            let hint = "try again on this node or another one; if disks are lost, see docs/operate/recovery.md";
+            retry(describe(busy, "no_leader", message, hint))
+        }
         Unavailable::Unknown => {
             let hint = "check whether the write took effect before retrying, or retry with the same idempotency key";
             ErrorMessage { done: Done::Unknown, ..describe(StatusCode::GATEWAY_TIMEOUT, "unknown", message, hint) }

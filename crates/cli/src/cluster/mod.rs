@@ -15,7 +15,7 @@ use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::name::hex;
 use quartermaster_presentation::address::{API_HINT, api_host, check_peer};
 use quartermaster_presentation::fields::pointer;
-use quartermaster_presentation::health::{furthest, problems};
+use quartermaster_presentation::health::furthest;
 use quartermaster_system::identity;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -214,10 +214,7 @@ async fn show(context: &Context) -> Result<(), Failure> {
             format!("{}\n{}", print::lines(&cluster.json, &HEAD), print::table(members, &MEMBERS))
         }
     })?;
-    match problems(&cluster, |time| time.to_string()).first() {
-        None => Ok(()),
-        Some(problem) => Err(Failure::unhealthy(problem.clone())),
-    }
+    status::check_health(&cluster)
 }
 
 /// Returns the id of the member with this id or name.

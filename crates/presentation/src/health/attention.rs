@@ -1,22 +1,18 @@
 //! Attention items about a cluster's nodes and backups, each with a next step.
 
-use std::collections::BTreeMap;
-
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
 
 use super::{
-    Voters, are_apart, backup_error, disk, furthest, is_catching_up, is_rejected, next_upgrade_step, time_problem,
-    why_not_working, working_voters,
+    REGAIN_MAJORITY, Voters, are_apart, backup_error, certificates, disk, furthest, is_catching_up, is_rejected,
+    next_upgrade_step, time_problem, why_not_working, working_voters,
 };
 
 /// A member that is behind by more records than this is reported as a problem. Under load, some hundred records are
 /// always in flight.
 const MAX_LAG: u64 = 10_000;
 
-const DAY_MS: u64 = 86_400_000;
-/// Certificates are listed this many days before they expire.
-const CERTIFICATE_DAYS: u64 = 30;
+pub(super) const DAY_MS: u64 = 86_400_000;
 /// The last verified backup is too old after this many days.
 const MAX_BACKUP_AGE_DAYS: u64 = 7;
 
@@ -90,13 +86,15 @@ pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<St
 pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     let mut items = errors(cluster, time);
     for member in &cluster.members {
-        items.extend(disk::items(member).chain(certificates(member, cluster.time)));
+        items.extend(disk::items(member).chain(certificates::ending(member, cluster.time)));
     }
-    items.extend(cluster.members.iter().filter_map(unusable_certificates));
-    items.extend(different_cas(cluster));
+    items.extend(cluster.members.iter().filter_map(certificates::unusable));
+    items.extend(cluster.members.iter().filter_map(|member| certificates::distrusted(cluster, member)));
+    items.extend(certificates::different_cas(cluster));
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
     items.extend(broken_links(cluster));
+    items.extend(two_voters(cluster));
     items.extend(shared_machine(cluster));
     items.extend(backup(cluster));
     items.extend(
@@ -178,7 +176,7 @@ fn step_without_majority(cluster: &Cluster) -> &'static str {
     if awaits_voter && voters.up * 2 > voters.all {
         return WAIT_FOR_TRANSFER;
     }
-    "start the nodes that are down, or repair the network between them"
+    REGAIN_MAJORITY
 }
 
 fn step_for_member(member: &Member) -> &'static str {
@@ -242,6 +240,19 @@ fn broken_links(cluster: &Cluster) -> Vec<AttentionItem> {
     items
 }
 
+/// Returns a warning if there are two voters, which look redundant although each of them is needed.
+fn two_voters(cluster: &Cluster) -> Option<AttentionItem> {
+    if Voters::of(cluster).all != 2 {
+        return None;
+    }
+
+    let text = "two voters tolerate no failure: the cluster stops if either of them fails";
+    Some(
+        warning("two_voters", text)
+            .next("add or promote a third voter; see \"Add a node\" in docs/operate/nodes.md", ""),
+    )
+}
+
 /// Returns a warning if several voters share a machine, and the others are not a majority.
 fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
     let voters: Vec<&Member> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
@@ -273,45 +284,6 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
     )
 }
 
-fn certificates(member: &Member, now: Timestamp) -> Option<AttentionItem> {
-    let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
-    let (node, name) = (member.id, &member.name);
-    let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
-    let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
-    let folder = super::option("--out-dir", &format!("{name}.certs"));
-    (days < Some(CERTIFICATE_DAYS)).then(|| {
-        warning("certificates_ending", format!("the certificates of {name} {when}")).next(
-            "renew them, passing --host for each name that clients use",
-            &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
-        )
-    })
-}
-
-fn unusable_certificates(member: &Member) -> Option<AttentionItem> {
-    let error = member.certificates_error.as_ref()?;
-    let text = format!("node {} has unusable certificate files: {error}", member.name);
-    let step = "correct the files and reload the node before you restart any node";
-    Some(warning("certificates_unusable", text).next(step, ""))
-}
-
-fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
-    let mut names_by_site: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for member in &cluster.members {
-        if let Some(site) = &member.certificates_site {
-            names_by_site.entry(site).or_default().push(&member.name);
-        }
-    }
-    if names_by_site.len() < 2 {
-        return None;
-    }
-
-    let groups: Vec<_> =
-        names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
-    let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
-    let step = "give every node certificates from the new CA before you remove the old CA";
-    Some(warning("different_cas", text).next(step, ""))
-}
-
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let good = cluster.backups.as_ref()?.last_good.as_ref();
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
@@ -337,35 +309,6 @@ mod tests {
 
     fn day(number: u64) -> Timestamp {
         Timestamp::from_millis(number * DAY_MS)
-    }
-
-    #[test]
-    fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
-        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
-        let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
-        assert_eq!(certificates(&member, day(69)), None);
-        let soon = certificates(&member, day(91)).expect("an item");
-        assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
-        assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
-        assert!(certificates(&member, day(102)).expect("an item").text.contains("have expired"));
-    }
-
-    #[test]
-    fn nodes_with_different_cas_are_listed_and_an_unknown_ca_is_ignored() {
-        let text = |sites: [Option<&str>; 3]| {
-            let members = ["n1", "n2", "n3"].into_iter().zip(sites).map(|(name, site)| Member {
-                name: name.into(),
-                certificates_site: site.map(|digit| digit.repeat(64)),
-                ..Member::default()
-            });
-            different_cas(&Cluster { members: members.collect(), ..Cluster::default() }).map(|item| item.text)
-        };
-
-        assert_eq!(text([Some("a"), None, Some("a")]), None);
-        assert_eq!(
-            text([Some("a"), Some("b"), Some("a")]).as_deref(),
-            Some("the nodes have certificates from different CAs: n1, n3 (site aaaaaaaa); n2 (site bbbbbbbb)")
-        );
     }
 
     #[test]

@@ -1,11 +1,13 @@
 //! Derives a cluster's health from its status response. The API, the `status` command and the console share this code.
 
 mod attention;
+mod certificates;
 mod command;
 mod disk;
 mod forecast;
 
 pub use attention::{Advice, attention, item, problems, quoted, sort};
+pub use certificates::distrusts;
 pub use command::{option, with_name};
 pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
@@ -15,11 +17,15 @@ use quartermaster_types::quantity::human;
 /// The kind of the attention item about agents that ignore the settings of gates.
 pub const OLD_AGENTS: &str = "old_agents";
 
+/// The next step for a cluster without a majority.
+pub const REGAIN_MAJORITY: &str = "start the nodes that are down, or repair the network between them; if half of the \
+    disks or more are lost, follow \"Rescue a cluster\" in docs/operate/recovery.md";
+
 /// The number of voters, and how many of them are up.
 pub struct Voters {
     pub all: usize,
     pub up: usize,
-    /// Voters that are up, acknowledge writes, and all reach each other.
+    /// Voters that are up, acknowledge writes, all reach each other, and could connect to each other again.
     working: usize,
 }
 
@@ -27,8 +33,11 @@ impl Voters {
     pub fn of(cluster: &Cluster) -> Voters {
         let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
 
-        // Two voters that cannot reach each other both work through the leader, but could not replace it together.
+        // Open connections outlive their certificates, but an election or a restart needs new ones.
         let mut working = working_voters(cluster);
+        working.retain(|member| !certificates::are_dead(member, cluster.time));
+
+        // Two voters that cannot reach each other both work through the leader, but could not replace it together.
         while let Some(worst) = least_connected(&working) {
             working.retain(|member| member.id != worst);
         }
@@ -52,9 +61,11 @@ fn are_apart(one: &Member, other: &Member) -> bool {
     one.unreachable_peers.contains(&other.id) || other.unreachable_peers.contains(&one.id)
 }
 
-/// Returns the id of the member with the most broken links to the others, or `None` if no link is broken.
+/// Returns the id of the member with the most broken links to the others, or `None` if no link is broken. A link that
+/// could not be opened again counts as broken.
 fn least_connected(members: &[&Member]) -> Option<u64> {
-    let broken = |member: &Member| members.iter().filter(|other| are_apart(member, other)).count();
+    let is_broken = |one, other| are_apart(one, other) || distrusts(one, other) || distrusts(other, one);
+    let broken = |member| members.iter().filter(|other| is_broken(member, other)).count();
     let (count, id) = members.iter().map(|member| (broken(member), member.id)).max()?;
     (count > 0).then_some(id)
 }
@@ -149,7 +160,7 @@ pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_types::api::SnapshotTransfer;
+    use quartermaster_types::api::{SnapshotTransfer, Timestamp};
 
     use super::*;
 
@@ -196,6 +207,51 @@ mod tests {
             assert_eq!(listed(&cluster), "");
             let items = attention(&cluster, |time| time.to_string());
             assert!(items.iter().any(|item| item.text.starts_with("the link between nodes n2 and n3")), "{items:?}");
+        }
+    }
+
+    #[test]
+    fn a_voter_that_could_not_reconnect_does_not_count() {
+        let certified = |id, site: &str, trusted: &[&str]| Member {
+            certificates_end: Some(Timestamp::from_millis(2_000)),
+            certificates_site: Some(site.to_owned()),
+            trusted_sites: trusted.iter().map(|site| (*site).to_owned()).collect(),
+            ..member(id)
+        };
+        let good = certified(3, "new", &["new"]);
+        let error = Some("an error".to_owned());
+
+        for (others_trust, third, can_lose) in [
+            (&["new"][..], good.clone(), 1),
+            (&["new"], member(3), 1),
+            (&["new"], Member { certificates_end: Some(Timestamp::from_millis(999)), ..good.clone() }, 0),
+            // The node has failed to load new files, and still uses its old ones.
+            (&["new"], Member { certificates_error: error.clone(), ..good.clone() }, 1),
+            (&["new"], Member { certificates_error: error, certificates_site: None, ..good }, 0),
+            (&["new", "old"], certified(3, "old", &["new", "old"]), 1),
+            (&["new", "old"], certified(3, "old", &["old"]), 0),
+            (&["new"], certified(3, "old", &["new", "old"]), 0),
+            (&[], certified(3, "old", &[]), 1),
+        ] {
+            let members = vec![certified(1, "new", others_trust), certified(2, "new", others_trust), third];
+            let time = Timestamp::from_millis(1_000);
+            let cluster = Cluster { leader: Some(1), members, time, ..Cluster::default() };
+
+            assert_eq!(Voters::of(&cluster).can_lose(), can_lose, "{:?}", cluster.members);
+            assert_eq!(listed(&cluster), "", "the exit code of `status` must not change");
+        }
+    }
+
+    #[test]
+    fn two_voters_are_a_warning_but_no_problem() {
+        for (voters, learners, warns) in [(1, 1, false), (2, 0, true), (2, 1, true), (3, 0, false)] {
+            let mut members: Vec<Member> = (1..=voters).map(member).collect();
+            members.extend((0..learners).map(|_| Member { role: MemberRole::Learner, ..member(9) }));
+            let cluster = Cluster { leader: Some(1), members, ..Cluster::default() };
+
+            let items = attention(&cluster, |time| time.to_string());
+            assert_eq!(items.iter().any(|item| item.kind == "two_voters"), warns, "{voters} {learners}");
+            assert_eq!(listed(&cluster), "");
         }
     }
 

@@ -51,7 +51,9 @@ pub struct Obstacles {
 pub struct Details {
     is_overloaded: bool,
     machine: Option<String>,
-    certificates: CertificateStatus,
+    certificates_end: u64,
+    certificates_site: Option<[u8; 32]>,
+    certificates_error: Option<String>,
 }
 
 impl From<NodeReport> for Build {
@@ -87,7 +89,8 @@ impl From<NodeReport> for Obstacles {
 
 impl From<NodeReport> for Details {
     fn from(NodeReport { is_overloaded, machine, certificates, .. }: NodeReport) -> Details {
-        Details { is_overloaded, machine, certificates }
+        let CertificateStatus { end, site, error, .. } = certificates;
+        Details { is_overloaded, machine, certificates_end: end, certificates_site: site, certificates_error: error }
     }
 }
 
@@ -127,8 +130,12 @@ fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallFailed>>) -> Option
             PeerReply::Obstacles(Obstacles { is_busy, lookups, room, lacks_backup_folder }) => {
                 report = NodeReport { is_busy, lookups, room, lacks_backup_folder, ..report };
             }
-            PeerReply::Details(Details { is_overloaded, machine, certificates }) => {
-                report = NodeReport { is_overloaded, machine, certificates, ..report };
+            PeerReply::Details(details) => {
+                report.is_overloaded = details.is_overloaded;
+                report.machine = details.machine;
+                report.certificates.end = details.certificates_end;
+                report.certificates.site = details.certificates_site;
+                report.certificates.error = details.certificates_error;
             }
             _ => return None,
         }

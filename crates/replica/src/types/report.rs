@@ -1,7 +1,7 @@
 //! The report that each node gives its peers about itself.
 //!
-//! A report is sent as JSON, so [`NodeReport`] can gain fields, but none may be renamed. The types of its fields cannot
-//! change at all, because most are also part of the positional messages in `peers::compat`.
+//! A report is sent as JSON, so [`NodeReport`] and [`CertificateStatus`] can gain fields, but none may be renamed. The
+//! other types cannot change at all, because most are also part of the positional messages in `peers::compat`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -153,6 +153,9 @@ pub struct CertificateStatus {
     pub site: Option<[u8; 32]>,
     /// The reason why the node could not work with its current files after a restart.
     pub error: Option<String>,
+    /// The site ids of the CAs that the node trusts; empty if unknown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusted_sites: Vec<[u8; 32]>,
 }
 
 /// A peer's host name whose lookup is failing or slow.

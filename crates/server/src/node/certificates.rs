@@ -12,7 +12,7 @@ use quartermaster_replica::{CertificateStatus, metrics};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{
     CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
-    peer_server,
+    peer_server, sites,
 };
 
 use super::NodeError;
@@ -156,7 +156,8 @@ impl Certificates {
         let site = self.signer.site();
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = CertificateStatus { end: first, site, error };
+        let status = CertificateStatus { end: first, site, error, trusted_sites: sites(&identity.ca)? };
+        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
         Ok(())
     }
 

@@ -81,8 +81,19 @@ pub(super) fn public_key(der: &[u8]) -> Result<Vec<u8>, IdentityError> {
 /// # Errors
 /// Fails if there is no certificate or it is not a CA certificate.
 pub fn site(pem: &str) -> Result<[u8; 32], IdentityError> {
-    let der = first_certificate(pem)?;
-    let certificate = parse(&der)?;
+    site_of(&first_certificate(pem)?)
+}
+
+/// Returns the [`site`] of every CA in `pem`. Other certificates are skipped.
+///
+/// # Errors
+/// Fails if `pem` is invalid.
+pub fn sites(pem: &str) -> Result<Vec<[u8; 32]>, IdentityError> {
+    Ok(certificates(pem)?.iter().filter_map(|der| site_of(der).ok()).collect())
+}
+
+fn site_of(der: &[u8]) -> Result<[u8; 32], IdentityError> {
+    let certificate = parse(der)?;
     if !certificate.is_ca() {
         return Err(IdentityError::unusable("certificate", "it is not a CA certificate"));
     }

@@ -21,7 +21,7 @@ use std::path::PathBuf;
 pub use admin_reset::AdminReset;
 pub use authority::{CertifiedKey, ClusterCa};
 pub use certificate::{
-    PeerName, api_names, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site,
+    PeerName, api_names, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site, sites,
 };
 pub use files::NodeIdentity;
 pub use prepared::{Bootstrap, Prepared};

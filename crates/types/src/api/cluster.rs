@@ -64,6 +64,25 @@ pub struct Cluster {
     /// The nodes that the responding node rejects because they do not share its history; absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rejected_nodes: Vec<RejectedNode>,
+    /// The last node of each name that no member has any more; absent if there are none, or if the request specifies
+    /// `at`. Reported since version 0.7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_members: Vec<FormerMember>,
+}
+
+/// A node that was removed from the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct FormerMember {
+    /// The id that the node had.
+    pub id: u64,
+    /// The node name.
+    pub name: String,
+    /// The host and port that other nodes connected to.
+    pub peer: String,
+    /// The URL that clients connected to.
+    pub api: String,
 }
 
 /// A node that has a valid certificate for the cluster but cannot be the member that it claims to be.
@@ -111,6 +130,10 @@ pub struct Member {
     /// The site id of the CA that issued the node's certificates; absent if it is unknown. Reported since version 0.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_site: Option<String>,
+    /// The site ids of the CAs whose certificates the node accepts from its peers; absent if they are unknown. Reported
+    /// since version 0.7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trusted_sites: Vec<String>,
     /// The reason why the node's certificate files are unusable; otherwise absent. Reported since version 0.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificates_error: Option<String>,

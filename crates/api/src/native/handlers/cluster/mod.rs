@@ -3,11 +3,12 @@
 pub(crate) mod backup;
 pub(crate) mod settings;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hyper::http::uri::Authority;
 use hyper::{StatusCode, Uri};
-use quartermaster_core::domain::cluster::node::{CreateTicket, TicketCommand};
+use quartermaster_core::domain::cluster::node::{CreateTicket, NodeAddress, TicketCommand};
 use quartermaster_core::domain::cluster::restore::Ancestor;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
@@ -199,7 +200,22 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
         rejected_nodes: (status.rejected.iter())
             .map(|(&id, conflict)| schema::RejectedNode { id, reason: conflict.to_string() })
             .collect(),
+        former_members: former_members(&status, state),
     }
+}
+
+/// Compares with the members instead of looking for recorded removals, because a removal is recorded in a second step.
+fn former_members(status: &Status, state: &State) -> Vec<schema::FormerMember> {
+    let mut by_name = BTreeMap::new();
+    for (&id, node) in &state.nodes.by_id {
+        let NodeAddress { name, peer, api } = &node.address;
+        if status.members.iter().all(|member| member.id != id && *member.member.name != **name) {
+            let former =
+                schema::FormerMember { id, name: name.to_string(), peer: peer.to_string(), api: api.to_string() };
+            by_name.insert(name, former);
+        }
+    }
+    by_name.into_values().collect()
 }
 
 fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Member {
@@ -221,6 +237,7 @@ fn member(member: &MemberStatus, status: &Status, state: &State) -> schema::Memb
         certificates_end: (report.certificates.end > 0)
             .then(|| Moment(report.certificates.end.saturating_mul(1_000)).into()),
         certificates_site: report.certificates.site.map(|site| hex(&site)),
+        trusted_sites: report.certificates.trusted_sites.iter().map(|site| hex(site)).collect(),
         certificates_error: report.certificates.error.clone(),
         clock_ahead_ms: member.clock_ahead_ms,
         behind_records: member.behind_records,

@@ -1,0 +1,117 @@
+//! Judges whether the nodes' certificates still allow new connections, and builds the attention items about them.
+
+use std::collections::BTreeMap;
+
+use quartermaster_types::api::{AttentionItem, Cluster, Member, Timestamp};
+
+use super::attention::{DAY_MS, warning};
+use super::{Advice as _, quoted};
+
+/// Certificates are listed this many days before they expire.
+const WARNING_DAYS: u64 = 30;
+
+/// Returns true if the member's certificates have expired, or if the member itself no longer trusts their CA.
+pub(super) fn are_dead(member: &Member, now: Timestamp) -> bool {
+    let has_expired = member.certificates_end.is_some_and(|end| end.millis() < now.millis());
+
+    // An error alone can also be about files that the node has not loaded, and old versions report no site.
+    let has_no_ca = member.certificates_error.is_some() && member.certificates_site.is_none();
+    has_expired || has_no_ca
+}
+
+/// Returns true if `one` is known to reject the certificate of `other`.
+pub fn distrusts(one: &Member, other: &Member) -> bool {
+    let Some(site) = &other.certificates_site else { return false };
+    !one.trusted_sites.is_empty() && !one.trusted_sites.contains(site)
+}
+
+/// Returns a warning if other members would reject the next connection of `member`.
+pub(super) fn distrusted(cluster: &Cluster, member: &Member) -> Option<AttentionItem> {
+    let rejecting = cluster.members.iter().filter(|other| distrusts(other, member));
+    let names: Vec<&str> = rejecting.map(|other| other.name.as_str()).collect();
+    if names.is_empty() {
+        return None;
+    }
+
+    let text = format!("node {} cannot reconnect: its CA is not trusted by {}", member.name, names.join(", "));
+    let step = "before you restart any node, repeat the step of \"A new CA\" in docs/operate/certificates.md that a \
+        node has missed";
+    Some(warning("certificates_distrusted", text).next(step, ""))
+}
+
+pub(super) fn ending(member: &Member, now: Timestamp) -> Option<AttentionItem> {
+    let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
+    let (node, name) = (member.id, &member.name);
+    let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
+    let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
+    let folder = super::option("--out-dir", &format!("{name}.certs"));
+    (days < Some(WARNING_DAYS)).then(|| {
+        warning("certificates_ending", format!("the certificates of {name} {when}")).next(
+            "renew them, passing --host for each name that clients use",
+            &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
+        )
+    })
+}
+
+pub(super) fn unusable(member: &Member) -> Option<AttentionItem> {
+    let error = member.certificates_error.as_ref()?;
+    let text = format!("node {} has unusable certificate files: {error}", member.name);
+    let step = "correct the files and reload the node before you restart any node";
+    Some(warning("certificates_unusable", text).next(step, ""))
+}
+
+pub(super) fn different_cas(cluster: &Cluster) -> Option<AttentionItem> {
+    let mut names_by_site: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for member in &cluster.members {
+        if let Some(site) = &member.certificates_site {
+            names_by_site.entry(site).or_default().push(&member.name);
+        }
+    }
+    if names_by_site.len() < 2 {
+        return None;
+    }
+
+    let groups: Vec<_> =
+        names_by_site.iter().map(|(site, names)| format!("{} (site {site:.8})", names.join(", "))).collect();
+    let text = format!("the nodes have certificates from different CAs: {}", groups.join("; "));
+    let step = "give every node certificates from the new CA before you remove the old CA";
+    Some(warning("different_cas", text).next(step, ""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn day(number: u64) -> Timestamp {
+        Timestamp::from_millis(number * DAY_MS)
+    }
+
+    #[test]
+    fn certificates_that_end_soon_are_listed_with_the_command_that_renews_them() {
+        let (name, api) = ("n2".into(), "https://n2.example:8089".into());
+        let member = Member { id: 2, name, api, certificates_end: Some(day(100)), ..Member::default() };
+        assert_eq!(ending(&member, day(69)), None);
+        let soon = ending(&member, day(91)).expect("an item");
+        assert!(soon.text.contains("n2 expire in 9d"), "{soon:?}");
+        assert!(soon.command.expect("a command").ends_with("--node 2 --out-dir n2.certs --host n2.example"));
+        assert!(ending(&member, day(102)).expect("an item").text.contains("have expired"));
+    }
+
+    #[test]
+    fn nodes_with_different_cas_are_listed_and_an_unknown_ca_is_ignored() {
+        let text = |sites: [Option<&str>; 3]| {
+            let members = ["n1", "n2", "n3"].into_iter().zip(sites).map(|(name, site)| Member {
+                name: name.into(),
+                certificates_site: site.map(|digit| digit.repeat(64)),
+                ..Member::default()
+            });
+            different_cas(&Cluster { members: members.collect(), ..Cluster::default() }).map(|item| item.text)
+        };
+
+        assert_eq!(text([Some("a"), None, Some("a")]), None);
+        assert_eq!(
+            text([Some("a"), Some("b"), Some("a")]).as_deref(),
+            Some("the nodes have certificates from different CAs: n1, n3 (site aaaaaaaa); n2 (site bbbbbbbb)")
+        );
+    }
+}
