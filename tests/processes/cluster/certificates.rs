@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use quartermaster_testkit::{Signal, wait_for, wait_for_text};
+use quartermaster_testkit::{Signal, require, wait_for, wait_for_text};
 
 use crate::harness::Cluster;
 use crate::harness::node::quartermaster;
@@ -22,6 +22,74 @@ fn reload(cluster: &Cluster, index: usize, from: &Path) {
     let before = node.log_length();
     node.signal(Signal::HUP);
     wait_for_text("reloaded the peer certificate", || node.log_text()[before..].to_owned());
+}
+
+/// Gives a node that runs new certificates from the CA in `operator`.
+pub(crate) fn renew(cluster: &Cluster, index: usize, operator: &str) {
+    let id = cluster.nodes[index].id;
+    let line = format!("cluster cert --operator-dir {operator} --node {id} --out-dir certs-{id} --host 127.0.0.1");
+    cluster.anonymous(&line).run().succeeds();
+    reload(cluster, index, &cluster.path(&format!("certs-{id}")));
+}
+
+/// Follows the procedure for a new CA in `operator-2`. Only the first `reached` nodes get more than its first step.
+pub(crate) fn change_ca(cluster: &Cluster, reached: usize) {
+    let ca = cluster.path("operator-2/ca.pem");
+    cluster.anonymous("cluster cert --operator-dir operator --new-ca operator-2").run().succeeds();
+    (0..cluster.nodes.len()).for_each(|index| reload(cluster, index, &ca));
+
+    (0..reached).for_each(|index| renew(cluster, index, "operator-2"));
+    cluster.anonymous("cluster cert --operator-dir operator-2 --forget-old-ca").run().succeeds();
+    (0..reached).for_each(|index| reload(cluster, index, &ca));
+}
+
+/// Waits until `status` prints all of these texts, and exits with code 0.
+pub(crate) fn wait_for_status(cluster: &Cluster, expected: &[&str]) {
+    wait_for(&expected.join(", "), || {
+        let text = cluster.run_at(&cluster.nodes[0], "status").into_result()?.text();
+        if expected.iter().all(|part| text.contains(part)) { Ok(()) } else { Err(text) }
+    });
+}
+
+#[test]
+fn a_node_that_missed_a_change_of_the_ca_lowers_can_lose() {
+    let mut cluster = Cluster::start(3);
+    change_ca(&cluster, 2);
+    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "node n3 cannot reconnect: its CA is not trusted by n1, n2"]);
+
+    reload(&cluster, 2, &cluster.path("operator-2/ca.pem"));
+    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "node.pem was not issued by any CA"]);
+
+    renew(&cluster, 2, "operator-2");
+    wait_for_status(&cluster, &["3 of 3 up, can lose 1"]);
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
+    cluster.report("AFTERWARDS", 1);
+}
+
+#[test]
+fn an_expired_certificate_lowers_can_lose() {
+    require!(Faketime);
+
+    let cluster = Cluster::start(3);
+    wait_for_status(&cluster, &["3 of 3 up, can lose 1"]);
+    let line = "cluster cert --operator-dir operator --node 3 --out-dir expired --host 127.0.0.1";
+    cluster.anonymous(line).clock_offset("-900d").run().succeeds();
+    reload(&cluster, 2, &cluster.path("expired"));
+    wait_for_status(&cluster, &["3 of 3 up, can lose 0", "the certificates of n3 have expired"]);
+}
+
+#[test]
+fn prepare_suggests_another_operator_directory_only_if_there_is_no_cluster_to_ask() {
+    require!(Faketime);
+
+    let cluster = Cluster::encrypted();
+    let prepare = "cluster prepare n1.example --ca operator/ca.pem";
+    let expired = cluster.command(prepare).clock_offset("+900d").run();
+    expired.exits(3).prints_to_stderr("quartermaster cluster cert").does_not_print("another --operator-dir");
+
+    let anonymous = cluster.anonymous(prepare).env("QUARTERMASTER_ADDR", cluster.nodes[0].url()).run();
+    anonymous.exits(4).prints_to_stderr("another --operator-dir");
 }
 
 #[test]
@@ -65,11 +133,6 @@ fn a_cluster_changes_its_ca_without_downtime() {
 fn status_warns_of_certificates_that_would_fail_after_a_restart() {
     let cluster = Cluster::start(2);
     let cert = |flags: &str| cluster.anonymous("cluster cert").args(flags).run().succeeds().text();
-    let renew = |index: usize| {
-        let id = cluster.nodes[index].id;
-        cert(&format!("--operator-dir operator-2 --node {id} --out-dir certs-{id} --host 127.0.0.1"));
-        reload(&cluster, index, &cluster.path(&format!("certs-{id}")));
-    };
     let distribute_ca = || (0..2).for_each(|index| reload(&cluster, index, &cluster.path("operator-2/ca.pem")));
     // The problems are on the second node, so the first one has to learn of them from its peer.
     let status = || cluster.run_at(&cluster.nodes[0], "status").text();
@@ -90,7 +153,7 @@ fn status_warns_of_certificates_that_would_fail_after_a_restart() {
 
     cert("--operator-dir operator --new-ca operator-2");
     distribute_ca();
-    renew(0);
+    renew(&cluster, 0, "operator-2");
     wait_for_text("certificates from different CAs", status);
 
     // The operator ignores the warning. The nodes may now lose contact, so the second one is asked directly.
@@ -99,7 +162,7 @@ fn status_warns_of_certificates_that_would_fail_after_a_restart() {
     let own_status = || cluster.run_at(&cluster.nodes[1], "status").text();
     wait_for_text(&format!("{unusable}: node.pem was not issued by any CA in ca.pem"), own_status);
 
-    renew(1);
+    renew(&cluster, 1, "operator-2");
     wait_for_no_warning();
 }
 

@@ -11,5 +11,6 @@ mod membership;
 pub(crate) mod name_lookups;
 pub(crate) mod outages;
 mod prepared;
+mod replacement;
 mod serve_form;
 mod twins;

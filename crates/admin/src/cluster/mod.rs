@@ -5,6 +5,7 @@ mod hosts;
 pub(crate) mod init;
 mod next_step;
 pub(crate) mod prepare;
+mod replace;
 pub(crate) mod rescue;
 pub(crate) mod reset_admin;
 pub(crate) mod restore;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_client::types::Member;
+use quartermaster_client::types::{Cluster, Member};
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::{hex, is_name};
@@ -16,7 +16,7 @@ use quartermaster_server::setup::{
 use quartermaster_system::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
-use super::{hosts, ticket};
+use super::{hosts, replace, ticket};
 use crate::exit::failure;
 use crate::new_credential::revoke_ticket;
 use crate::print::{self, Field, Kind};
@@ -34,8 +34,8 @@ the host names of the previous ones.";
 
 /// Lifetime of a new node's file.
 const VALID: Duration = Duration::from_millis(MAX_TICKET_MS);
-/// Number of seconds to wait for the cluster to notice that a node is down.
-const NOTICE_SECONDS: u32 = 10;
+const DEFAULT_API_PORT: u16 = 8089;
+const DEFAULT_PEER_PORT: u16 = 8090;
 const ADMIN: &str = "admin";
 
 const COLUMNS: [Field; 5] = [
@@ -73,15 +73,25 @@ pub(crate) struct Prepare {
     /// Host name to drop from the API certificates, which otherwise keep all of their names
     #[arg(long = "remove-host", value_name = "HOST", value_delimiter = ',')]
     removed_hosts: Vec<String>,
-    /// Port on which the nodes serve the API
-    #[arg(long, value_name = "PORT", default_value_t = 8089)]
-    api_port: u16,
-    /// Port for connections between nodes
-    #[arg(long, value_name = "PORT", default_value_t = 8090)]
-    peer_port: u16,
-    /// Replace nodes that have lost their disks: remove them, and let them rejoin with new ids
+    /// Port on which the nodes serve the API [default: 8089]
+    #[arg(long, value_name = "PORT")]
+    api_port: Option<u16>,
+    /// Port for connections between nodes [default: 8090]
+    #[arg(long, value_name = "PORT")]
+    peer_port: Option<u16>,
+    /// Replace nodes that have lost their disks: remove them, and let them rejoin with new ids. They keep their
+    /// addresses, and their ports unless you pass others
     #[arg(long)]
     replace: bool,
+}
+
+/// What the file for a node of an existing cluster will contain.
+struct Plan<'a> {
+    own: TicketMember,
+    /// The member that has the node's name.
+    member: Option<&'a Member>,
+    /// The names for the API certificate.
+    hosts: Vec<String>,
 }
 
 impl ServerCommand for Prepare {
@@ -109,7 +119,7 @@ impl Prepare {
         for (host, id) in
             self.nodes.iter().flat_map(|hosts| hosts.split(',')).map(|host| host.trim().to_lowercase()).zip(1..)
         {
-            let api = format!("https://{host}:{}", self.api_port);
+            let api = format!("https://{host}:{}", self.api_port.unwrap_or(DEFAULT_API_PORT));
             let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
             let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
             let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
@@ -120,7 +130,8 @@ impl Prepare {
             if !names.insert(name.clone()) {
                 return Err(Failure::usage(format!("two nodes would be named {name}")));
             }
-            members.push(TicketMember { id, name, peer: format!("{host}:{}", self.peer_port), api });
+            let peer = format!("{host}:{}", self.peer_port.unwrap_or(DEFAULT_PEER_PORT));
+            members.push(TicketMember { id, name, peer, api });
         }
         Ok(members)
     }
@@ -177,10 +188,7 @@ impl Prepare {
     async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         let client = context.client.connect()?;
-        let cluster = status::cluster(&client).await.map_err(|failure| {
-            let dir = self.operator_dir.display();
-            failure.hint(format!("{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"))
-        })?;
+        let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
         // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
         let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
@@ -192,17 +200,17 @@ impl Prepare {
                 cluster.name
             )));
         }
-        let urls = cluster.members.iter().map(|member| member.api.clone()).chain(client.nodes()).collect();
-        let served = served_hosts(&authority, &urls).await.map_err(failure)?;
-        let mut rows = Vec::new();
-        for own in wanted {
-            let member = cluster.members.iter().find(|member| member.name == own.name);
-            if let Some(member) = member {
-                warn_of_new_addresses(member, &own);
-            }
 
-            let earlier = self.earlier_hosts(&authority, &own.name, &cluster.members, &served)?;
-            let hosts = self.certified_hosts(&own, earlier)?;
+        // A removal is permanent, so everything is checked for all nodes before the first write.
+        let plans = self.plan(&client, &authority, &cluster, wanted).await?;
+        if self.replace {
+            for lost in plans.iter().filter_map(|plan| plan.member) {
+                replace::wait_until_down(&client, lost).await?;
+            }
+        }
+
+        let mut rows = Vec::new();
+        for Plan { own, member, hosts } in plans {
             let (mut ticket, purpose) = match member {
                 Some(member) if !self.replace => {
                     let (cluster, secret) = (cluster.cluster_id.clone(), Secret::new(String::new()));
@@ -214,7 +222,6 @@ impl Prepare {
                 }
                 lost => {
                     if let Some(lost) = lost {
-                        wait_until_down(&client, lost).await?;
                         client.remove_member(lost.id).await?;
                         context.out.say(&format!("removed node {} ({})", lost.id, lost.name));
                     }
@@ -240,6 +247,55 @@ impl Prepare {
             ));
         }
         Ok(rows)
+    }
+
+    /// Adds a hint for an operator who meant to create a new cluster. Any other cause keeps its own hint.
+    fn explain_existing_ca(&self, failure: Failure) -> Failure {
+        if self.replace || !failure.lacks_cluster_or_login() {
+            return failure;
+        }
+
+        let dir = self.operator_dir.display();
+        failure.hint(format!(
+            "{dir} already contains a CA: sign in to its cluster, or choose another --operator-dir for a new cluster"
+        ))
+    }
+
+    /// Decides the content of each file, and checks that every new node could join. Changes nothing.
+    async fn plan<'a>(
+        &self,
+        client: &Client,
+        authority: &ClusterCa,
+        cluster: &'a Cluster,
+        mut wanted: Vec<TicketMember>,
+    ) -> Result<Vec<Plan<'a>>, Failure> {
+        if self.replace {
+            wanted = replace::resolve(cluster, wanted, self.api_port, self.peer_port)?;
+        }
+        let is_replaced = |member: &Member| self.replace && wanted.iter().any(|own| own.name == member.name);
+        let staying: Vec<&Member> = cluster.members.iter().filter(|member| !is_replaced(member)).collect();
+
+        let urls = cluster.members.iter().map(|member| member.api.clone()).chain(client.nodes()).collect();
+        let served = served_hosts(authority, &urls).await.map_err(failure)?;
+
+        let mut plans = Vec::new();
+        for own in wanted {
+            let member = cluster.members.iter().find(|member| member.name == own.name);
+            if let Some(member) = member {
+                warn_of_new_addresses(member, &own);
+            }
+
+            let earlier = self.earlier_hosts(authority, &own.name, &cluster.members, &served)?;
+            let hosts = self.certified_hosts(&own, earlier)?;
+
+            // A renewal is exempt, because that is how the nodes come to trust a new CA.
+            let trial = certify(authority, own.id, &hosts).map_err(failure)?;
+            if self.replace || member.is_none() {
+                ticket::check_trust(&trial, staying.iter().copied())?;
+            }
+            plans.push(Plan { own, member, hosts });
+        }
+        Ok(plans)
     }
 
     /// Returns true if the member's file would create a cluster without contacting any other node.
@@ -311,15 +367,4 @@ fn warn_of_new_addresses(old: &Member, new: &TicketMember) {
          with the same host name, --api-port and --peer-port as before",
         old.name, old.api, old.peer, new.api, new.peer
     ));
-}
-
-/// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
-async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
-    for _ in 0..NOTICE_SECONDS {
-        if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-    Err(Failure::refused(format!("{} is up, so it has not lost its disk", lost.name)).hint("stop it first"))
 }

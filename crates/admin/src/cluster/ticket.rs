@@ -4,14 +4,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use quartermaster_client::types::Member;
 use quartermaster_client::{Client, types};
 use quartermaster_core::domain::cluster::node::NodeAddress;
+use quartermaster_core::domain::name::hex;
+use quartermaster_presentation::health::distrusts;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::{
     EmptyDir, Grant, NodeRef, api_host, check_name, check_peer, with_loopback, write_joined,
 };
-use quartermaster_system::identity::{ClusterCa, Ticket};
+use quartermaster_system::identity::{ClusterCa, NodeIdentity, Signer, Ticket, site, sites};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -146,8 +149,43 @@ pub(super) async fn request(
 ) -> Result<(Ticket, types::Timestamp), Failure> {
     let grant = Grant::request(client, ttl).await.map_err(failure)?;
     let types::Ticket { node, expires, .. } = grant.granted;
-    match grant.into_ticket(authority, hosts) {
+    let members = grant.granted.members.clone();
+
+    let ticket = grant.into_ticket(authority, hosts).map_err(failure);
+    match ticket.and_then(|ticket| check_trust(&ticket.identity, &members).map(|()| ticket)) {
         Ok(ticket) => Ok((ticket, expires)),
-        Err(error) => Err(new_credential::revoke_ticket(client, node, failure(error)).await),
+        Err(failure) => Err(new_credential::revoke_ticket(client, node, failure).await),
     }
+}
+
+/// Checks that a new node with this identity and the members would accept each other's certificates. Members that are
+/// down or too old to report their CAs are assumed to agree.
+pub(super) fn check_trust<'a>(
+    identity: &NodeIdentity,
+    members: impl IntoIterator<Item = &'a Member>,
+) -> Result<(), Failure> {
+    let Some(issuer) = Signer::new(identity)?.authority().map(site).transpose()? else {
+        return Err(Failure::usage("ca-key.pem in --operator-dir does not belong to any CA in ca.pem")
+            .hint("copy both files from the same operator directory"));
+    };
+    let new = Member {
+        certificates_site: Some(hex(&issuer)),
+        trusted_sites: sites(&identity.ca)?.iter().map(|site| hex(site)).collect(),
+        ..Member::default()
+    };
+
+    for member in members {
+        let name = &member.name;
+        let problem = if distrusts(member, &new) {
+            format!("node {name} does not trust the CA in --operator-dir")
+        } else if distrusts(&new, member) {
+            format!("ca.pem in --operator-dir lacks the CA that node {name} uses")
+        } else {
+            continue;
+        };
+        return Err(Failure::usage(format!("{problem}, so a new node could not join")).hint(
+            "pass the --operator-dir of the current CA, or finish \"A new CA\" in docs/operate/certificates.md first",
+        ));
+    }
+    Ok(())
 }

@@ -1,0 +1,169 @@
+//! The checks of `cluster prepare --replace`: which node each argument means, and whether that node is down.
+
+use std::time::Duration;
+
+use quartermaster_client::types::{Cluster, FormerMember, Member};
+use quartermaster_client::{Client, host_of, port_of};
+use quartermaster_core::domain::state::RULES_11;
+use quartermaster_presentation::health::quoted;
+use quartermaster_system::identity::TicketMember;
+
+use crate::{Failure, print, status};
+
+/// Number of seconds to wait for the cluster to notice that a node is down.
+const NOTICE_SECONDS: u32 = 10;
+
+/// Gives each wanted node the name and addresses of the node that it replaces, except for the ports that were given.
+/// That node may already have been removed, for example by an interrupted run.
+pub(super) fn resolve(
+    cluster: &Cluster,
+    wanted: Vec<TicketMember>,
+    api_port: Option<u16>,
+    peer_port: Option<u16>,
+) -> Result<Vec<TicketMember>, Failure> {
+    let mut resolved = Vec::new();
+    for own in wanted {
+        let mut node = find(cluster, own)?;
+        if let Some(port) = api_port.filter(|port| port_of(&node.api) != Ok(*port)) {
+            node.api = format!("https://{}", with_port(&host_of(&node.api)?, port));
+        }
+        if let Some(port) = peer_port {
+            node.peer = with_port(peer_host(&node.peer), port);
+        }
+        resolved.push(node);
+    }
+    Ok(resolved)
+}
+
+/// Returns the member or former member that the operator has named.
+fn find(cluster: &Cluster, own: TicketMember) -> Result<TicketMember, Failure> {
+    let host = peer_host(&own.peer);
+    let is_host = |other: &str| other.eq_ignore_ascii_case(host);
+
+    // Only `cluster prepare` shortens a host name to a node name, so other nodes can have the whole of it.
+    let is_named = |node: &TicketMember| node.name == own.name || is_host(&node.name);
+    let Some(old) = known_nodes(cluster).find(is_named) else {
+        if !lists_former_members(cluster) {
+            print::say(&format!(
+                "warning: {} is not a member, and this cluster's version cannot tell whether it was one; check the name",
+                own.name
+            ));
+            return Ok(own);
+        }
+
+        let names: Vec<&str> = cluster.members.iter().map(|member| member.name.as_str()).collect();
+        let message = format!("no node named {} has been a member; the members are {}", own.name, names.join(", "));
+        return Err(Failure::usage(message).hint(format!(
+            "check the name; to replace a node with another host, run `quartermaster cluster remove NODE`, and then \
+             `quartermaster cluster prepare {host}`"
+        )));
+    };
+
+    if is_host(&old.name) || is_host(peer_host(&old.peer)) || host_of(&old.api).is_ok_and(|api| is_host(&api)) {
+        return Ok(old);
+    }
+
+    let mut commands = format!("`quartermaster cluster prepare {host}`");
+    if cluster.members.iter().any(|member| member.id == old.id) {
+        commands = format!("`quartermaster cluster remove {}`, and then {commands}", quoted(&old.name));
+    }
+    let message = format!("node {} is not on {host}: its addresses are {} and {}", old.name, old.api, old.peer);
+    Err(Failure::usage(message).hint(format!("check the host name; to use another host, run {commands}")))
+}
+
+fn known_nodes(cluster: &Cluster) -> impl Iterator<Item = TicketMember> {
+    let members = cluster.members.iter().cloned();
+    let former = cluster.former_members.iter().cloned();
+    members
+        .map(|Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api })
+        .chain(former.map(|FormerMember { id, name, peer, api, .. }| TicketMember { id, name, peer, api }))
+}
+
+/// Returns false if the responding node is older than 0.7, and so omits the former members.
+fn lists_former_members(cluster: &Cluster) -> bool {
+    cluster.members.iter().any(|member| member.id == cluster.node && member.newest_rules >= Some(RULES_11))
+}
+
+fn peer_host(peer: &str) -> &str {
+    peer.rsplit_once(':').map_or(peer, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+fn with_port(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+/// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
+pub(super) async fn wait_until_down(client: &Client, lost: &Member) -> Result<(), Failure> {
+    for _ in 0..NOTICE_SECONDS {
+        if status::cluster(client).await?.members.iter().all(|one| one.id != lost.id || one.down_since.is_some()) {
+            return Ok(());
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    Err(Failure::refused(format!("{} is up, so it has not lost its disk", lost.name)).hint("stop it first"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Node `n1` is a member with two hosts and unusual ports, and `n2` was removed.
+    fn cluster(newest_rules: u32) -> Cluster {
+        let member = Member {
+            id: 1,
+            name: "n1".into(),
+            peer: "[fd00::1]:7001".into(),
+            api: "https://n1.example:7000".into(),
+            newest_rules: Some(newest_rules),
+            ..Member::default()
+        };
+        let former = FormerMember {
+            id: 2,
+            name: "n2".into(),
+            peer: "n2.example:9001".into(),
+            api: "https://n2.example:9000".into(),
+        };
+        Cluster { node: 1, members: vec![member], former_members: vec![former], ..Cluster::default() }
+    }
+
+    fn addresses(cluster: &Cluster, host: &str, ports: [Option<u16>; 2]) -> String {
+        let name = host.split('.').next().unwrap().to_owned();
+        let own = TicketMember { id: 1, name, peer: format!("{host}:8090"), api: format!("https://{host}:8089") };
+        match resolve(cluster, vec![own], ports[0], ports[1]) {
+            Ok(nodes) => format!("{} {}", nodes[0].api, nodes[0].peer),
+            Err(failure) => failure.to_string(),
+        }
+    }
+
+    #[test]
+    fn a_replacement_keeps_the_addresses_except_for_the_given_ports() {
+        for (host, ports, expected) in [
+            ("n1.example", [None, None], "https://n1.example:7000 [fd00::1]:7001"),
+            ("n1", [Some(8089), None], "https://n1.example:8089 [fd00::1]:7001"),
+            ("n1", [None, Some(8090)], "https://n1.example:7000 [fd00::1]:8090"),
+            ("n2.example", [None, None], "https://n2.example:9000 n2.example:9001"),
+        ] {
+            assert_eq!(addresses(&cluster(RULES_11), host, ports), expected);
+        }
+    }
+
+    #[test]
+    fn another_name_or_host_is_refused_with_the_commands_that_add_it() {
+        for (host, expected) in [
+            ("n11.example", "no node named n11 has been a member; the members are n1"),
+            (
+                "n1.exmaple",
+                "run `quartermaster cluster remove n1`, and then `quartermaster cluster prepare n1.exmaple`",
+            ),
+            ("n2.exmaple", "run `quartermaster cluster prepare n2.exmaple`"),
+        ] {
+            let error = addresses(&cluster(RULES_11), host, [None, None]);
+            assert!(error.starts_with("error: ") && error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_name_is_accepted_if_the_node_cannot_list_former_members() {
+        assert_eq!(addresses(&cluster(10), "n3.example", [None, None]), "https://n3.example:8089 n3.example:8090");
+    }
+}
