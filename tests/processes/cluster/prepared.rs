@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quartermaster_testkit::{Command, Output, require, wait_for};
+use quartermaster_testkit::{Command, Output, free_address, require, wait_for};
 
 use crate::harness::Cluster;
 use crate::harness::node::{Node, quartermaster, tail};
@@ -203,6 +203,35 @@ fn new_certificates_are_served_without_a_signal() {
     let [operator, out] = ["operator", "unused"].map(|name| cluster.setup(name).display().to_string());
     let without_ports = format!("cluster prepare --operator-dir {operator} --out-dir {out} {}", HOSTS[1]);
     cluster.run_at(node, &without_ports).prints_to_stderr(&format!("its new file has https://{}:8089", HOSTS[1]));
+}
+
+#[test]
+fn the_printed_commands_form_a_cluster() {
+    let mut cluster = Cluster::unformed();
+    let [api, peer] = [cluster.nodes[0].api, cluster.nodes[0].peer].map(|address| address.port());
+    let line = format!("cluster prepare --api-port {api} --peer-port {peer} {}", HOSTS.join(" "));
+    let printed = cluster.anonymous(&line).run().succeeds().stderr();
+
+    let commands = printed.lines().filter_map(|line| line.strip_prefix("  quartermaster serve "));
+    let start = |(flags, host)| cluster.anonymous(&format!("serve {flags}")).log_to(cluster.path(host)).spawn();
+    let _nodes: Vec<_> = commands.zip(HOSTS).map(start).collect();
+
+    cluster.ca = Some(cluster.path("operator/ca.pem"));
+    cluster.password_file = cluster.path("operator/admin.password");
+    wait_for("three voters", || {
+        let status = cluster.run_at(&cluster.nodes[2], "status").stdout();
+        if status.contains("3 of 3 up") { Ok(()) } else { Err(status) }
+    });
+    assert!(HOSTS.iter().all(|host| !fs::read_to_string(cluster.path(host)).unwrap().contains("announces")));
+}
+
+#[test]
+fn a_node_that_listens_elsewhere_names_the_setting() {
+    let mut cluster = prepared();
+    let node = &mut cluster.nodes[1];
+    let announced = std::mem::replace(&mut node.peer, free_address());
+    node.start();
+    node.wait_for_log(&format!("set peer_listen to {announced}"));
 }
 
 #[test]

@@ -1,10 +1,12 @@
-//! Builds the start command that is shown to the user after a new node's data directory has been created.
+//! Builds the start command that is shown to the user after a new node's data directory or prepared file has been created.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use quartermaster_client::{host_of, port_of};
+use quartermaster_server::node::listen_ip;
+use quartermaster_system::identity::{Prepared, TicketMember};
 
 /// The data directory and the settings of the packaged service.
 const SERVICE_DATA: &str = "/var/lib/quartermaster";
@@ -44,9 +46,17 @@ impl NewNode<'_> {
     }
 
     fn serve(self) -> String {
+        format!("now: {}", self.serve_command(None))
+    }
+
+    /// Returns the command that runs the node without systemd, from its `prepared` file if it has one.
+    pub(super) fn serve_command(self, prepared: Option<&Path>) -> String {
         let is_default =
             |key, address: SocketAddr| address.ip() == Ipv4Addr::LOCALHOST && PORTS.contains(&(key, address.port()));
-        let mut command = format!("now: quartermaster serve --data-dir {}", quoted(&self.data_dir.to_string_lossy()));
+        let mut command = format!("quartermaster serve --data-dir {}", quoted(&self.data_dir.to_string_lossy()));
+        if let Some(file) = prepared {
+            command += &format!(" --prepared {}", quoted(&file.to_string_lossy()));
+        }
         for Setting(key, address) in self.settings() {
             if address.is_none_or(|address| !is_default(key, address)) {
                 command += &format!(" --{}", key.replace('_', "-"));
@@ -83,10 +93,12 @@ impl NewNode<'_> {
         let api = listen(&api_host, port_of(self.api).unwrap_or(API_PORT), plain_http);
         let peer = listen(peer_host, peer_port.parse().unwrap_or(PEER_PORT), self.plain_peers);
         let mut settings = vec![Setting("listen", Some(api)), Setting("peer_listen", Some(peer))];
-        // Non-default ports on loopback suggest several nodes on one machine, so each needs its own metrics port too.
-        if api.ip().is_loopback() && peer.ip().is_loopback() && (api.port(), peer.port()) != (API_PORT, PEER_PORT) {
+        // Other addresses on loopback suggest several nodes on one machine, so each needs its own for metrics too.
+        let metrics_ip = if api.is_ipv4() { api.ip() } else { Ipv4Addr::LOCALHOST.into() };
+        let is_default = metrics_ip == Ipv4Addr::LOCALHOST && (api.port(), peer.port()) == (API_PORT, PEER_PORT);
+        if api.ip().is_loopback() && peer.ip().is_loopback() && !is_default {
             let port = api.port().max(peer.port()).saturating_add(1);
-            settings.push(Setting("metrics_listen", Some((Ipv4Addr::LOCALHOST, port).into())));
+            settings.push(Setting("metrics_listen", Some((metrics_ip, port).into())));
         }
         settings.extend(plain_http.then_some(Setting("plain_http", None)));
         settings.extend(self.plain_peers.then_some(Setting("plain_peers", None)));
@@ -106,14 +118,17 @@ impl fmt::Display for Setting {
 /// Returns the listen address for a node that others reach at `host`. Without TLS it must be loopback. Otherwise it is
 /// all addresses, because `host` may belong to a router in front of the machine, and local clients use loopback.
 fn listen(host: &str, port: u16, is_plain: bool) -> SocketAddr {
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    let ip = match address {
-        Ok(address) if address.is_loopback() => address,
-        _ if is_plain || host == "localhost" => Ipv4Addr::LOCALHOST.into(),
-        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
-        Ok(IpAddr::V4(_)) | Err(_) => Ipv4Addr::UNSPECIFIED.into(),
-    };
-    SocketAddr::new(ip, port)
+    let ip = listen_ip(host.trim_matches(['[', ']']));
+    SocketAddr::new(if is_plain && !ip.is_loopback() { Ipv4Addr::LOCALHOST.into() } else { ip }, port)
+}
+
+/// Returns the command that starts a new node from the file that `cluster prepare` has written. On another machine, it
+/// expects a copy of that file in the working directory.
+pub(super) fn serve_prepared(file: &Path, prepared: &Prepared) -> String {
+    let TicketMember { name, peer, api, .. } = prepared.own();
+    let is_local = host_of(api).is_ok_and(|host| listen_ip(&host).is_loopback());
+    let file = if is_local { file } else { file.file_name().map_or(file, Path::new) };
+    NewNode { data_dir: Path::new(&format!("data-{name}")), peer, api, plain_peers: false }.serve_command(Some(file))
 }
 
 /// Quotes a word for the shell, if necessary.
@@ -142,6 +157,11 @@ mod tests {
                 "127.0.0.1:8093",
                 "http://127.0.0.1:8092",
                 " --listen 127.0.0.1:8092 --peer-listen 127.0.0.1:8093 --metrics-listen 127.0.0.1:8094 --plain-http",
+            ),
+            (
+                "127.0.0.2:8090",
+                "https://127.0.0.2:8089",
+                " --listen 127.0.0.2:8089 --peer-listen 127.0.0.2:8090 --metrics-listen 127.0.0.2:8091",
             ),
             ("n1:8090", "http://n1:8089", " --peer-listen 0.0.0.0:8090 --plain-http"),
         ] {

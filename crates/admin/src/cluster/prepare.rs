@@ -104,9 +104,8 @@ impl ServerCommand for Prepare {
             self.for_new_cluster(context, &members)?
         };
         context.out.list(&json!({ "items": rows }), &COLUMNS)?;
-        context.out.say(
-            "copy each file to its node as /etc/quartermaster/prepared.node, or pass it to `serve --prepared FILE`",
-        );
+        context.out.say("copy each file to its node as /etc/quartermaster/prepared.node");
+        say_how_to_start(context, &rows)?;
         Ok(())
     }
 }
@@ -354,6 +353,22 @@ impl Prepare {
             json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose, "hosts": hosts }),
         )
     }
+}
+
+/// Prints how each node uses its file without systemd.
+fn say_how_to_start(context: &Context, rows: &[Value]) -> Result<(), Failure> {
+    for file in rows.iter().filter_map(|row| row["file"].as_str()).map(std::path::Path::new) {
+        let prepared = Prepared::read(file)?;
+        let name = &prepared.own().name;
+
+        // A file with new certificates has no secret to join with, and its node already has a command.
+        context.out.say(&if prepared.ticket.secret.reveal().is_empty() {
+            format!("without systemd, replace the file that {name} was given with `serve --prepared FILE`")
+        } else {
+            format!("without systemd, start {name} with:\n  {}", super::next_step::serve_prepared(file, &prepared))
+        });
+    }
+    Ok(())
 }
 
 /// Warns if a member's new file would move it, which is usually because the port flags were forgotten.

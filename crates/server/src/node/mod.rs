@@ -5,6 +5,7 @@
 //! because those requests still need it.
 
 mod admin_reset;
+pub(crate) mod announced;
 mod backups;
 mod certificates;
 pub(crate) mod empty;
@@ -26,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::metrics::histogram;
+pub use announced::listen_ip;
 use certificates::Certificates;
 pub use error::NodeError;
 pub use join::{JoinError, join};
@@ -215,6 +217,8 @@ async fn serve(
     notify_ready();
 
     let mut tasks = spawn_tasks(config, &context, &certificates, file.node, recorder);
+    let check = announced::check_member(replica.clone(), config.clone(), file.clone());
+    tasks.spawn_finite("checking the announced addresses", check);
     if promotes_itself {
         let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
         let prepared =

@@ -17,7 +17,7 @@ use super::dirs::{self, mark, remove};
 use super::form::{FORMING, leftovers};
 use super::{SetupError, write_joined, write_node};
 use crate::config::{NodeConfig, NodeFile};
-use crate::node::{self, JoinError, empty, initial_retention};
+use crate::node::{self, JoinError, announced, empty, initial_retention};
 
 /// Delay between attempts, and between checks for a changed file.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -44,6 +44,7 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
         quartermaster_system::durable::sync_foreign(file);
         let prepared = Prepared::read(file)?;
+        announced::check(config, &prepared.own().peer, &prepared.own().api);
         let called = AtomicBool::new(false);
         let peers = node::bind_async(config.peer_listen)?;
         // Report an unusable API port now, not only after the other nodes have started.
