@@ -111,6 +111,8 @@ impl Save {
         let file = &self.file;
         let mut part = Part::create(file, 0o600)?;
         let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
+        // Each node's stale state is different, and the operator has chosen this one.
+        let client = if self.stale { client.without_discovery() } else { client };
         let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
         let download = client.download(request.waiting(TIMEOUT)).await?;
         let expected = download.number("quartermaster-backup-bytes");

@@ -8,6 +8,7 @@ pub mod auth;
 pub mod backup;
 pub mod borrow_proof;
 mod condition;
+mod discovery;
 pub mod elastic;
 pub mod error;
 mod gzip;

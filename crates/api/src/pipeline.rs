@@ -13,6 +13,7 @@ use quartermaster_replica::{Consistency, View, metrics};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
+use super::discovery::Disclosure;
 use super::error::{ApiError, BadRequest};
 use super::offload::Offload;
 use super::request::{Body, Head, Request};
@@ -66,6 +67,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
     let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find_route::<D>(&head)?));
     let counters = Arc::clone(&cx);
 
+    let route = found.as_ref().ok().map(|(route, _)| *route);
     let (path, result, mut unread_body) = match found {
         Ok((route, path_params)) => {
             let is_slow = D::is_long(&head);
@@ -96,6 +98,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         Err(error) => ("other", Err(error), body),
     };
 
+    let disclosure = route.and_then(|route| Disclosure::of(&head, route, &result));
     let mut response = match result {
         Ok(response) => response,
         Err(error) => {
@@ -105,6 +108,9 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
             D::error(&head, &error)
         }
     };
+    if let Some(disclosure) = disclosure {
+        response = Box::pin(disclosure.add_to(&counters, &head, response)).await;
+    }
     if head.dry_run {
         mark_dry_run(&mut response);
     }

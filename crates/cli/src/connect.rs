@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::Args;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, IdToken, Proxy, Secret};
+use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Secret};
 use quartermaster_types::text::MAX_FILE_BYTES;
 
-use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored};
+use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored, Switch};
 use super::exit::Cause;
 use super::{Failure, print, prompt};
 use crate::warnings;
@@ -28,6 +28,9 @@ pub struct ClientOptions {
     /// Node addresses; if one does not respond, the next one is tried [default: https://127.0.0.1:8089]
     #[arg(long, global = true, env = "QUARTERMASTER_ADDR", value_name = "URL[,URL…]", value_delimiter = ',')]
     addr: Vec<String>,
+    /// Whether saved logins and `seat run` fail over to the cluster's other members [default: on]
+    #[arg(long, global = true, env = "QUARTERMASTER_DISCOVERY", value_name = "SWITCH")]
+    pub(super) discovery: Option<Switch>,
     /// PEM file with the CA certificate used to verify the nodes [default: the system's trusted CAs]
     #[arg(long, global = true, env = "QUARTERMASTER_CA", value_name = "FILE")]
     pub(super) ca: Option<PathBuf>,
@@ -73,19 +76,26 @@ pub struct ClientOptions {
     /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
     stored: Option<(String, Stored)>,
+    /// The members that all clients of the command know, if it may fail over to them.
+    #[arg(skip)]
+    members: Option<Discovery>,
 }
 
 impl ClientOptions {
     /// Selects the stored context that provides defaults. Only `login` may name a context that does not exist yet.
     pub(super) fn with_context(mut self, may_be_new: bool) -> Result<ClientOptions, Failure> {
         let given = self.given_nodes();
-        let contexts = match Contexts::read() {
+        let mut contexts = match Contexts::read() {
             Err(failure) if !given.is_empty() && self.context_name().is_none() => {
                 print::say(&format!("warning: {}", failure.message));
                 return Ok(self);
             }
             contexts => contexts?,
         };
+        if self.discovery == Some(Switch::Off) {
+            contexts.by_name.values_mut().for_each(|stored| stored.members = None);
+        }
+
         let nodes = contexts::normalize(given.iter().map(String::as_str));
         let Some(name) = self.context_name().or(contexts.name_for(&nodes).map(String::as_str)) else {
             return Ok(self);
@@ -99,7 +109,51 @@ impl ClientOptions {
             stored => stored.filter(|stored| stored.has_all(&nodes)).cloned(),
         };
         self.stored = stored.map(|stored| (name.to_owned(), stored));
-        Ok(self)
+
+        // A command with an explicit address may be meant for that very node.
+        Ok(if given.is_empty() && self.stored.is_some() { self.with_discovery() } else { self })
+    }
+
+    /// Lets the command learn the cluster's members and fail over to them, unless discovery is off.
+    pub(super) fn with_discovery(self) -> ClientOptions {
+        if self.discovery_setting() == Some(Switch::Off) {
+            return self;
+        }
+
+        // The context may also have a load balancer's address, and a command that is given only that one stays there.
+        let given = contexts::normalize(self.addr.iter().map(String::as_str));
+        let saved = self.stored().and_then(|stored| stored.members.clone());
+        let saved = saved.filter(|saved| given.is_empty() || given.iter().any(|node| saved.nodes.contains(node)));
+        ClientOptions { members: Some(Discovery::new(saved)), ..self }
+    }
+
+    /// Returns the value of `--discovery`, or else the context's.
+    pub(super) fn discovery_setting(&self) -> Option<Switch> {
+        self.discovery.or_else(|| self.stored()?.discovery)
+    }
+
+    /// Returns what the command has learned about the members, if it uses discovery.
+    pub(super) const fn members(&self) -> Option<&Discovery> {
+        self.members.as_ref()
+    }
+
+    /// Updates the context if the members have changed, so that the next command can start without its addresses.
+    pub(super) fn save_members(&self) {
+        let (Some((name, old)), Some(discovery)) = (&self.stored, &self.members) else { return };
+        let members = discovery.members();
+
+        // With another CA, the members may be those of another cluster.
+        if members == old.members || self.dry_run || !self.uses_stored_token() {
+            return;
+        }
+
+        // The command has done its work, so a read-only file is not worth a warning.
+        drop(Contexts::change(|contexts| {
+            // A login or a logout may have replaced the context meanwhile.
+            let stored = contexts.by_name.get_mut(name).filter(|stored| stored.token == old.token);
+            stored.ok_or_else(|| contexts::missing(name))?.members = members;
+            Ok(())
+        }));
     }
 
     /// Returns the context that a flag or variable selects.
@@ -113,7 +167,7 @@ impl ClientOptions {
             return Err(Failure::usage("a login from an ID token cannot be saved")
                 .hint("pass --id-token-file to each command, or set QUARTERMASTER_ID_TOKEN_FILE"));
         }
-        let mut options = self.clone();
+        let mut options = self.clone().with_discovery();
         if options.user.is_none() && options.token_file.is_none() {
             options.user = match self.stored() {
                 Some(stored) => Some(stored.user.clone()),
@@ -321,6 +375,8 @@ impl ClientOptions {
             password_file: given.password_file.or_else(|| from_file(&file.password_file)),
             token_file: given.token_file.or_else(|| from_file(&file.token_file)),
             id_token_file: given.id_token_file.or_else(|| from_file(&file.id_token_file)),
+            // The agent has its own list of members.
+            members: None,
             ..given
         }
     }
@@ -382,8 +438,12 @@ impl ClientOptions {
     fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
         let config = self.config_with(credential)?;
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
-        super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token);
+        super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token, self.members());
         let client = Client::with_server_name(config, proxy, self.tls_server_name())?;
+        let client = match &self.members {
+            Some(discovery) => client.with_discovery(discovery.clone()),
+            None => client,
+        };
         let client = if self.dry_run { client.with_changes(super::dry_run::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,

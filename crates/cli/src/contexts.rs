@@ -6,8 +6,9 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown, lchown};
 use std::path::{Path, PathBuf};
 
+use clap::ValueEnum;
 use quartermaster_client::types::Timestamp;
-use quartermaster_client::url_of;
+use quartermaster_client::{Members, url_of};
 use quartermaster_system::durable;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +30,7 @@ pub(super) struct Contexts {
     pub(super) by_name: BTreeMap<String, Stored>,
 }
 
-/// One context. Its token is only ever sent to these addresses, and only when this CA verifies them.
+/// One context. Its token is only ever sent to these addresses and members, and only when this CA verifies them.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Stored {
     /// The addresses, in the form that [`quartermaster_client::Client::nodes`] returns.
@@ -50,6 +51,17 @@ pub(super) struct Stored {
     pub(super) tls_server_name: Option<String>,
     /// The URL of the HTTP proxy, which may contain a password.
     pub(super) proxy: Option<String>,
+    /// The value of `--discovery` at the login.
+    pub(super) discovery: Option<Switch>,
+    /// The members that were last discovered. Versions before 0.7 drop this and `discovery` when they change the file.
+    pub(super) members: Option<Members>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Switch {
+    On,
+    Off,
 }
 
 impl std::fmt::Debug for Stored {
@@ -64,7 +76,14 @@ impl Stored {
         self.token.is_some() && self.expires.is_none_or(|end| end.millis() > super::now().0)
     }
 
+    /// Returns true if each of `nodes` is one of the addresses or a discovered member.
     pub(super) fn has_all(&self, nodes: &[String]) -> bool {
+        let is_member = |node| self.members.as_ref().is_some_and(|members| members.nodes.contains(node));
+        nodes.iter().all(|node| self.addr.contains(node) || is_member(node))
+    }
+
+    /// Returns true if the user has named all of `nodes`.
+    pub(super) fn was_given_all(&self, nodes: &[String]) -> bool {
         nodes.iter().all(|node| self.addr.contains(node))
     }
 }
@@ -162,10 +181,17 @@ impl Contexts {
         candidates.into_iter().filter_map(warning).collect()
     }
 
-    /// Returns a context that has all of `nodes`, preferring the current one. Without nodes, returns the current one.
+    /// Returns a context that has all of `nodes`, preferring one that was given them, and then the current one. Without
+    /// nodes, returns the current one.
     pub(super) fn name_for(&self, nodes: &[String]) -> Option<&String> {
-        let others = self.by_name.keys().filter(|_| !nodes.is_empty());
-        self.current.iter().chain(others).find(|name| self.by_name.get(*name).is_some_and(|one| one.has_all(nodes)))
+        let find = |matches: fn(&Stored, &[String]) -> bool| {
+            let others = self.by_name.keys().filter(|_| !nodes.is_empty());
+            self.current
+                .iter()
+                .chain(others)
+                .find(|name| self.by_name.get(*name).is_some_and(|one| matches(one, nodes)))
+        };
+        find(Stored::was_given_all).or_else(|| find(Stored::has_all))
     }
 }
 

@@ -282,7 +282,7 @@ impl<S: Server> Cli<S> {
             // Requesting the time zone would delay heartbeats and signals.
             times::skip_lookup();
             return match cli.client.with_context(false) {
-                Ok(client) => run.run(&Context { client, out: Output::new(cli.output) }),
+                Ok(client) => run.run(&Context { client: client.with_discovery(), out: Output::new(cli.output) }),
                 Err(failure) => {
                     failure.print();
                     ExitCode::from(seat::run::FAILED)
@@ -344,6 +344,7 @@ impl<S: Server> Cli<S> {
             }
         });
         runtime.block_on(context.client.sign_out());
+        context.client.save_members();
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
         ended.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })

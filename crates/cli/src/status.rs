@@ -102,10 +102,13 @@ pub async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
 async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), Failure> {
     let first = get_cluster(client).await?;
     if !has_leader(&first) && client.answered_as_of().is_none() {
-        for node in client.nodes() {
+        let given = client.nodes();
+        for node in [given.clone(), client.discovered_nodes()].concat() {
+            let is_given = given.contains(&node);
             let node = client.only(&node)?;
             if let Ok(other) = get_cluster(&node.failing_fast()).await
                 && has_leader(&other)
+                && (is_given || other.cluster_id == first.cluster_id)
             {
                 return Ok((node, other));
             }

@@ -9,14 +9,14 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use quartermaster_client::types::Timestamp;
-use quartermaster_client::{Client, ClientConfig, Credential, IdToken, Proxy, Request};
+use quartermaster_client::{Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Request};
 use quartermaster_presentation::fields::name;
 use quartermaster_system::zone::Zone;
 
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
-type Connection = (ClientConfig, Option<Proxy>, Option<String>, Option<IdToken>);
+type Connection = (ClientConfig, Option<Proxy>, Option<String>, Option<IdToken>, Option<Discovery>);
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static CLUSTER: Mutex<Option<Connection>> = Mutex::new(None);
@@ -33,9 +33,10 @@ pub(super) fn set_cluster(
     proxy: Option<&Proxy>,
     server_name: Option<&str>,
     id_token: Option<&IdToken>,
+    discovery: Option<&Discovery>,
 ) {
     *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) =
-        Some((config.clone(), proxy.cloned(), server_name.map(str::to_owned), id_token.cloned()));
+        Some((config.clone(), proxy.cloned(), server_name.map(str::to_owned), id_token.cloned(), discovery.cloned()));
 }
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
@@ -94,7 +95,8 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let (mut config, proxy, server_name, id_token) = CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    let (mut config, proxy, server_name, id_token, discovery) =
+        CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
     if let Some(id_token) = id_token {
         config.credential = Credential::Bearer(id_token.current_login()?);
     }
@@ -103,6 +105,10 @@ fn look_up() -> Option<String> {
         // A stale read also works without a quorum, when `status` is needed most.
         let request = Request::settings().query("consistency", "stale");
         let client = Client::with_server_name(config, proxy, server_name.as_deref()).ok()?;
+        let client = match discovery {
+            Some(discovery) => client.with_discovery(discovery),
+            None => client,
+        };
         let settings = client.send(request).await.ok()?.json().ok()?;
         settings[name!(Settings.zone)].as_str().map(str::to_owned)
     };

@@ -20,6 +20,7 @@
 //! * A request goes to the node that responded last. If that node cannot be reached, responds with a 5xx status, or
 //!   does not respond within `ClientConfig::attempt_timeout`, the client tries the next node. It gives up after
 //!   `ClientConfig::timeout`.
+//! * With [`Client::with_discovery`], the client also fails over to the members that are not in its list.
 //! * Only a node can refuse a request. After a response of any other server, such as a proxy, the outcome is unknown, and
 //!   the client tries the next node. [`ClientError::Refused`] names the exceptions.
 //! * Every write carries an `Idempotency-Key`, the same on each attempt, so that a write whose response was lost is
@@ -75,6 +76,7 @@ mod classify;
 mod cluster;
 mod connect_timeout;
 mod credential_source;
+mod discovery;
 mod download;
 #[doc(hidden)]
 pub mod environment;
@@ -110,6 +112,9 @@ pub use attempt::{Attempt, AttemptKind};
 pub use attempt::{describe_failure, find_cause};
 #[doc(hidden)]
 pub use cluster::{AnsweringCluster, CLUSTERS, LeftClusters};
+pub use discovery::{Discovery, Members};
+#[doc(hidden)]
+pub use discovery::{Fallback, Reports};
 pub use download::Download;
 pub use error::{ApiError, ClientError};
 #[doc(hidden)]
@@ -254,6 +259,7 @@ struct Inner {
     environment: Option<Arc<dyn environment::Environment>>,
     proxy: Option<Proxy>,
     nodes: Vec<Url>,
+    discovery: Option<Discovery>,
     /// Index of the node that responded last.
     preferred: Arc<AtomicUsize>,
     contact: Arc<Mutex<send::Contact>>,
@@ -362,6 +368,7 @@ impl Client {
             proxy: None,
             has_own_ca: config.ca_pem.is_some(),
             nodes,
+            discovery: None,
             preferred: Arc::default(),
             credential: config.credential.clone(),
             credential_source: None,
@@ -433,24 +440,6 @@ impl Client {
         Ok(self.with_nodes(vec![address(node)?]))
     }
 
-    /// A client with the same settings for those of `nodes` that are not configured; `None` if there is none. The
-    /// cluster named these addresses, so the credential goes only to a node whose certificate is signed by the
-    /// configured CA, or over plain HTTP within this machine if that is how the configured nodes are reached. The
-    /// system's CAs sign certificates for everybody, so they prove nothing about such an address.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_other_nodes(&self, nodes: &[String]) -> Option<Client> {
-        let own = &self.inner.nodes;
-        let is_local_http = |node: &Url| node.scheme() == "http" && is_loopback(node);
-        let is_trusted = |node: &Url| match node.scheme() {
-            "https" => self.inner.has_own_ca,
-            _ => is_local_http(node) && own.iter().all(is_local_http),
-        };
-        let nodes = nodes.iter().filter_map(|node| address(node).ok()).filter(|node| !own.contains(node));
-        let nodes: Vec<Url> = nodes.filter(is_trusted).take(MAX_NODES).collect();
-        (!nodes.is_empty()).then(|| self.with_nodes(nodes))
-    }
-
     /// The same client, which does not wait for slow connections. This is for callers that have other nodes to try.
     #[doc(hidden)]
     #[must_use]
@@ -460,7 +449,7 @@ impl Client {
     }
 
     fn with_nodes(&self, nodes: Vec<Url>) -> Client {
-        self.with_inner(Inner { nodes, preferred: Arc::default(), ..Inner::clone(&self.inner) })
+        self.with_inner(Inner { nodes, discovery: None, preferred: Arc::default(), ..Inner::clone(&self.inner) })
     }
 
     fn with_credential(&self, credential: Credential) -> Client {

@@ -9,6 +9,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValu
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::classify::{Response, Verdict, classify};
+use super::discovery::{MemberSearch, NODES_HEADER, node_urls};
 use super::environment::Failure;
 use super::http::read_body;
 use super::past::OUTDATED;
@@ -34,10 +35,6 @@ const CONNECT_MARGIN: Duration = Duration::from_millis(5);
 
 /// The delay for usage reports if no node has responded, and one has closed the connection as an overloaded one does.
 const OVERLOAD_PAUSE: Duration = Duration::from_secs(30);
-
-/// In a request, this header asks for the URLs of the cluster's members. In the response, it lists them, separated by
-/// spaces.
-const NODES_HEADER: &str = "quartermaster-nodes";
 
 /// What a client and its clones have heard from the cluster.
 #[derive(Debug, Default)]
@@ -75,6 +72,8 @@ struct Tries {
 /// The outcome of one attempt at each address.
 #[derive(Default)]
 struct Round {
+    /// The number of attempts at discovered members.
+    members: usize,
     foreign: Vec<Response>,
     /// The shortest delay that was requested.
     retry_after: Option<Duration>,
@@ -129,10 +128,11 @@ impl Client {
 
     /// Tries the nodes in rounds, with one credential. Sets `maybe_done` if a failed attempt may have applied a write.
     pub(crate) async fn try_nodes(&self, request: &Request, maybe_done: &mut bool) -> Result<Delivered, ClientError> {
-        let begin = Instant::now();
-        let deadline = begin + self.inner.timeout + request.long_poll;
-        // A node may take a long time to prepare a download, but that extra time is not spent on retries.
-        let last_round = if request.is_download { begin + self.inner.timeout } else { deadline };
+        let mut members = MemberSearch::new(self, request);
+        let members_first = members.probe_if_failing_over().await;
+
+        let mut begin = Instant::now();
+        let mut deadline = begin + self.inner.timeout + request.long_poll;
 
         let mut tries = Tries::default();
         let mut is_slow = vec![false; self.inner.nodes.len()];
@@ -140,20 +140,32 @@ impl Client {
         loop {
             tries.round = Round::default();
             let was_unknown = *maybe_done;
+            if members_first
+                && let Some(result) = self.try_members(&mut members, request, deadline, &mut tries, maybe_done).await
+            {
+                return result;
+            }
+
             for (turn, node) in self.node_order().enumerate() {
+                if tries.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
+                    break;
+                }
                 let is_last = turn + 1 == self.inner.nodes.len();
                 let extra =
                     if is_slow[node] { self.extra_connect_time(begin, &tries, is_last) } else { Duration::ZERO };
                 let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra);
                 let result = self.resolve_and_try(node, request, CONNECT_TIMEOUT + extra, until).await;
-                if let Err(Failure::TooLarge(why)) = result {
-                    return Err(ClientError::Strange { node: display_url(&self.inner.nodes[node]), why });
-                }
                 is_slow[node] = matches!(result, Err(Failure::ConnectTimedOut(_)));
 
-                let verdict = self.judge(request, result);
-                if let Some(result) = tries.note(display_url(&self.inner.nodes[node]), verdict, request, maybe_done) {
+                let url = display_url(&self.inner.nodes[node]);
+                match &result {
+                    Ok(response) => self.learn_from_headers(&response.headers, true),
+                    Err(Failure::TooLarge(why)) => return Err(ClientError::Strange { node: url, why: why.clone() }),
+                    Err(_) => {}
+                }
+                if let Some(result) = tries.note(url, self.judge(request, result), request, maybe_done) {
                     self.prefer(node);
+                    members.note_configured(true);
                     return result;
                 }
                 if Instant::now() + MIN_TIME_LEFT >= deadline {
@@ -162,33 +174,91 @@ impl Client {
                     break;
                 }
             }
+
+            members.note_configured(false);
+            if Instant::now() + MIN_TIME_LEFT < deadline {
+                // Members that turn out to be unreachable must not shorten the time of the configured nodes.
+                let waited = members.probe().await;
+                begin += waited;
+                deadline += waited;
+            }
+            if !members_first
+                && let Some(result) = self.try_members(&mut members, request, deadline, &mut tries, maybe_done).await
+            {
+                return result;
+            }
+
             if let Some(result) = self.fall_back(request, &mut tries.round) {
                 // The attempt that provides the result is not an earlier one.
-                *maybe_done &= was_unknown || self.inner.nodes.len() > 1;
+                *maybe_done &= was_unknown || self.inner.nodes.len() + tries.round.members > 1;
                 return result;
             }
 
             // A node cannot tell clients apart before the handshake, so reports make way, and everything else persists.
-            let is_overloaded =
-                !tries.connected && tries.last.iter().any(|one| one.kind() == AttemptKind::ConnectionClosed);
-            if is_overloaded && request.left.is_some() && !is_slow.contains(&true) {
+            let has_slow_node = is_slow.contains(&true);
+            if tries.is_overloaded() && request.left.is_some() && !has_slow_node {
                 return Err(ClientError::NotServed { tried: tries.last, retry_after: Some(OVERLOAD_PAUSE) });
             }
 
-            // If no node even accepts a connection, the address is probably wrong, so fail before the timeout.
-            let patience =
-                if is_overloaded || is_slow.contains(&true) { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
-            let patience = self.inner.unreachable_patience.unwrap_or(patience);
-            let is_unreachable = !tries.connected && !tries.round.is_resolving && begin.elapsed() >= patience;
-
             let wait = self.jittered(pause).max(tries.round.retry_after.unwrap_or_default());
-            let is_out_of_time = Instant::now() + wait + MIN_TIME_LEFT >= last_round;
-            if (tries.round.is_outdated && !tries.round.may_serve) || is_unreachable || is_out_of_time {
-                return Err(tries.give_up());
+            if self.is_hopeless(&tries, has_slow_node, begin) || !self.has_time_for_round(request, begin, wait) {
+                return Err(tries.give_up(members));
             }
             sleep(wait).await;
             pause = (pause * 2).min(MAX_BACKOFF);
         }
+    }
+
+    /// Returns true if another round would fail like the last one.
+    fn is_hopeless(&self, tries: &Tries, has_slow_node: bool, begin: Instant) -> bool {
+        if tries.round.is_outdated && !tries.round.may_serve {
+            return true;
+        }
+
+        // If no node even accepts a connection, the address is probably wrong, so fail before the timeout.
+        let patience = if tries.is_overloaded() || has_slow_node { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
+        let patience = self.inner.unreachable_patience.unwrap_or(patience);
+        !tries.connected && !tries.round.is_resolving && begin.elapsed() >= patience
+    }
+
+    /// Returns true if a request that started at `begin` has time for another round after `wait`.
+    fn has_time_for_round(&self, request: &Request, begin: Instant, wait: Duration) -> bool {
+        // A node may take a long time to prepare a download, but that extra time is not spent on retries.
+        let long_poll = if request.is_download { Duration::ZERO } else { request.long_poll };
+        Instant::now() + wait + MIN_TIME_LEFT < begin + self.inner.timeout + long_poll
+    }
+
+    /// Makes one attempt at each member that has passed its probe, and returns the request's result if one decides it.
+    async fn try_members(
+        &self,
+        members: &mut MemberSearch,
+        request: &Request,
+        deadline: Instant,
+        tries: &mut Tries,
+        maybe_done: &mut bool,
+    ) -> Option<Result<Delivered, ClientError>> {
+        let mut position = 0;
+        while Instant::now() + MIN_TIME_LEFT < deadline
+            && let Some(member) = members.confirmed(position)
+        {
+            let node = display_url(&member.inner.nodes[0]);
+            let until = || self.attempt_deadline(request, deadline, false);
+            let result = Box::pin(member.resolve_and_try(0, request, CONNECT_TIMEOUT, until)).await;
+            match &result {
+                Ok(response) => {
+                    self.learn_from_headers(&response.headers, false);
+                    position += 1;
+                }
+                Err(Failure::TooLarge(why)) => return Some(Err(ClientError::Strange { node, why: why.clone() })),
+                Err(_) => members.doubt(position),
+            }
+
+            tries.round.members += 1;
+            if let Some(result) = tries.note(node, self.judge(request, result), request, maybe_done) {
+                return Some(result);
+            }
+        }
+        None
     }
 
     pub(crate) fn contact(&self) -> MutexGuard<'_, Contact> {
@@ -227,7 +297,7 @@ impl Client {
             contact.has_met_node = true;
             return Some(Ok(round.foreign.swap_remove(index).into()));
         }
-        if round.foreign.len() < self.inner.nodes.len() {
+        if round.foreign.len() < self.inner.nodes.len() + round.members {
             return None;
         }
 
@@ -254,7 +324,7 @@ impl Client {
     }
 
     /// Resolves a node's name and makes an attempt. Each of the two steps gets its own deadline from `until`.
-    async fn resolve_and_try(
+    pub(crate) async fn resolve_and_try(
         &self,
         node: usize,
         request: &Request,
@@ -388,7 +458,7 @@ impl Client {
         if let Some((name, value)) = request.optional_header {
             headers.insert(name, HeaderValue::from_static(value));
         }
-        if request.asks_for_nodes {
+        if request.asks_for_nodes || self.inner.discovery.is_some() {
             headers.insert(NODES_HEADER, HeaderValue::from_static("?"));
         }
 
@@ -401,6 +471,11 @@ impl Client {
 }
 
 impl Tries {
+    /// Returns true if no node has responded, and one has closed the connection as an overloaded node does.
+    fn is_overloaded(&self) -> bool {
+        !self.connected && self.last.iter().any(|one| one.kind() == AttemptKind::ConnectionClosed)
+    }
+
     /// Records an attempt, and returns the request's result if the attempt has decided it.
     fn note(
         &mut self,
@@ -443,12 +518,16 @@ impl Tries {
         None
     }
 
-    fn give_up(self) -> ClientError {
+    fn give_up(mut self, members: MemberSearch) -> ClientError {
         if self.connected {
-            ClientError::NotServed { tried: self.last, retry_after: self.round.retry_after }
-        } else {
-            ClientError::NoNode { tried: self.last }
+            return ClientError::NotServed { tried: self.last, retry_after: self.round.retry_after };
         }
+
+        for failure in members.into_failures() {
+            self.last.retain(|attempt| attempt.node != failure.node);
+            self.last.push(failure);
+        }
+        ClientError::NoNode { tried: self.last }
     }
 }
 
@@ -463,10 +542,4 @@ impl From<Response> for Delivered {
             cluster: AnsweringCluster::read(&headers),
         }
     }
-}
-
-/// Returns the member URLs in a response. Version 0.1 sends none.
-fn node_urls(headers: &HeaderMap) -> Vec<String> {
-    let urls = headers.get(NODES_HEADER).and_then(|urls| urls.to_str().ok()).unwrap_or_default();
-    urls.split_ascii_whitespace().take(super::MAX_NODES).map(str::to_owned).collect()
 }

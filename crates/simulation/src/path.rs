@@ -91,6 +91,7 @@ struct PathState {
     late: Vec<(u64, Message)>,
     trace: Vec<Sent>,
     clock_lag_ms: u64,
+    is_announced: bool,
 }
 
 impl Path {
@@ -103,6 +104,7 @@ impl Path {
             late: Vec::new(),
             trace: Vec::new(),
             clock_lag_ms: 0,
+            is_announced: false,
         };
         Arc::new(Path { state: Mutex::new(state) })
     }
@@ -116,6 +118,11 @@ impl Path {
         let mut config = ClientConfig::new(ADDRESSES[..addresses].iter().copied());
         config.credential = Credential::Bearer(Secret::new(token));
         Client::in_environment(config, self.clone()).expect("the configuration is valid")
+    }
+
+    /// Makes [`ADDRESSES`] those that the nodes announce. Otherwise, they are those of load balancers.
+    pub fn announce_addresses(&self) {
+        self.lock().is_announced = true;
     }
 
     /// Gives this share of the requests a random fault.
@@ -189,7 +196,13 @@ impl Path {
         }
 
         let cluster = self.lock().cluster.clone();
-        let response = cluster.serve(message).await;
+        let mut response = cluster.serve(message).await;
+        // A cluster in memory has only one member.
+        if self.lock().is_announced
+            && let Some(nodes) = response.headers_mut().get_mut("quartermaster-nodes")
+        {
+            *nodes = ADDRESSES.join(" ").parse().expect("a header");
+        }
         if fault == Some(Fault::BrokenAfterWrite) || !cluster.is_up() {
             return Err(Failure::Interrupted("the server closed the connection".to_owned()));
         }

@@ -4,6 +4,7 @@ pub(crate) mod config;
 mod config_rights;
 mod connecting;
 mod contexts;
+mod discovery;
 mod inputs;
 mod labels;
 mod offline;

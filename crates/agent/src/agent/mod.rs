@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use quartermaster_client::{Acknowledged, Client, ClientError, Pace};
+use quartermaster_client::{Acknowledged, Client, ClientError, Pace, Reports};
 use quartermaster_types::api::AgentCheckIn;
 use quartermaster_types::quantity::counted;
 use tokio::sync::Notify;
@@ -25,7 +25,7 @@ use crate::error::AgentError;
 use crate::machine::{blocking, now_ms, random};
 use crate::meter::sending::{Batch, ResponseOutcome};
 use crate::meter::{MeasureResult, Meter};
-use crate::send::{Connection, Reports, login};
+use crate::send::{Connection, login};
 use crate::source::{Reader, watch};
 use crate::spool::disk::Disk;
 

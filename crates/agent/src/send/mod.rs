@@ -9,9 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_client::{
-    ApiError, BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request, short_id,
-};
+use quartermaster_client::{ApiError, Client, ClientError, Delivery, Fallback, LeftClusters, Reports, Request};
 use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
@@ -36,22 +34,6 @@ pub(crate) struct Connection<C> {
     has_failed: bool,
 }
 
-/// The reports of a request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Reports<'a> {
-    Ordinary(&'a [Report]),
-    Backlog(&'a [BacklogReport]),
-}
-
-impl Reports<'_> {
-    async fn deliver(self, client: &Client, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
-        match self {
-            Reports::Ordinary(reports) => client.deliver_reports(reports, left).await,
-            Reports::Backlog(reports) => client.deliver_backlog(reports, left).await,
-        }
-    }
-}
-
 /// Sends one request. Requests run concurrently only once the credential has been accepted, because a burst with a
 /// wrong one would cause an immediate lockout.
 pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
@@ -63,10 +45,8 @@ pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
     if connection.login.has_changed() {
         connection.client = None;
     }
-    let client = connection.client()?;
-    let others = client.with_other_nodes(&connection.members);
-    let client = connection.first_choice(&client);
-    let sending = Box::pin(send_to_any(&client, others, request));
+    let nodes = connection.nodes()?;
+    let sending = Box::pin(nodes.write(request));
     let (sent, mut connection) = if connection.is_accepted {
         drop(connection);
         (sending.await, shared.lock().await)
@@ -75,21 +55,6 @@ pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
     };
     connection.note(sent.as_ref().err());
     sent
-}
-
-/// Returns true unless a node has refused the request, or it cannot be sent at all.
-fn may_succeed_elsewhere(error: &ClientError) -> bool {
-    error.node_status().is_none() && !matches!(error, ClientError::Config(_))
-}
-
-/// Sends a request to the configured nodes, and then to the other members.
-async fn send_to_any(client: &Client, others: Option<Client>, request: Request) -> Result<(), ClientError> {
-    let request = request.key(short_id::random());
-    match (client.send(request.clone()).await, others) {
-        (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.send(request).await.or(Err(error)),
-        (result, _) => result,
-    }
-    .map(drop)
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
@@ -172,22 +137,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         if self.login.has_changed() {
             self.client = None;
         }
-        let client = self.client()?;
-        let mut result = Box::pin(request(self.first_choice(&client))).await;
-        if result.as_ref().is_err_and(may_succeed_elsewhere)
-            && let Some(others) = client.with_other_nodes(&self.members)
-        {
-            result = Box::pin(request(others)).await;
-        }
+        let result = self.nodes()?.ask(request).await;
         self.note(result.as_ref().err());
         result
     }
 
-    /// Returns the client for the configured nodes. It only waits for slow connections if the other members are unknown,
-    /// or did not help last time.
-    fn first_choice(&self, client: &Client) -> Client {
-        let can_fail_over = !self.has_failed && client.with_other_nodes(&self.members).is_some();
-        if can_fail_over { client.failing_fast() } else { client.clone() }
+    /// Returns the nodes for the next request.
+    fn nodes(&mut self) -> Result<Fallback, ClientError> {
+        Ok(Fallback::new(&self.client()?, &self.members, self.has_failed))
     }
 
     /// Updates the login state after a request.
@@ -214,21 +171,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     }
 
     async fn try_nodes(&mut self, reports: Reports<'_>, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
-        let client = self.client()?;
-        let error = match reports.deliver(&self.first_choice(&client), left).await {
-            Err(error) if may_succeed_elsewhere(&error) => error,
-            result => return result,
-        };
-        let Some(others) = client.with_other_nodes(&self.members) else { return Err(error) };
-        tracing::debug!(%error, nodes = ?others.nodes(), "no configured node is available; trying the other known members");
-        match reports.deliver(&others, left).await {
-            Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
-            // Report the configured nodes' error, unless the other one is more informative.
-            Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
-                Err(other)
-            }
-            Err(_) => Err(error),
-        }
+        self.nodes()?.report(reports, left).await
     }
 
     /// Keeps the members' URLs, if the cluster named any.

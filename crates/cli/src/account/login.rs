@@ -3,14 +3,14 @@
 use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
-use quartermaster_client::types::{Identity, Page, Token};
-use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Proxy, Request, Secret};
+use quartermaster_client::types::{Cluster, Identity, Page, Token};
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Discovery, Proxy, Request, Secret};
 use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
 use super::token;
 use crate::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};
-use crate::print::{Field, Kind};
+use crate::print::{Field, Kind, plain};
 use crate::{Context, Failure, new_credential, now};
 
 /// The label of a login's token, unless `--label` gives another.
@@ -18,10 +18,12 @@ const LABEL: &str = "login";
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster login --addr https://n1:8089,https://n2:8089 --ca ca.pem --user admin
+  quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
   quartermaster login --addr https://n1:8089 --ca ca.pem --token-file console.token
   quartermaster context use test
+
+One address is enough: later commands fail over to the cluster's other members.
 
 The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
 not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
@@ -88,13 +90,19 @@ impl Login {
         }
         // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
         // because a user who only takes seats may not read the cluster.
-        let cluster = client.cluster().await.ok().map(|cluster| cluster.name);
+        let cluster = client.cluster().await.ok();
+        if let Some(discovery) = options.members() {
+            complete_discovery(context, &client, discovery, cluster.as_ref());
+        }
+        let cluster = cluster.map(|cluster| cluster.name);
         let login = Stored {
             addr: client.nodes(),
             user: user.clone(),
             ca: context.client.ca_text()?,
             tls_server_name: context.client.tls_server_name().map(str::to_owned),
             proxy: context.client.proxy_url().map(str::to_owned),
+            discovery: context.client.discovery_setting(),
+            members: options.members().and_then(Discovery::members),
             ..Stored::default()
         };
 
@@ -146,6 +154,25 @@ impl Login {
     }
 }
 
+/// Learns the members from a node that is too old to name them in a header, and warns of those that cannot be used.
+fn complete_discovery(context: &Context, client: &Client, discovery: &Discovery, cluster: Option<&Cluster>) {
+    if let Some(cluster) = cluster
+        && discovery.members().is_none()
+    {
+        let nodes: Vec<String> = cluster.members.iter().map(|member| member.api.clone()).collect();
+        client.learn_members(&cluster.cluster_id, &nodes);
+    }
+
+    let untrusted = discovery.untrusted();
+    if !untrusted.is_empty() {
+        context.out.say(&format!(
+            "warning: there is no failover to {}, because a discovered node only gets your token if the CA in --ca has \
+             signed its certificate; sign in with --ca FILE, or list the nodes in --addr",
+            plain(&untrusted.join(", "))
+        ));
+    }
+}
+
 /// Returns the token that the client uses, if it is a restricted one.
 async fn own_restricted_token(client: &Client, identity: &Identity) -> Result<Option<Token>, ClientError> {
     let Some(id) = identity.token_id else { return Ok(None) };
@@ -178,15 +205,17 @@ fn store(
     let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
     let cluster = cluster.unwrap_or_else(|| host.clone());
     Contexts::change(|contexts| {
-        let (asked, known) = (context.client.context_name(), contexts.name_for(&login.addr).map(String::as_str));
+        let asked = context.client.context_name();
+        let known = contexts.name_for(&login.addr).filter(|name| contexts.by_name[*name].was_given_all(&login.addr));
         let is_same_cluster = |other: &Stored| login.ca.is_some() && other.ca == login.ca;
-        let name = match asked.or(known) {
+        let name = match asked.or(known.map(String::as_str)) {
             Some(name) => name.to_owned(),
             None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
             None => format!("{cluster}@{host}"),
         };
         // Signing in at one of a context's nodes keeps the addresses of the others.
-        let before = contexts.by_name.get(&name).filter(|before| before.has_all(&login.addr) && before.ca == login.ca);
+        let before =
+            contexts.by_name.get(&name).filter(|before| before.was_given_all(&login.addr) && before.ca == login.ca);
         if let Some(before) = before {
             login.addr.clone_from(&before.addr);
         }
@@ -215,7 +244,8 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 /// own addresses, which may be those of another cluster.
 async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     const SEE: &str = "see quartermaster token list";
-    let Some(Stored { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, .. }) = replaced
+    let Some(Stored { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, members, .. }) =
+        replaced
     else {
         return;
     };
@@ -234,7 +264,7 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     };
     let connect =
         || Client::with_server_name(config, proxy.as_deref().map(Proxy::new).transpose()?, tls_server_name.as_deref());
-    match async { revoke_own(&connect()?).await }.await {
+    match async { revoke_own(&connect()?.with_discovery(Discovery::new(members))).await }.await {
         Ok(()) => context.out.say("the previous token was revoked"),
         Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),
     }
@@ -325,8 +355,9 @@ fn list(context: &Context) -> Result<(), Failure> {
     let out = context.out.if_empty("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
     let row = |(name, stored): (&String, &Stored)| {
         let Stored { addr, user, expires, .. } = stored;
+        let members = stored.members.as_ref().map(|members| &members.nodes);
         let current = contexts.in_effect() == Some(name);
-        json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr })
+        json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr, "members": members })
     };
     out.list(&json!({ "items": contexts.by_name.iter().map(row).collect::<Vec<Value>>() }), &COLUMNS)?;
     if let Some(name) = contexts.current.clone().or_else(|| variable(CONTEXT_VARIABLE)) {

@@ -37,6 +37,7 @@ impl Job {
             return;
         }
         assert!(self.enforced_types().next().is_some(), "a job that needs no lease was stopped");
+        assert!(self.facts.was_cut_off || self.facts.last_frozen.is_some(), "a job was stopped although a node serves");
 
         let has_run_out = |seat_type: &&str| {
             now + NOTICE + REQUEST_TIMEOUT + MARGIN >= self.facts.renewed[*seat_type] + LEASE + self.plan.grace
@@ -63,7 +64,8 @@ impl Job {
     /// Checks that there is a reason to give up before the program has started.
     pub(crate) fn check_failure(&self, error: &RunError, now: u64) {
         let has_timed_out = now + MARGIN >= self.plan.submitted + self.plan.wait.unwrap_or(0);
-        let was_rejected_first = !self.facts.has_met_node || self.facts.early_rejections >= self.plan.addresses;
+        let was_rejected_first =
+            !self.facts.has_met_node || self.facts.early_rejections >= self.plan.entrance.addresses();
         let has_wrong_address = was_rejected_first && error.failure.message.contains("not from a node");
         let was_told = self.supervisor.cancel.is_cancelled() || self.facts.was_released;
         assert!(has_timed_out || has_wrong_address || was_told, "a waiting job has failed: {}", error.failure.message);

@@ -39,6 +39,8 @@ pub(crate) struct Facts {
     /// For each type, the last time that its lease was certainly renewed.
     pub(crate) renewed: BTreeMap<Name, u64>,
     pub(crate) last_frozen: Option<u64>,
+    /// True if there was a time at which no node was certain to be within its reach.
+    pub(crate) was_cut_off: bool,
     pub(crate) has_met_node: bool,
     /// The number of requests that a proxy has rejected before that.
     pub(crate) early_rejections: usize,

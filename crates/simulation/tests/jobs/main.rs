@@ -3,6 +3,7 @@
 //! Each seed gives a [`plan`] of jobs and faults. The [`site`] carries it out second by second, with the real decisions of
 //! `seat run`, the real client and the real API at their default settings, and checks the [`invariants`].
 
+mod discovery;
 mod host;
 mod invariants;
 mod job;

@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 use quartermaster_cli::job_seats::OnLoss;
-use quartermaster_simulation::Fault;
+use quartermaster_simulation::{ADDRESSES, Fault};
 
 /// The type that is bound to the FlexNet server. The others are licensed.
 pub(crate) const BOUND: &str = "base";
@@ -19,14 +19,28 @@ pub(crate) struct JobPlan {
     pub(crate) wait: Option<u64>,
     pub(crate) grace: u64,
     pub(crate) on_loss: Option<OnLoss>,
-    /// The number of addresses that it knows.
-    pub(crate) addresses: usize,
+    pub(crate) entrance: Entrance,
     /// The time until the program checks out from the server.
     pub(crate) preparation: u64,
     pub(crate) duration: u64,
     /// True for a script that exits with 0 whatever its program does.
     pub(crate) hides_exit_code: bool,
     pub(crate) ignores_sigterm: bool,
+}
+
+/// The addresses that a job is given.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Entrance {
+    LoadBalancer,
+    /// The job has to discover the other nodes.
+    OneNode,
+    AllNodes,
+}
+
+impl Entrance {
+    pub(crate) fn addresses(self) -> usize {
+        if self == Entrance::AllNodes { ADDRESSES.len() } else { 1 }
+    }
 }
 
 /// The ways in which all processes of a job stand still.
@@ -112,7 +126,7 @@ impl JobPlan {
             wait: if random.u8(..4) == 0 { pick(random, &[None, Some(300)]) } else { Some(LONG_WAIT) },
             grace: if random.u8(..10) == 0 { 600 } else { 0 },
             on_loss: if random.u8(..5) == 0 { Some(pick(random, &[OnLoss::Stop, OnLoss::Continue])) } else { None },
-            addresses: pick(random, &[1, 1, 3]),
+            entrance: pick(random, &[Entrance::LoadBalancer, Entrance::OneNode, Entrance::AllNodes]),
             preparation,
             duration: preparation + random.u64(longest * 2 / 3..longest),
             hides_exit_code: random.bool(),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use quartermaster_client::{Credential, Secret};
+use quartermaster_client::{Credential, Discovery, Secret};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
@@ -20,7 +20,7 @@ use tokio::runtime::Runtime;
 use crate::host::{Host, paused_runtime};
 use crate::invariants::{Reading, check_count};
 use crate::job::{Claim, Job};
-use crate::plan::{BOUND, Incident, LICENSED, LONG_WAIT, Plan};
+use crate::plan::{BOUND, Entrance, Incident, LICENSED, LONG_WAIT, Plan};
 use crate::server::{Program, Server, survey};
 
 const USER: &str = "batch";
@@ -59,8 +59,10 @@ impl Drop for Site {
 impl Site {
     pub(crate) fn new(seed: u64) -> Site {
         let mut random = fastrand::Rng::with_seed(seed);
-        let plan = Plan::new(&mut random);
+        Site::with_plan(seed, Plan::new(&mut random), &mut random)
+    }
 
+    pub(crate) fn with_plan(seed: u64, plan: Plan, random: &mut fastrand::Rng) -> Site {
         let cluster = Cluster::new(NEWEST_RULES);
         cluster.create_user(USER, "seat_holder");
         for name in LICENSED {
@@ -74,7 +76,13 @@ impl Site {
         for (number, job) in (0..).zip(&plan.jobs) {
             let path = Path::new(&cluster, random.u64(..));
             path.set_fault_percent(plan.fault_percent);
-            jobs.push(Job::new(number, job.clone(), path));
+            if job.entrance != Entrance::LoadBalancer {
+                path.announce_addresses();
+            }
+
+            let mut job = Job::new(number, job.clone(), path);
+            job.facts.was_cut_off = plan.fault_percent > 0;
+            jobs.push(job);
         }
 
         Site {
@@ -137,14 +145,18 @@ impl Site {
         } else {
             self.cluster.start();
         }
-        for (index, job) in self.jobs.iter().enumerate() {
+        for (index, job) in self.jobs.iter_mut().enumerate() {
             let faults = self.incidents.iter().find_map(|incident| match *incident {
                 Incident::Path { job, fault, is_total } if job.is_none_or(|job| job == index) => {
                     Some(if is_total { [Some(fault); 3] } else { [Some(fault), None, None] })
                 }
                 _ => None,
             });
-            job.path.set_lasting_faults(faults.unwrap_or_default());
+            let faults = faults.unwrap_or_default();
+            job.path.set_lasting_faults(faults);
+
+            let within_reach = if job.plan.entrance == Entrance::LoadBalancer { &faults[..1] } else { &faults[..] };
+            job.facts.was_cut_off |= !self.cluster.is_up() || within_reach.iter().all(Option::is_some);
         }
 
         self.read_journal();
@@ -203,7 +215,7 @@ impl Site {
         let read = move || file.lock().expect("no panic").1.clone();
 
         let job = &mut self.jobs[index];
-        let client = job.path.client(job.plan.addresses, &read());
+        let client = job.path.client(job.plan.entrance.addresses(), &read()).with_discovery(Discovery::default());
         let client = client.with_credential_source(move || Some(Credential::Bearer(Secret::new(&read()))));
         job.host = Some(Host::new(client, &job.program.host(), &job.plan, job.supervisor.clone()));
     }

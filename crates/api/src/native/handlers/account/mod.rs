@@ -24,7 +24,6 @@ use quartermaster_presentation::convert::name_list;
 use quartermaster_replica::Consistency;
 
 use super::list::{self, Rows};
-use super::usage::with_cluster;
 use super::{Call, Result, bad_body, done, missing};
 use crate::condition::etag;
 use crate::login;
@@ -146,7 +145,7 @@ pub(in crate::native) fn who_am_i(call: &Call) -> Result {
     let (credential, token_id) = credential(&caller.actor.credential);
     let roles =
         call.view().state.accounts.users.get(&caller.actor.user).map(|user| name_list(&user.roles)).unwrap_or_default();
-    let response = Response::ok(&schema::Identity {
+    Ok(Response::ok(&schema::Identity {
         username: caller.actor.user.to_string(),
         credential,
         token_id,
@@ -159,8 +158,7 @@ pub(in crate::native) fn who_am_i(call: &Call) -> Result {
         pools: owner::owned_by(&call.view().state, &caller.actor.user).map(ToString::to_string).collect(),
         provider: call.view().state.accounts.oidc.person(&caller.actor.user).map(|person| person.provider.to_string()),
         notices: login_notices(&call.view().state),
-    });
-    Ok(with_cluster(response, &call.head, &call.view().state))
+    }))
 }
 
 pub(in crate::native) fn user(state: &State, name: &str, user: &User) -> schema::User {

@@ -27,7 +27,6 @@ use crate::auth::token;
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::journal::audit::failed;
 use crate::native::handlers::list::Rows;
-use crate::native::handlers::usage::with_cluster;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
 use crate::native::schema::SeatState;
@@ -350,7 +349,7 @@ pub(in crate::native) async fn heartbeat(call: &mut Call) -> Result {
 
     let reply = call.submit(Command::Seat(SeatCommand::Heartbeat { id }), &body).await?;
     let view = wait::wait(call, reply.view, id, wait).await?;
-    Ok(with_cluster(Response::ok(&find_seat(&view.state, id)?), &call.head, &view.state))
+    Ok(Response::ok(&find_seat(&view.state, id)?))
 }
 
 pub(in crate::native) async fn claim(call: &mut Call) -> Result {

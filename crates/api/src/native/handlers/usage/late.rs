@@ -13,7 +13,8 @@ use quartermaster_presentation::health::{Advice as _, item};
 use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
 
-use super::{NODES, next_report, node_urls, record_metrics, result, translate, with_agent_headers};
+use super::{next_report, record_metrics, result, translate, with_agent_headers};
+use crate::discovery::{NODES, node_urls};
 use crate::native::handlers::accounting::period::day_of;
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema;

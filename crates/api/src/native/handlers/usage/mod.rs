@@ -18,34 +18,23 @@ use quartermaster_core::domain::slave::{
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::batch::ReportBatch;
 use quartermaster_core::domain::usage::report::CountedReport;
-use quartermaster_replica::{Consistency, MemberStatus};
+use quartermaster_replica::Consistency;
 
 use super::{Call, Result, bad_body};
+use crate::discovery::{CLUSTER, NODES, node_urls};
 use crate::native::fast_json::{read, write};
 use crate::native::schema;
 use crate::native::schema::moment;
 use crate::native::views::pool::pool_name;
 use crate::native::views::usage::report_status;
-use crate::request::Head;
 use crate::request_metrics::RequestMetrics;
 use crate::response::Response;
 use crate::shedding;
 
-/// A client sends this header to request the members' URLs. The response returns them in a header of the same name, and
-/// also includes the headers below.
-const NODES: &str = "quartermaster-nodes";
-/// The cluster's id.
-const CLUSTER: &str = "quartermaster-cluster";
 /// The ids of the clusters that this one was restored from, newest first.
 const RESTORED_FROM: &str = "quartermaster-restored-from";
 /// The last record that every retained backup contains.
 const BACKUP: &str = "quartermaster-backup";
-
-/// Adds the cluster id if the client requested it. A seat holder uses it to detect a restore, after which seat ids are
-/// reused.
-pub(super) fn with_cluster(response: Response, head: &Head, state: &State) -> Response {
-    if head.header(NODES).is_some() { response.with(CLUSTER, &state.cluster_id) } else { response }
-}
 
 /// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
@@ -100,13 +89,6 @@ async fn with_agent_headers(call: &mut Call, response: Response, nodes: &str, co
         response = response.with(BACKUP, &seq.to_string());
     }
     Ok(response)
-}
-
-/// Returns the members' URLs, separated by spaces.
-fn node_urls(members: &[MemberStatus]) -> String {
-    let urls: Vec<&str> =
-        members.iter().map(|member| member.member.api.as_str()).filter(|url| url.is_ascii()).collect();
-    urls.join(" ")
 }
 
 /// Returns true if this content type has one JSON value per line.

@@ -1,0 +1,85 @@
+//! The agent's use of the members. Unlike [`Client::with_discovery`], it follows them into a restored cluster and past a
+//! load balancer, because reports must arrive even if nobody updates the agent's configuration. This module is not part of
+//! the crate's stable API.
+
+use std::sync::Arc;
+
+use crate::{BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request, short_id};
+
+/// The configured nodes, and the other members to try after them.
+#[derive(Debug)]
+pub struct Fallback {
+    configured: Client,
+    others: Option<Client>,
+}
+
+impl Fallback {
+    /// The configured nodes only get time for slow connections if there are no other members, or if the last request
+    /// `has_failed` in spite of them.
+    #[must_use]
+    pub fn new(client: &Client, members: &[String], has_failed: bool) -> Fallback {
+        let others = client.with_other_nodes(members);
+        let configured = if others.is_some() && !has_failed { client.failing_fast() } else { client.clone() };
+        Fallback { configured, others }
+    }
+
+    /// Sends a write, with the same idempotency key to all nodes.
+    pub async fn write(&self, request: Request) -> Result<(), ClientError> {
+        let request = request.key(short_id::random());
+        let result = match (self.configured.send(request.clone()).await, &self.others) {
+            (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.send(request).await.or(Err(error)),
+            (result, _) => result,
+        };
+        result.map(drop)
+    }
+
+    /// Sends a request that is safe to repeat.
+    pub async fn ask<T>(&self, request: impl AsyncFn(Client) -> Result<T, ClientError>) -> Result<T, ClientError> {
+        match (Box::pin(request(self.configured.clone())).await, &self.others) {
+            (Err(error), Some(others)) if may_succeed_elsewhere(&error) => Box::pin(request(others.clone())).await,
+            (result, _) => result,
+        }
+    }
+
+    /// Sends reports. Nodes of the clusters in `left` are passed over.
+    pub async fn report(&self, reports: Reports<'_>, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
+        let error = match reports.deliver(&self.configured, left).await {
+            Err(error) if may_succeed_elsewhere(&error) => error,
+            result => return result,
+        };
+        let Some(others) = &self.others else { return Err(error) };
+
+        tracing::debug!(%error, nodes = ?others.nodes(), "no configured node is available; trying the other known members");
+        match reports.deliver(others, left).await {
+            Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
+            // Report the configured nodes' error, unless the other one is more informative.
+            Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
+                Err(other)
+            }
+            Err(_) => Err(error),
+        }
+    }
+}
+
+/// The reports of a request.
+#[derive(Debug, Clone, Copy)]
+pub enum Reports<'a> {
+    /// Reports of days that still accept usage.
+    Ordinary(&'a [Report]),
+    /// Reports of days that are final.
+    Backlog(&'a [BacklogReport]),
+}
+
+impl Reports<'_> {
+    async fn deliver(self, client: &Client, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
+        match self {
+            Reports::Ordinary(reports) => client.deliver_reports(reports, left).await,
+            Reports::Backlog(reports) => client.deliver_backlog(reports, left).await,
+        }
+    }
+}
+
+/// Returns true unless a node has refused the request, or it cannot be sent at all.
+fn may_succeed_elsewhere(error: &ClientError) -> bool {
+    error.node_status().is_none() && !matches!(error, ClientError::Config(_))
+}

@@ -1,0 +1,143 @@
+//! Finds the members that can take over one request.
+//!
+//! A firewall may hide the members, and their addresses may belong to another cluster by now. Each member is therefore
+//! first asked for its cluster id. These probes run in the background, so that they take no time from the configured nodes.
+
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::Discovery;
+use crate::environment::Failure;
+use crate::{ATTEMPT_TIMEOUT, AnsweringCluster, Attempt, CONNECT_TIMEOUT, Client, Credential, Request, display_url};
+
+/// Maximum time that a request waits for a member to pass its probe. It does not count against the request's timeout.
+const MAX_PROBE_WAIT: Duration = Duration::from_secs(1);
+/// How long the members come first after the configured nodes have failed. Otherwise, a node that hangs would delay every
+/// request, and leave the outcome of every refused write unknown.
+const FAILOVER_TIME: Duration = Duration::from_secs(60);
+
+/// The state of the members during one request. Each member is a client with a single node.
+#[derive(Default)]
+pub(crate) struct MemberSearch {
+    discovery: Option<Discovery>,
+    cluster_id: String,
+    /// The members that need a probe.
+    unconfirmed: Vec<Client>,
+    probes: JoinSet<(Client, Result<(), String>)>,
+    confirmed: Vec<Client>,
+    /// The last failed probe of each member.
+    failures: Vec<Attempt>,
+    has_waited: bool,
+}
+
+impl MemberSearch {
+    pub(crate) fn new(client: &Client, request: &Request) -> MemberSearch {
+        // Health checks and metrics describe the node that responds.
+        let discovery = client.inner.discovery.clone().filter(|_| request.is_native());
+        let Some(members) = discovery.as_ref().and_then(Discovery::members) else { return MemberSearch::default() };
+
+        let unconfirmed = client.other_nodes(&members.nodes).into_iter().map(|node| client.with_nodes(vec![node]));
+        MemberSearch {
+            discovery,
+            cluster_id: members.cluster_id,
+            unconfirmed: unconfirmed.collect(),
+            ..MemberSearch::default()
+        }
+    }
+
+    /// Probes the members and returns true, if the configured nodes have failed recently.
+    pub(crate) async fn probe_if_failing_over(&mut self) -> bool {
+        let failed_at = self.discovery.as_ref().and_then(|discovery| discovery.lock().failed_at);
+        let is_failing_over = failed_at.is_some_and(|at| at.elapsed() < FAILOVER_TIME);
+        if is_failing_over {
+            self.probe().await;
+        }
+        is_failing_over
+    }
+
+    /// Records whether the configured nodes have decided a request.
+    pub(crate) fn note_configured(&self, has_decided: bool) {
+        if let Some(discovery) = &self.discovery {
+            discovery.lock().failed_at = (!has_decided).then(Instant::now);
+        }
+    }
+
+    /// Probes the unconfirmed members. The first call waits for one to pass. Returns the time that it has waited.
+    pub(crate) async fn probe(&mut self) -> Duration {
+        for member in self.unconfirmed.drain(..) {
+            let cluster_id = self.cluster_id.clone();
+            self.probes.spawn(async move {
+                let result = check_cluster(&member, &cluster_id).await;
+                (member, result)
+            });
+        }
+        if self.probes.is_empty() || std::mem::replace(&mut self.has_waited, true) {
+            return Duration::ZERO;
+        }
+
+        let started = Instant::now();
+        let first_to_pass = async {
+            while self.confirmed.is_empty()
+                && let Some(Ok((member, result))) = self.probes.join_next().await
+            {
+                self.record(member, result);
+            }
+        };
+        let _timed_out = timeout(MAX_PROBE_WAIT, first_to_pass).await;
+        started.elapsed()
+    }
+
+    /// Returns the confirmed member at this position, without waiting for any probe.
+    pub(crate) fn confirmed(&mut self, position: usize) -> Option<Client> {
+        while let Some(Ok((member, result))) = self.probes.try_join_next() {
+            self.record(member, result);
+        }
+        self.confirmed.get(position).cloned()
+    }
+
+    /// Requires another probe of the confirmed member at this position, because it has stopped responding.
+    pub(crate) fn doubt(&mut self, position: usize) {
+        self.unconfirmed.push(self.confirmed.remove(position));
+    }
+
+    pub(crate) fn into_failures(mut self) -> Vec<Attempt> {
+        self.failures.sort_by(|one, other| one.node.cmp(&other.node));
+        self.failures
+    }
+
+    fn record(&mut self, member: Client, result: Result<(), String>) {
+        let node = display_url(&member.inner.nodes[0]);
+        self.failures.retain(|failure| failure.node != node);
+        match result {
+            Ok(()) => self.confirmed.push(member),
+            Err(why) => {
+                self.failures.push(Attempt { node, why });
+                self.unconfirmed.push(member);
+            }
+        }
+    }
+}
+
+/// Checks that a member responds, and belongs to this cluster.
+async fn check_cluster(member: &Client, cluster_id: &str) -> Result<(), String> {
+    // Nodes older than 0.7 only tell their id to those who sign in. A password is left out all the same, because probes
+    // with a wrong one would lock its user out.
+    let member = match member.inner.credential {
+        Credential::Basic { .. } => member.with_credential(Credential::None),
+        Credential::None | Credential::Bearer(_) => member.clone(),
+    };
+
+    // A stale read works without a leader.
+    let mut request = Request::whoami().query("consistency", "stale");
+    request.asks_for_nodes = true;
+    let until = || Instant::now() + ATTEMPT_TIMEOUT;
+    let response = member.resolve_and_try(0, &request, CONNECT_TIMEOUT, until).await.map_err(Failure::into_message)?;
+
+    match AnsweringCluster::read(&response.headers) {
+        Some(cluster) if cluster.id == cluster_id => Ok(()),
+        Some(_) => Err("it belongs to another cluster".to_owned()),
+        None => Err(format!("it did not name its cluster (HTTP status {})", response.status)),
+    }
+}
