@@ -1,16 +1,13 @@
 //! Reads the log: new entries from the cache, older ones from the database.
 
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::{io, vec};
 
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::OptionalSend;
-use openraft::alias::LeaderIdOf;
-use openraft::errors::LeaderChanged;
-use openraft::storage::{LeaderBoundedStreamError, RaftLogReader};
+use openraft::storage::RaftLogReader;
 
 use super::state::{SharedLog, gap, next_index};
 use super::{Entry, Vote};
@@ -20,8 +17,6 @@ use crate::types::TypeConfig;
 /// Maximum size of a bounded read, and thus of one frame sent to a peer, unless the first entry alone is larger. The
 /// limit is small because several frames are discarded while a leader probes for the end of a follower's log.
 const MAX_READ_BYTES: usize = 256 << 10;
-
-type LeaderId = LeaderIdOf<TypeConfig>;
 
 /// A reader of the log. Each replication stream has its own.
 #[derive(Clone)]
@@ -48,7 +43,7 @@ impl LogReader {
         let view = self.shared.view();
         let start = start.max(view.first);
         let end = end.min(next_index(view.last));
-        let cached = view.cache.read(start, end, MAX_READ_BYTES);
+        let cached = view.cache.read(start, end, if all { usize::MAX } else { MAX_READ_BYTES });
 
         let is_complete = cached.len() as u64 == end.saturating_sub(start);
         (is_complete || (!all && !cached.is_empty())).then_some(cached)
@@ -105,36 +100,9 @@ impl LogReader {
         let entries = rows.iter().map(|(index, bytes)| self.shared.decode_entry(*index, bytes));
         Ok(entries.collect::<Result<_, _>>()?)
     }
-
-    fn walk<RB: RangeBounds<u64>>(&self, range: &RB, leader: Option<LeaderId>) -> Walk {
-        let (start, end) = bounds(range);
-        let end = end.min(next_index(self.shared.view().last));
-        Walk { reader: self.clone(), leader, begun: false, next: start, end, chunk: Vec::new().into_iter() }
-    }
 }
 
 impl RaftLogReader<TypeConfig> for LogReader {
-    async fn leader_bounded_stream<RB>(
-        &mut self,
-        leader: LeaderId,
-        range: RB,
-    ) -> impl Stream<Item = Result<Entry, LeaderBoundedStreamError<TypeConfig>>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        self.walk(&range, Some(leader)).into_stream()
-    }
-
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        self.walk(&range, None).into_stream().map_err(|error| match error {
-            LeaderBoundedStreamError::IoError(error) => error,
-            LeaderBoundedStreamError::LeaderChanged(error) => io::Error::other(error.to_string()),
-        })
-    }
-
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -149,71 +117,6 @@ impl RaftLogReader<TypeConfig> for LogReader {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.fetch(start, end, false).await
-    }
-}
-
-/// A walk over entries, which are read in chunks. It ends after the first error.
-struct Walk {
-    reader: LogReader,
-    /// If set, iteration stops once this node's vote changes to another leader, because the log may then change.
-    leader: Option<LeaderId>,
-    /// True once an entry has been returned. From then on, a missing entry is an error.
-    begun: bool,
-    next: u64,
-    end: u64,
-    chunk: vec::IntoIter<Entry>,
-}
-
-impl Walk {
-    fn check_leader(&self) -> Result<(), LeaderBoundedStreamError<TypeConfig>> {
-        let Some(leader) = self.leader else { return Ok(()) };
-        match self.reader.shared.view().vote {
-            Some(vote) if vote.leader_id == leader && vote.committed => Ok(()),
-            vote => Err(LeaderChanged::new(leader, vote).into()),
-        }
-    }
-
-    async fn read_chunk(&mut self) -> Result<(), LeaderBoundedStreamError<TypeConfig>> {
-        self.check_leader()?;
-        let chunk = self.reader.fetch(self.next, self.end, false).await?;
-        // Check again, because the vote may have changed during the read.
-        self.check_leader()?;
-        if self.begun && chunk.first().is_none_or(|first| first.log_id.index != self.next) {
-            return Err(io::Error::from(gap(&self.reader.shared.db, self.next)).into());
-        }
-        self.chunk = chunk.into_iter();
-        Ok(())
-    }
-
-    fn into_stream(self) -> impl Stream<Item = Result<Entry, LeaderBoundedStreamError<TypeConfig>>> + Send {
-        // The state machine polls the stream again after its end.
-        stream::unfold(self, |mut walk| async move {
-            let entry = walk.next_entry().await?;
-            Some((entry, walk))
-        })
-        .fuse()
-    }
-
-    async fn next_entry(&mut self) -> Option<Result<Entry, LeaderBoundedStreamError<TypeConfig>>> {
-        if self.chunk.len() == 0 {
-            if self.next >= self.end && (self.begun || self.leader.is_none()) {
-                return None;
-            }
-            if let Err(error) = self.read_chunk().await {
-                // End the walk, so that the next call does not repeat the failed read.
-                self.next = 0;
-                self.end = 0;
-                self.begun = true;
-                return Some(Err(error));
-            }
-        }
-        let entry = self.chunk.next();
-        self.begun = true;
-        match &entry {
-            Some(entry) => self.next = entry.log_id.index + 1,
-            None => self.end = self.next,
-        }
-        entry.map(Ok)
     }
 }
 

@@ -5,16 +5,12 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures_util::StreamExt;
-use openraft::storage::{LeaderBoundedStreamError, RaftLogReader, RaftLogStorage, RaftLogStorageExt};
-use openraft::vote::RaftLeaderId;
+use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use tokio::sync::oneshot::error::TryRecvError;
 
 use super::fixture::{Disk, append, append_each, append_unsynced, entry, id, ids, ids_of, purged, vote};
-use crate::log::{LogOptions, LogStore, Vote};
+use crate::log::{LogOptions, LogStore};
 use crate::store::StoreError;
-use crate::types::TypeConfig;
-
-type LeaderId = openraft::alias::LeaderIdOf<TypeConfig>;
 
 #[tokio::test]
 async fn appended_entries_are_readable_immediately_and_after_a_restart() {
@@ -280,22 +276,6 @@ async fn a_bounded_read_is_bounded_by_bytes_but_never_empty() {
         let all: Vec<_> = reader.entries_stream(first..).await.collect().await;
         assert_eq!(all.len(), 9);
     }
-}
-
-#[tokio::test]
-async fn a_leaders_stream_ends_when_the_vote_changes() {
-    let disk = Disk::new();
-    let mut store = disk.store();
-    let entries: Vec<_> = (0..6).map(|index| entry(1, index, 600_000)).collect();
-    store.blocking_append(entries).await.expect("entries are appended");
-    store.save_vote(&Vote::new_committed(1, 1)).await.expect("a vote is saved");
-    let mut reader = store.get_log_reader().await;
-    let mut stream = Box::pin(reader.leader_bounded_stream(LeaderId::new(1, 1), 0..6).await);
-    assert!(stream.next().await.is_some_and(|item| item.is_ok()));
-    store.save_vote(&vote(2)).await.expect("a vote is saved");
-    let rest: Vec<_> = stream.collect().await;
-    assert!(matches!(rest.last(), Some(Err(LeaderBoundedStreamError::LeaderChanged(_)))), "{rest:?}");
-    assert!(rest.len() < 5, "it did not read on under another vote");
 }
 
 #[tokio::test]
