@@ -32,7 +32,7 @@ PURE = ["--test", "rules", "--test", "in_memory"]
 LOG = ["--lib", "--", "log", "--skip", "partitions"]
 # The simulator's random scenarios alone, without the hand-written ones.
 SEEDS = ["--lib", "tests::partitions::seeds::no_seed"]
-SEED_COUNT = 48
+SEED_COUNT = 120
 
 MUTANTS = [
     Mutant(
@@ -417,6 +417,20 @@ MUTANTS = [
         "crates/replica/src/apply/flusher.rs",
         "Some(self.shared.journal.write_tail()?);\n        self.flush()",
         "Some(self.shared.journal.position());\n        self.flush()",
+        [SEEDS],
+    ),
+    Mutant(
+        "a peer's old address is dropped as soon as a new one is announced",
+        "crates/replica/src/peers/addresses.rs",
+        "once(&self.announced).chain(earlier)",
+        "once(&self.announced).chain(earlier.take(0))",
+        [SEEDS],
+    ),
+    Mutant(
+        "an unreachable leader gives up for a successor that cannot win",
+        "crates/replica/src/node/background.rs",
+        "successor::find(&shared, &raft, Reason::Unreachable).await",
+        "successor::choose_for_shutdown(&shared, &raft)",
         [SEEDS],
     ),
     Mutant(

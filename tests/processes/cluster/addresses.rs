@@ -1,9 +1,131 @@
 //! The procedures for giving nodes new addresses.
 
-use quartermaster_testkit::wait_for;
+use std::fs;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
+
+use quartermaster_testkit::{free_address, wait_for};
 use serde_json::json;
 
 use crate::harness::Cluster;
+use crate::harness::node::quartermaster;
+
+/// The default election timers, instead of the harness's long ones.
+const DEFAULT_TIMERS: [(&str, &str); 3] = [
+    ("QUARTERMASTER_HEARTBEAT_MS", "50"),
+    ("QUARTERMASTER_ELECTION_MIN_MS", "150"),
+    ("QUARTERMASTER_ELECTION_MAX_MS", "300"),
+];
+
+/// A client that reports one byte at a time, until this is dropped. None of its commands may fail.
+struct Reporter {
+    acknowledged: Arc<AtomicU64>,
+    thread: JoinHandle<u64>,
+}
+
+impl Reporter {
+    fn start(cluster: &Cluster, urls: &[String]) -> Reporter {
+        cluster.run("login --out token").succeeds();
+        let folder = cluster.path("");
+        let urls = urls.join(",");
+        let acknowledged = Arc::new(AtomicU64::new(0));
+        let progress = Arc::downgrade(&acknowledged);
+
+        let thread = thread::spawn(move || {
+            let mut count = 0;
+            while let Some(progress) = progress.upgrade() {
+                progress.store(count, Ordering::Relaxed);
+                count += 1;
+                quartermaster(&format!("usage report --slave web-1 --sequence {count} --bytes 1 --addr {urls}"))
+                    .args("--ca operator/ca.pem --token-file token")
+                    .current_dir(&folder)
+                    .env("HOME", folder.join("home"))
+                    .run()
+                    .succeeds();
+            }
+            count
+        });
+        Reporter { acknowledged, thread }
+    }
+
+    fn wait_for_progress(&self) {
+        let before = self.acknowledged.load(Ordering::Relaxed);
+        wait_for("writes go on", || {
+            assert!(!self.thread.is_finished(), "a report has failed");
+            let now = self.acknowledged.load(Ordering::Relaxed);
+            if now > before + 1 { Ok(()) } else { Err(format!("{now} reports were acknowledged")) }
+        });
+    }
+
+    /// Returns the number of bytes that were acknowledged.
+    fn finish(self) -> u64 {
+        drop(self.acknowledged);
+        self.thread.join().expect("every report succeeds")
+    }
+}
+
+/// Starts three voters with TLS on all ports, and with the default timers.
+fn three_encrypted_nodes() -> Cluster {
+    let mut cluster = Cluster::encrypted();
+    cluster.ca = Some(cluster.path("operator/ca.pem"));
+    let timers = || DEFAULT_TIMERS.map(|(name, value)| (name, value.to_owned()));
+    cluster.nodes[0].environment.extend(timers());
+    cluster.restart(0);
+
+    for id in 2..=3 {
+        let mut node = cluster.new_node(&format!("n{id}"));
+        node.id = id;
+        node.encrypted = true;
+        node.environment.extend(timers());
+        let ticket = cluster.path(&format!("n{id}.ticket"));
+        cluster.ticket(&ticket);
+        cluster.join_with(&ticket, &node).succeeds();
+
+        node.start();
+        node.wait_ready();
+        cluster.nodes.push(node);
+        cluster.promote(cluster.nodes.len() - 1);
+    }
+    cluster
+}
+
+#[test]
+fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
+    let mut cluster = three_encrypted_nodes();
+    let new_address = || SocketAddr::from(([127, 0, 0, 2], free_address().port()));
+    let targets = [(); 3].map(|()| (new_address(), new_address()));
+    let mut urls: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
+    urls.extend(targets.map(|(_, api)| format!("https://{api}")));
+    let reporter = Reporter::start(&cluster, &urls);
+
+    // All addresses are announced before any node moves, so each node restarts while others are still at their old ones.
+    for (node, (peer, api)) in cluster.nodes.iter().zip(targets) {
+        let id = node.id;
+        let renewal = format!("cluster cert --operator-dir operator --node {id} --out-dir certs-{id} --host 127.0.0.2");
+        cluster.anonymous(&renewal).run().succeeds();
+        for file in fs::read_dir(cluster.path(&format!("certs-{id}"))).expect("the certificates") {
+            let file = file.expect("a file");
+            fs::copy(file.path(), node.data.join("identity").join(file.file_name())).expect("a copy");
+        }
+
+        cluster.run(&format!("cluster update {id} --peer {peer} --api https://{api}")).succeeds();
+        reporter.wait_for_progress();
+    }
+    for (index, (peer, api)) in targets.into_iter().enumerate() {
+        cluster.nodes[index].peer = peer;
+        cluster.nodes[index].api = api;
+        cluster.restart(index);
+        reporter.wait_for_progress();
+    }
+
+    let acknowledged = reporter.finish();
+    for node in &cluster.nodes {
+        assert_eq!(cluster.run_at(node, "slave show web-1 -o json").json()["used_bytes"], acknowledged);
+    }
+    wait_for("a healthy status", || cluster.run("status").into_result());
+}
 
 #[test]
 fn nodes_get_new_addresses_one_by_one_and_all_at_once() {

@@ -15,7 +15,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::joint::{self, Members};
 use super::successor::{self, Reason};
@@ -175,10 +175,10 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
         return Err(refused(format!("node {node} is the only voter; promote another node first")));
     }
     if roles.voters.contains(&node) {
-        let synced = check_harmless(raft, None, &roles.voters, &rest).await?;
+        check_harmless(raft, None, &roles.voters, &rest).await?;
         if node == shared.node {
-            let next = successor::choose(shared, raft, Reason::Removed, &synced)
-                .ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
+            let next = wait_for_successor(shared, || successor::find(shared, raft, Reason::Removed)).await?;
+            let next = next.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
             return hand_over(shared, raft, next).await;
         }
         joint::change_voters(raft, &roles.members, rest).await?;
@@ -189,13 +189,13 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
 }
 
 /// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part. The
-/// only reliable test is to write a log entry. Returns the nodes that synced that entry.
+/// only reliable test is to write a log entry.
 async fn check_harmless(
     raft: &Raft,
     needed: Option<u64>,
     before: &BTreeSet<u64>,
     after: &BTreeSet<u64>,
-) -> Result<BTreeSet<u64>, Unavailable> {
+) -> Result<(), Unavailable> {
     let harm = |synced: &BTreeSet<u64>| {
         if let Some(node) = needed.filter(|node| !synced.contains(node)) {
             return Some(format!(
@@ -211,7 +211,7 @@ async fn check_harmless(
         })
     };
     let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
-    harm(&synced).map_or(Ok(synced), |why| Err(refused(why)))
+    harm(&synced).map_or(Ok(()), |why| Err(refused(why)))
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.
@@ -249,35 +249,50 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
         return Err(refused(format!("node {node} is down, or its disk is unresponsive")));
     }
     check_harmless(raft, Some(node), &voters, &voters).await?;
-    // A node that has just started may not have reached its peers yet, so give it time.
+
+    let can_win = || async { successor::reaches_majority(shared, node).await.then_some(node) };
+    match wait_for_successor(shared, can_win).await? {
+        Some(node) => hand_over(shared, raft, node).await,
+        None => Err(refused(format!("node {node} cannot reach a majority of the voters"))),
+    }
+}
+
+/// Repeats the search for a successor for a moment, because a node that has just started may not have reached its peers
+/// yet. Fails if this node is no longer the leader.
+async fn wait_for_successor<F: Future<Output = Option<u64>>>(
+    shared: &Shared,
+    find: impl Fn() -> F,
+) -> Result<Option<u64>, Unavailable> {
     let until = Instant::now() + MAX_STATUS_AGE;
-    while shared.peer_reports.current(node).is_cut_off(node, &voters) {
-        if Instant::now() >= until {
-            return Err(refused(format!("node {node} cannot reach a majority of the voters")));
+    loop {
+        let found = find().await;
+        if !shared.leads() {
+            return Err(Unavailable::NoLeader);
+        }
+        if found.is_some() || Instant::now() >= until {
+            return Ok(found);
         }
         sleep(RETRY_DELAY).await;
     }
-    hand_over(shared, raft, node).await
 }
 
-/// Transfers leadership to a voter. Always returns an error, so that the caller retries with the new leader.
+/// Transfers leadership to a voter. Always returns an error, so that the caller repeats the request and its checks
+/// with the next leader, which is this node again if the transfer has failed.
 async fn hand_over(shared: &Shared, raft: &Raft, node: u64) -> Result<(), Unavailable> {
     let mut leadership = shared.leadership.subscribe();
-    // openraft abandons a transfer if the successor is not up to date at that moment, so keep retrying.
-    loop {
+    let before = *leadership.borrow();
+    successor::transfer(shared, raft, node).await;
+
+    // openraft sends the request only once, and it is lost if the connection breaks.
+    let interval = Duration::from_millis(2 * shared.timing.election_max_ms);
+    while timeout(interval, leadership.wait_for(|now| *now != before)).await.is_err() {
         raft.trigger().transfer_leader(node).await.map_err(|_gone| Unavailable::NoLeader)?;
-        let within = Instant::now() + Duration::from_millis(2 * shared.timing.election_max_ms);
-        let moved =
-            timeout_at(within, leadership.wait_for(|lead| lead.leader.is_some_and(|now| now != shared.node))).await;
-        match moved.map(|moved| moved.map(|lead| lead.leader)) {
-            Ok(Ok(Some(_))) => return Err(Unavailable::Unknown),
-            Ok(Ok(None)) | Err(_) => {}
-            Ok(Err(_)) => return Err(Unavailable::NotServing("it is stopping".to_owned())),
-        }
     }
+    Err(Unavailable::Unknown)
 }
 
-/// Changes a member's addresses. Its peers use the new peer address for their next connection.
+/// Changes a member's addresses. This needs no check of the new peer address, because the other nodes also try the
+/// earlier one until the member has moved.
 async fn update(
     shared: &Arc<Shared>,
     raft: &Raft,

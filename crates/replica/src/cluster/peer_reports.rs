@@ -120,6 +120,12 @@ impl PeerReports {
         self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
     }
 
+    /// Returns true if a node's last report is no older than the longest interval between two polls.
+    #[must_use]
+    pub(crate) fn answered_last_poll(&self, node: u64) -> bool {
+        self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < UNREACHED_AFTER)
+    }
+
     /// Returns the nodes that have sent a report recently.
     #[must_use]
     pub(crate) fn live(&self) -> BTreeSet<u64> {

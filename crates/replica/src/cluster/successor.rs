@@ -1,12 +1,23 @@
 //! Chooses the voter to which a leader transfers leadership.
+//!
+//! A leader accepts no writes once it has begun a transfer. Unless it is stopping, it therefore only gives up for a
+//! voter that can win the election.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::Instant;
 
-use crate::node::shared::{Raft, Shared};
+use crate::ignore;
+use crate::node::health::commits;
+use crate::node::report;
+use crate::node::shared::{Leadership, Raft, Shared};
+use crate::types::NodeReport;
+
+/// Timeout for a successor's report. It allows for a new connection to a distant node.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reason why a leader gives up leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,22 +41,94 @@ struct Candidate {
     reaches_leader: bool,
 }
 
+/// A transfer by a leader that is not stopping.
+#[cfg(test)]
+#[derive(Debug)]
+pub(crate) struct Transfer {
+    pub at: Instant,
+    pub successor: u64,
+    pub voters: BTreeSet<u64>,
+}
+
+/// Returns the best successor that can win an election now, or `None` if there is none. This writes a log entry to find
+/// out which voters are up to date.
+pub(crate) async fn find(shared: &Shared, raft: &Raft, reason: Reason) -> Option<u64> {
+    // Write no probe if no voter would be suitable even with an up-to-date log.
+    let voters = voters(shared);
+    choose(shared, raft, reason, &voters)?;
+
+    // An election needs a majority of nodes with working disks.
+    let choose = |synced: &BTreeSet<u64>| {
+        let has_majority = voters.intersection(synced).count() * 2 > voters.len();
+        if !has_majority {
+            return None;
+        }
+        choose(shared, raft, reason, synced)
+    };
+    let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
+    reaches_majority(shared, successor).await.then_some(successor)
+}
+
+/// Returns the best successor for a leader that cannot wait for a log entry. Returns `None` on a follower.
+pub(crate) fn choose_for_shutdown(shared: &Shared, raft: &Raft) -> Option<u64> {
+    let applied = shared.published.newest().index();
+    choose(shared, raft, Reason::Stopping, &commits::synced(raft, applied)?)
+}
+
+/// Asks a voter whether it reaches a majority. Its last report may predate the loss of a node.
+pub(crate) async fn reaches_majority(shared: &Shared, node: u64) -> bool {
+    let report = shared.peers.report(node, Instant::now() + REPORT_TIMEOUT).await;
+    report.is_some_and(|report| !is_cut_off(shared, node, &report))
+}
+
+/// Begins a transfer. If the successor does not take over, the `election` module lets this node campaign again.
+pub(crate) async fn transfer(shared: &Shared, raft: &Raft, successor: u64) {
+    tracing::debug!(node = shared.node, successor, "transferring leadership");
+    #[cfg(test)]
+    if shared.leads() && shared.phase.borrow().runs() {
+        let transfer = Transfer { at: Instant::now(), successor, voters: voters(shared) };
+        crate::peers::client::lock(&shared.transfers).push(transfer);
+    }
+
+    let Leadership { leader, term } = *shared.leadership.borrow();
+    if leader == Some(shared.node) {
+        shared.succession.note_transfer(term);
+    }
+    // This only fails if openraft has stopped, which ends the node.
+    ignore(raft.trigger().transfer_leader(successor).await);
+}
+
 /// Returns the best successor, or `None` if no voter is suitable. `synced` has the members whose logs are up to date.
-pub(crate) fn choose(shared: &Shared, raft: &Raft, reason: Reason, synced: &BTreeSet<u64>) -> Option<u64> {
-    let voters: BTreeSet<u64> = shared.published.newest().membership.voter_ids().collect();
+fn choose(shared: &Shared, raft: &Raft, reason: Reason, synced: &BTreeSet<u64>) -> Option<u64> {
     let describe = |node: u64| {
         let report = shared.peer_reports.current(node);
         Candidate {
             node,
-            is_cut_off: report.is_cut_off(node, &voters),
+            is_cut_off: is_cut_off(shared, node, &report),
             is_lagging: !synced.contains(&node),
             has_damaged_files: !report.damaged_files.is_empty(),
             reaches_leader: shared.peer_reports.is_reached_by(node),
         }
     };
 
-    let live = voters.iter().copied().filter(|&node| node != shared.node && is_live(shared, raft, node));
+    let live = voters(shared).into_iter().filter(|&node| node != shared.node && is_live(shared, raft, node));
     best(shared.node, reason, live.map(describe))
+}
+
+fn voters(shared: &Shared) -> BTreeSet<u64> {
+    shared.published.newest().membership.voter_ids().collect()
+}
+
+/// Returns true if a node's report shows that it would get too few votes. A voter whose disk hangs cannot save a vote.
+fn is_cut_off(shared: &Shared, node: u64, report: &NodeReport) -> bool {
+    let hangs = |voter: u64| {
+        let report = if voter == shared.node { report::own(shared) } else { shared.peer_reports.current(voter) };
+        report.disk_hangs().is_some()
+    };
+
+    let voters = voters(shared);
+    let votes = voters.iter().filter(|&&voter| voter == node || (report.may_reach(voter) && !hangs(voter)));
+    votes.count() * 2 <= voters.len()
 }
 
 fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candidate>) -> Option<u64> {
@@ -59,8 +142,8 @@ fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candid
     let can_win = !best.is_cut_off && !best.is_lagging;
     let is_suitable = match reason {
         // This leader cannot go on serving, so even a doubtful transfer is worth trying.
-        Reason::Stopping | Reason::Unreachable => true,
-        Reason::Removed => can_win,
+        Reason::Stopping => true,
+        Reason::Unreachable | Reason::Removed => can_win,
         Reason::Faulty => can_win && !best.has_damaged_files,
     };
     is_suitable.then_some(best.node)
@@ -106,8 +189,8 @@ mod tests {
     fn a_leader_that_can_still_serve_demands_more_of_its_successor() {
         let [cut_off, lagging, _] = flawed();
         assert_eq!(REASONS.map(|reason| best(1, reason, flawed())), [Some(4), Some(4), Some(4), None]);
-        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off, lagging])), [Some(3), Some(3), None, None]);
-        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off])), [Some(2), Some(2), None, None]);
+        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off, lagging])), [Some(3), None, None, None]);
+        assert_eq!(REASONS.map(|reason| best(1, reason, [cut_off])), [Some(2), None, None, None]);
     }
 
     #[test]

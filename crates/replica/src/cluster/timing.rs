@@ -119,6 +119,7 @@ impl Timing {
             cluster_name: cluster.to_owned(),
             enable_tick: false,
             enable_elect: false,
+            enable_pre_vote: Some(true),
             heartbeat_interval: self.heartbeat_ms.max(HEARTBEAT_TIMEOUT_MS),
             election_timeout_min: vote_timeout_ms,
             election_timeout_max: vote_timeout_ms + 1,

@@ -10,7 +10,7 @@ use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::rules::Rules;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::health::commits;
+use super::health::succession::is_reached_by_majority;
 use super::shared::{Leadership, Raft, Shared};
 use super::{report, stats};
 use crate::cluster::clock::TimeStatus;
@@ -127,20 +127,14 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
     };
     ignore(timeout(HANDOVER_TIMEOUT, answered).await);
 
-    if let Some(successor) = choose_successor(shared, raft, Reason::Stopping) {
+    if let Some(successor) = successor::choose_for_shutdown(shared, raft) {
         // If the transfer takes too long, the other nodes elect a leader.
         let moved = async {
-            ignore(raft.trigger().transfer_leader(successor).await);
+            successor::transfer(shared, raft, successor).await;
             ignore(shared.leadership.subscribe().wait_for(|lead| lead.leader != Some(shared.node)).await);
         };
         ignore(timeout(HANDOVER_TIMEOUT + shared.network_delays().election(), moved).await);
     }
-}
-
-/// Chooses a successor without waiting for a new log entry. Returns `None` on a follower.
-fn choose_successor(shared: &Shared, raft: &Raft, reason: Reason) -> Option<u64> {
-    let applied = shared.published.newest().index();
-    successor::choose(shared, raft, reason, &commits::synced(raft, applied)?)
 }
 
 /// On the leader, proposes an empty batch whenever a deadline is due or the end of an outage must be recorded.
@@ -180,29 +174,33 @@ pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
 }
 
 /// Transfers leadership if this node can connect to a majority but a majority cannot connect to it. Its heartbeats
-/// still arrive, so no election would start, yet it would never receive forwarded requests.
+/// still arrive, so no election would start, yet it would never receive forwarded requests. If no other voter can win
+/// an election, this node stays the leader and serves its own clients.
 pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
+    let is_unreachable = || shared.leads() && election::has_lease(&shared, &raft) && !is_reached_by_majority(&shared);
     let mut since = Instant::now();
     loop {
         sleep(REACH_CHECK_INTERVAL).await;
-        if !shared.leads() || !election::has_lease(&shared, &raft) || is_reached_by_majority(&shared) {
+        if !is_unreachable() {
             since = Instant::now();
         }
         // After a partition, the others need time to connect again.
         if since.elapsed() < report::POLL_INTERVAL + shared.network_delays().election() {
             continue;
         }
+
         since = Instant::now();
-        if let Some(successor) = choose_successor(&shared, &raft, Reason::Unreachable) {
-            let address = &shared.member.peer;
+        if let Some(successor) = successor::find(&shared, &raft, Reason::Unreachable).await
+            && is_unreachable()
+        {
+            let address = announced_address(&shared);
             tracing::warn!(%address, successor, "other nodes cannot connect to this node's peer address; transferring leadership");
-            ignore(raft.trigger().transfer_leader(successor).await);
+            successor::transfer(&shared, &raft, successor).await;
         }
     }
 }
 
-fn is_reached_by_majority(shared: &Shared) -> bool {
-    let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let reaches = |node: u64| node == shared.node || shared.peer_reports.is_reached_by(node);
-    voters.iter().filter(|&&node| reaches(node)).count() * 2 > voters.len()
+/// Returns the address at which the other nodes expect this one.
+fn announced_address(shared: &Shared) -> String {
+    shared.published.newest().membership.get_node(&shared.node).unwrap_or(&shared.member).peer.clone()
 }

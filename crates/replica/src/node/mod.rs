@@ -5,6 +5,7 @@ pub(crate) mod counters;
 pub(crate) mod handle;
 pub(crate) mod health;
 pub mod in_memory;
+mod known_addresses;
 pub(crate) mod obstacles;
 pub mod offline;
 mod open;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quartermaster_core::domain::state::FIRST_RULES;
 use tokio::sync::watch;
 
+use super::known_addresses::{self, KnownAddresses};
 use super::obstacles::addresses;
 use super::shared::Dirs;
 use super::start::{Options, StartError};
@@ -31,6 +32,7 @@ pub(super) struct Opened {
     /// The first state of each day that still needs its checkpoint.
     pub day_starts: Vec<FrozenState>,
     pub first: Option<FirstCommand>,
+    pub known_addresses: KnownAddresses,
 }
 
 /// Opens the databases and replays the journal up to its last flushed position. This function blocks.
@@ -43,6 +45,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     }
     history::check_no_conflict(&dirs)?;
     addresses::recall_addresses(&options.dir);
+    let known_addresses = known_addresses::recall(&options.dir);
 
     remove_leftovers(&dirs)?;
     let ballast = Ballast::of(&dirs.root);
@@ -81,7 +84,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     rules.require(applied_state.ledger.state.rules);
     rules.store().map_err(StartError::other)?;
     let journal = Journal::new(db, position.clone(), rules);
-    Ok(Opened { log, journal, applied_state, position, replayed, day_starts, first })
+    Ok(Opened { log, journal, applied_state, position, replayed, day_starts, first, known_addresses })
 }
 
 /// Removes the temporary files of an earlier run. This comes first, because the disk may be full.

@@ -134,6 +134,7 @@ impl RequestHandler for PeerRequests {
         let shared = Arc::clone(&self.shared);
         let log = self.log.clone();
         let requests = requests.take_while(move |request| {
+            shared.succession.note_leader(request.vote.leader_id.term);
             let entries = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
             std::future::ready(history::accepts_entries(&shared, &log, &request.vote, entries))
         });
@@ -149,6 +150,7 @@ impl RequestHandler for PeerRequests {
     }
 
     async fn transfer_leader(&self, request: TransferRequest) -> Result<TransferResponse, Stopped> {
+        self.shared.succession.note_transfer(request.from_leader().leader_id.term);
         self.raft()?.handle_transfer_leader(request).await.map_err(|error| Stopped(error.to_string()))
     }
 

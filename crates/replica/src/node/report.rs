@@ -27,6 +27,8 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     let certificates = shared.certificates.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let mut reaches = shared.peer_reports.live();
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok());
+    let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
+    let just_lost = reaches.iter().copied().filter(|&node| !responds(node)).collect();
 
     NodeReport {
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
@@ -39,6 +41,7 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
         is_busy: shared.busy.get(),
         is_overloaded: shared.overload.is_current(),
         reaches: Some(reaches),
+        just_lost,
         lookups: addresses::problems(shared),
         snapshot_errors: shared.peers.snapshot_errors(),
         snapshot_transfer: shared.peers.incoming_snapshot().get(),

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::counters::Counters;
 use super::health::commits::Commits;
+use super::health::succession::Succession;
 use super::obstacles::busy::Busy;
 use super::obstacles::overload::Overload;
 use super::stats;
@@ -151,6 +152,8 @@ pub(crate) struct Shared {
     pub sync_times: Arc<SyncTimes>,
     /// Detects stalled commits.
     pub commits: Commits,
+    /// Detects that a change of leader leaves this node behind.
+    pub succession: Succession,
     /// Set while this node has a leader but cannot get writes committed.
     pub busy: Busy,
     /// The size of this node's file system, as it was last measured.
@@ -183,6 +186,9 @@ pub(crate) struct Shared {
     pub zone_cache: ZoneCache,
     /// The state of this node's certificates; see [`crate::Options`].
     pub certificates: Arc<Mutex<CertificateStatus>>,
+    /// The transfers of leadership that a simulation has yet to check.
+    #[cfg(test)]
+    pub transfers: Mutex<Vec<crate::cluster::successor::Transfer>>,
 }
 
 impl Shared {

@@ -15,13 +15,15 @@ use tokio::time::Instant;
 use super::counters::Counters;
 use super::health::commits::{self, Commits};
 use super::health::handover;
+use super::health::succession::Succession;
+use super::known_addresses::KnownAddresses;
 use super::obstacles::overload::Overload;
 use super::obstacles::{addresses, busy};
 use super::open::{Opened, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared};
 use super::tasks::supervise;
-use super::{background, purge, report};
+use super::{background, known_addresses, purge, report};
 use crate::apply::backup::Turns;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
 use crate::apply::maintenance::{self, Maintenance};
@@ -135,6 +137,11 @@ pub(crate) struct Running {
     tasks: tokio::task::JoinSet<()>,
 }
 
+/// A restore is pending as long as the records on disk still belong to the old cluster.
+fn is_restore_pending(first: Option<&FirstCommand>, stored_cluster: &str, options: &Options) -> bool {
+    first.is_some_and(FirstCommand::restores) && stored_cluster != options.cluster
+}
+
 /// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
 ///
 /// # Errors
@@ -147,11 +154,9 @@ pub(crate) async fn start(
 ) -> Result<Running, StartError> {
     let config = options.timing.config(&options.cluster)?;
     let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
-    let Opened { mut log, journal, applied_state, position, replayed, day_starts, first } = opened;
+    let Opened { mut log, journal, applied_state, position, replayed, day_starts, first, known_addresses } = opened;
     let handle = log.handle();
-    // A restore is pending as long as the records on disk still belong to the old cluster.
-    let restores = first.as_ref().is_some_and(FirstCommand::restores)
-        && applied_state.ledger.state.cluster_id.as_str() != options.cluster;
+    let restores = is_restore_pending(first.as_ref(), &applied_state.ledger.state.cluster_id, &options);
     if restores && handle.last().is_some() {
         bootstrap::make_only_member(&mut log, options.node, &options.member).await.map_err(StartError::other)?;
     }
@@ -175,7 +180,7 @@ pub(crate) async fn start(
         proposals,
         reads,
         followers: Followers::default(),
-        peers: peers(&options),
+        peers: peers(&options, known_addresses),
         peer_reports: PeerReports::default(),
         snapshots: Snapshots::default(),
         backups: Turns::default(),
@@ -184,6 +189,7 @@ pub(crate) async fn start(
         maintenance: Maintenance::default(),
         sync_times: handle.sync_times(),
         commits: Commits::default(),
+        succession: Succession::default(),
         busy: busy::Busy::default(),
         disk: Mutex::default(),
         has_backup_folder: options.has_backup_folder,
@@ -200,6 +206,8 @@ pub(crate) async fn start(
         raft: OnceLock::new(),
         zone_cache: ZoneCache::default(),
         certificates: Arc::clone(&options.certificates),
+        #[cfg(test)]
+        transfers: Mutex::default(),
     });
     if !restores {
         shared.members_changed(&position.membership);
@@ -217,9 +225,9 @@ pub(crate) async fn start(
     run(shared, raft, handle, server, first, (queue, readers), options.flush_policy)
 }
 
-fn peers(options: &Options) -> Peers {
+fn peers(options: &Options, known_addresses: KnownAddresses) -> Peers {
     let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
-    Peers::with_addresses(local, options.peer_address.clone())
+    Peers::with_addresses(local, options.peer_address.clone(), known_addresses)
 }
 
 /// Builds openraft, which applies the committed log entries after the loaded state.
@@ -296,6 +304,7 @@ fn run(
         ("history comparison", history::poll::run(node()).boxed()),
         ("busy check", busy::watch(node()).boxed()),
         ("name lookup", addresses::watch(node()).boxed()),
+        ("known addresses", known_addresses::watch(node()).boxed()),
         ("handover", handover::run(node(), raft.clone()).boxed()),
         // This is the only task that is meant to finish.
         ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
@@ -388,6 +397,9 @@ impl Running {
         let shared = self.shared;
         let log = self.log;
         let closed = host::spawn_blocking(move || {
+            if matches!(last, Order::Stop) {
+                known_addresses::save(&shared);
+            }
             log.shutdown();
             shared.flusher.end(last);
             shared.journal.close();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 
-use super::health::commits;
+use super::health::{commits, succession};
 use super::shared::Shared;
 use crate::log::LogHandle;
 use crate::peers::Traffic;
@@ -93,13 +93,14 @@ const CUT_OFF: Duration = Duration::from_secs(3);
 
 /// Returns how long the quorum has been lost, or `None` if there is a quorum. The quorum is lost if no majority
 /// confirms the leader or commits pending entries. Heartbeats do not count, because a leader also sends them without a
-/// majority.
+/// majority. It is lost at once if this node cannot follow a new leader.
 ///
 /// Readiness, status and metrics use this to tell whether this node accepts writes.
 /// [`super::background::confirm_leader`] requests the confirmations.
 #[must_use]
 pub(crate) fn quorum_lost(shared: &Shared) -> Option<Duration> {
-    Some(age(shared).max(commits::stalled(shared))).filter(|age| *age > CUT_OFF)
+    let age = age(shared).max(commits::stalled(shared));
+    (age > CUT_OFF || succession::is_left_behind(shared)).then_some(age)
 }
 
 /// Collects the current values.

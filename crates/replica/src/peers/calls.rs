@@ -2,6 +2,7 @@
 //! opened on demand and reopened after a failure. Pings detect a dead peer and measure the round-trip time.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -161,10 +162,12 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
         Ok(Link { reader, writer, messages }) => {
             lock(&pending).messages = messages;
             peer.set_messages(messages);
+            peer.is_connected.store(true, Ordering::Relaxed);
             let error = host::select! {
                 error = send_requests(&pending, &mut jobs, writer) => error,
                 error = read_responses(&peer, &pending, reader) => error,
             };
+            peer.is_connected.store(false, Ordering::Relaxed);
             if error != LinkError::Closed {
                 tracing::info!(node = peer.node, %error, "lost the RPC connection to a peer");
             }

@@ -8,9 +8,10 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
+use super::addresses::Addresses;
 use super::calls::{Job, as_reply};
 use super::compat;
-use super::connect::{CONNECT_TIMEOUT, connect};
+use super::connect::{CONNECT_TIMEOUT, connect_any};
 use super::framing::{Bytecount, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
 use super::messages::{Acknowledged, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody};
@@ -134,11 +135,14 @@ pub struct Peers {
 struct Inner {
     local: Local,
     /// Alternative peer addresses, by node id.
-    addresses: BTreeMap<u64, String>,
+    other_addresses: BTreeMap<u64, String>,
+    /// What [`Peers::known_addresses`] returned before this node started.
+    recalled: BTreeMap<u64, Vec<String>>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Changes whenever a heartbeat is due.
     heartbeats: watch::Sender<()>,
     snapshots_cancelled: Notify,
+    snapshots_needed: Notify,
     incoming_snapshot: SnapshotProgress,
     replication_panicked: Arc<Notify>,
     history: Arc<HistoryCheck>,
@@ -148,13 +152,15 @@ struct Inner {
 pub(crate) struct Peer {
     /// The peer's node id.
     pub(crate) node: u64,
-    member: Mutex<Member>,
-    /// An alternative address to try.
+    addresses: Mutex<Addresses>,
+    /// An alternative address from this node's settings.
     other_address: Option<String>,
     /// Tracks the entries that the peer has acknowledged.
     pub(super) rollback_guard: Mutex<RollbackGuard>,
     /// Sends to the task that owns the call connection, if there is one.
     pub(super) calls: Mutex<Option<mpsc::Sender<Job>>>,
+    /// True while the call connection is established.
+    pub(super) is_connected: AtomicBool,
     /// The error of the last snapshot transfer, until the peer accepts another one.
     pub(super) snapshot_error: Mutex<Option<String>>,
     /// The peer's liveness, as indicated by its incoming connections.
@@ -204,20 +210,27 @@ impl Peers {
     /// Creates a client without peers. Connections are opened on demand.
     #[must_use]
     pub fn new(local: Local) -> Self {
-        Self::with_addresses(local, BTreeMap::new())
+        Self::with_addresses(local, BTreeMap::new(), BTreeMap::new())
     }
 
-    /// Like [`Peers::new`], with alternative addresses for some peers. These are needed if so many nodes have changed
-    /// their addresses that the cluster cannot commit the new ones.
+    /// Like [`Peers::new`], with more addresses than those in the membership. `other_addresses` are needed if so many
+    /// nodes have moved that the cluster cannot commit their new addresses. `recalled` has the addresses that this node
+    /// knew before it started.
     #[must_use]
-    pub fn with_addresses(local: Local, addresses: BTreeMap<u64, String>) -> Self {
+    pub fn with_addresses(
+        local: Local,
+        other_addresses: BTreeMap<u64, String>,
+        recalled: BTreeMap<u64, Vec<String>>,
+    ) -> Self {
         Self {
             inner: Arc::new(Inner {
                 local,
-                addresses,
+                other_addresses,
+                recalled,
                 peers: Mutex::default(),
                 heartbeats: watch::Sender::new(()),
                 snapshots_cancelled: Notify::new(),
+                snapshots_needed: Notify::new(),
                 incoming_snapshot: SnapshotProgress::default(),
                 replication_panicked: Arc::default(),
                 history: Arc::default(),
@@ -330,10 +343,24 @@ impl Peers {
         lock(&self.inner.peers).values().map(|peer| (peer.node, peer.traffic())).collect()
     }
 
-    /// Returns every address at which a peer may be tried.
+    /// Returns the addresses on which this node depends. Those that were mistyped and corrected are not among them.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let of_peer = |peer: Arc<Peer>| [Some(lock(&peer.member).peer.clone()), peer.other_address.clone()];
-        self.all().into_iter().flat_map(of_peer).flatten().collect()
+        let of_peer = |peer: Arc<Peer>| {
+            let addresses = lock(&peer.addresses);
+            let own = [addresses.announced(), addresses.last_seen()].map(str::to_owned);
+            own.into_iter().chain(peer.other_address.clone())
+        };
+        self.all().into_iter().flat_map(of_peer).collect()
+    }
+
+    /// Returns the addresses of each peer that this node should still know after a restart.
+    pub(crate) fn known_addresses(&self) -> BTreeMap<u64, Vec<String>> {
+        lock(&self.inner.peers).values().map(|peer| (peer.node, lock(&peer.addresses).known().to_vec())).collect()
+    }
+
+    /// Returns true if this node has an established connection for calls to `node`.
+    pub(crate) fn is_connected(&self, node: u64) -> bool {
+        self.get(node).is_some_and(|peer| peer.is_connected.load(Ordering::Relaxed))
     }
 
     /// Returns all peers.
@@ -373,6 +400,16 @@ impl Peers {
         self.inner.snapshots_cancelled.notified().await;
     }
 
+    /// Cuts the backoff of failed snapshot transfers short, because the cluster may need their receivers to commit.
+    pub(crate) fn retry_snapshots(&self) {
+        self.inner.snapshots_needed.notify_waiters();
+    }
+
+    /// Waits for the next call of [`Peers::retry_snapshots`].
+    pub(super) async fn snapshots_needed(&self) {
+        self.inner.snapshots_needed.notified().await;
+    }
+
     /// Subscribes to calls of [`Peers::repeat_heartbeats`].
     pub(super) fn heartbeats(&self) -> watch::Receiver<()> {
         self.inner.heartbeats.subscribe()
@@ -388,7 +425,7 @@ impl Peers {
         self.get(node).map(|peer| Arc::clone(&peer.count)).unwrap_or_default()
     }
 
-    /// Returns the peer `node`, adding it if it is new. Its address is taken from `member`.
+    /// Returns the peer `node`, adding it if it is new. Its announced address is taken from `member`.
     pub(crate) fn get_or_add(&self, node: u64, member: &Member) -> Arc<Peer> {
         self.inner.update_member(&mut lock(&self.inner.peers), node, member)
     }
@@ -396,25 +433,24 @@ impl Peers {
 
 impl Inner {
     fn update_member(&self, peers: &mut BTreeMap<u64, Arc<Peer>>, node: u64, member: &Member) -> Arc<Peer> {
-        let other = || self.addresses.get(&node).cloned();
-        let peer = peers.entry(node).or_insert_with(|| Arc::new(Peer::new(node, other(), Arc::clone(&self.history))));
-        let mut known = lock(&peer.member);
-        if *known != *member {
-            *known = member.clone();
-        }
-        drop(known);
+        let peer = peers.entry(node).or_insert_with(|| {
+            let addresses = Addresses::recall(self.recalled.get(&node).cloned().unwrap_or_default());
+            Arc::new(Peer::new(node, addresses, self.other_addresses.get(&node).cloned(), Arc::clone(&self.history)))
+        });
+        lock(&peer.addresses).announce(&member.peer);
         Arc::clone(peer)
     }
 }
 
 impl Peer {
-    fn new(node: u64, other_address: Option<String>, history: Arc<HistoryCheck>) -> Self {
+    fn new(node: u64, addresses: Addresses, other_address: Option<String>, history: Arc<HistoryCheck>) -> Self {
         Self {
             node,
-            member: Mutex::default(),
+            addresses: Mutex::new(addresses),
             other_address,
             rollback_guard: Mutex::default(),
             calls: Mutex::default(),
+            is_connected: AtomicBool::new(false),
             snapshot_error: Mutex::default(),
             presence: watch::Sender::default(),
             history,
@@ -441,8 +477,11 @@ impl Peer {
             self.history.allows_raft(self.node)?;
         }
         self.check_pause()?;
-        let address = self.address();
-        let connected = self.open(local, address.clone(), purpose).await;
+        let addresses = match self.other_address_in_turn() {
+            Some(other) => vec![other.clone()],
+            None => lock(&self.addresses).candidates(),
+        };
+        let connected = self.open(local, &addresses, purpose).await;
         let removed = matches!(connected, Err(LinkError::Rejected(Rejected::NoMember)));
         self.says_removed.store(removed, Ordering::Relaxed);
         match &connected {
@@ -450,6 +489,7 @@ impl Peer {
             Err(error) => {
                 self.record_failure();
                 if !std::mem::replace(&mut lock(&self.pause).logged, true) {
+                    let address = addresses.join(", ");
                     tracing::warn!(node = self.node, %address, ?purpose, %error, "cannot connect to the peer");
                 }
             }
@@ -457,24 +497,30 @@ impl Peer {
         connected
     }
 
-    async fn open(&self, local: Local, address: String, purpose: Purpose) -> Result<Link, LinkError> {
+    async fn open(&self, local: Local, addresses: &[String], purpose: Purpose) -> Result<Link, LinkError> {
         let acknowledged = lock(&self.rollback_guard).acknowledged().cloned();
         let greeting = Greeting { node: local.node, peer: self.node, before: self.history.own(), acknowledged };
-        let mut link = connect(local, self.node, address, purpose, Arc::clone(&self.count)).await?;
+        let (address, mut link) = connect_any(&local, self.node, addresses, purpose, &self.count).await?;
+        lock(&self.addresses).confirm(address);
+        if purpose == Purpose::Calls && address != addresses[0] {
+            let announced = &addresses[0];
+            tracing::warn!(node = self.node, address, announced, "the peer has not moved to its announced address");
+        }
+
         let checked = timeout(CONNECT_TIMEOUT, self.history.as_client(&mut link, &greeting)).await;
         checked.unwrap_or(Err(LinkError::Slow("the greeting")))?;
         Ok(link)
     }
 
-    /// Returns the address for the next connection. If there are two, they are tried alternately until one works.
-    pub(super) fn address(&self) -> String {
-        if let Some(other) = &self.other_address
-            && lock(&self.pause).failures.is_multiple_of(2)
-        {
-            return other.clone();
-        }
+    /// Returns the address from the settings if it should be used for the next connection. It alternates with the
+    /// peer's own addresses until a connection succeeds.
+    fn other_address_in_turn(&self) -> Option<&String> {
+        if lock(&self.pause).failures.is_multiple_of(2) { self.other_address.as_ref() } else { None }
+    }
 
-        lock(&self.member).peer.clone()
+    /// Returns the address at which the peer is most likely to be listening.
+    pub(super) fn address(&self) -> String {
+        self.other_address_in_turn().cloned().unwrap_or_else(|| lock(&self.addresses).last_seen().to_owned())
     }
 
     /// Fails if the peer is still in backoff.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use quartermaster_dns::{Failures, first_success, host_name, resolver};
 use quartermaster_system::identity::PeerName;
 use rustls::pki_types::ServerName;
@@ -14,10 +15,45 @@ use tokio_rustls::TlsConnector;
 use super::client::{Local, Security};
 use super::framing::{Bytecount, Channel, Link, LinkError};
 use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, Welcome};
-use crate::host::TcpStream;
+use crate::host::{FuturesUnordered, TcpStream};
 
 /// Timeout for opening a connection to one address, including the greeting.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time after which the next of a peer's addresses is tried as well. It is short enough that a silent address does not
+/// delay a new leader's heartbeats until the next election.
+const HEAD_START: Duration = Duration::from_millis(50);
+
+/// Connects to `node` at whichever of `addresses` responds first, and returns that address with the connection. If all
+/// fail, the error is that of the first address.
+pub(super) async fn connect_any<'a>(
+    local: &Local,
+    node: u64,
+    addresses: &'a [String],
+    purpose: Purpose,
+    count: &Arc<Bytecount>,
+) -> Result<(&'a str, Link), LinkError> {
+    let attempt = |index: usize| {
+        let connecting = connect(local.clone(), node, addresses[index].clone(), purpose, Arc::clone(count));
+        async move { (index, connecting.await) }
+    };
+
+    let mut waiting = 0..addresses.len();
+    let mut running = FuturesUnordered::default();
+    let mut first_error = LinkError::Closed;
+    loop {
+        running.extend(waiting.next().map(attempt));
+        let ended =
+            if waiting.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
+        match ended {
+            Ok(Some((index, Ok(link)))) => return Ok((&addresses[index], link)),
+            // This is the peer's own verdict, which another address would not change.
+            Ok(Some((_, Err(error @ LinkError::Rejected(Rejected::NoMember))))) => return Err(error),
+            Ok(Some((0, Err(error)))) => first_error = error,
+            Ok(Some(_)) | Err(_) => {}
+            Ok(None) => return Err(first_error),
+        }
+    }
+}
 
 /// Connects to `node` at `address`.
 pub(super) async fn connect(

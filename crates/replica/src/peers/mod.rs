@@ -6,6 +6,7 @@
 
 pub(crate) mod raft_network;
 
+mod addresses;
 mod append;
 mod calls;
 pub(crate) mod client;

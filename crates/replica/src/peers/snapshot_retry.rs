@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::client::{Peer, Peers, lock};
 use super::snapshot_send::SendError;
+use crate::ignore;
 
-/// Delay after the first failure. It doubles each time.
+/// Delay after the first failure. It doubles each time, but only applies in full while the cluster can commit.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// Maximum delay between attempts.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
@@ -35,7 +36,8 @@ impl Retries {
         if !matches!(error, SendError::Connect(_)) {
             tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "cannot send a snapshot to a peer; will retry");
             *lock(&self.peer.snapshot_error) = Some(error.to_string());
-            sleep(self.pause).await;
+            sleep(FIRST_PAUSE).await;
+            ignore(timeout(self.pause.saturating_sub(FIRST_PAUSE), peers.snapshots_needed()).await);
             self.pause = (self.pause * 2).min(MAX_PAUSE);
         }
         while peers

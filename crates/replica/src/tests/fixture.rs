@@ -235,6 +235,7 @@ pub(crate) fn full_report() -> NodeReport {
         "is_busy": true,
         "is_overloaded": true,
         "reaches": [3],
+        "just_lost": [3],
         "lookups": [{"host": "h", "error": "e", "has_address": true}],
         "snapshot_errors": {"3": "e"},
         "snapshot_transfer": {"received_bytes": 1, "percent": 2},

@@ -10,6 +10,7 @@ pub(crate) mod undocumented;
 pub use phase::Phase;
 pub use raft::{Batch, DeltaBase, DeltaSource, Member, SnapshotFiles, TypeConfig};
 pub(crate) use raft::{OwnedDir, remove_snapshot};
+pub(crate) use report::HANGS_AFTER;
 pub use report::{
     CertificateStatus, Disk, FillsUp, LookupProblem, NodeReport, PeerStatus, Room, ShortPast, SnapshotTransfer,
 };

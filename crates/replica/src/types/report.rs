@@ -10,7 +10,7 @@ use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
 /// A disk counts as hanging once a sync has taken this long, which is four times the slowest supported sync time.
-const HANGS_AFTER: Duration = Duration::from_secs(2);
+pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(2);
 
 /// What a node reports about itself. A field that the node's version lacks has its default value, which must therefore
 /// mean "unknown" or "no known problem".
@@ -37,6 +37,9 @@ pub struct NodeReport {
 
     /// The peers that respond to the node, and that it has not rejected.
     pub reaches: Option<BTreeSet<u64>>,
+    /// Those of `reaches` that have just stopped responding. `reaches` keeps them for a few seconds, so that a restart
+    /// does not look like a broken link.
+    pub just_lost: BTreeSet<u64>,
     /// The names of peers whose lookups fail or are slow.
     pub lookups: Vec<LookupProblem>,
     /// On the leader, the peers that need a snapshot but did not get it, with the error.
@@ -64,10 +67,9 @@ impl NodeReport {
         Some(self.pending_sync).filter(|pending| *pending >= HANGS_AFTER)
     }
 
-    /// Returns true if the node `own` is known to reach too few of these voters to win an election.
-    pub(crate) fn is_cut_off(&self, own: u64, voters: &BTreeSet<u64>) -> bool {
-        let Some(reaches) = &self.reaches else { return false };
-        voters.iter().filter(|voter| **voter == own || reaches.contains(voter)).count() * 2 <= voters.len()
+    /// Returns false if the node is known not to reach `peer` at the moment.
+    pub(crate) fn may_reach(&self, peer: u64) -> bool {
+        self.reaches.as_ref().is_none_or(|reaches| reaches.contains(&peer)) && !self.just_lost.contains(&peer)
     }
 
     /// Returns the part of the report that is still worth showing after the node has gone silent.

@@ -95,6 +95,9 @@ impl Elections<'_> {
         let mut leadership = self.shared.leadership.subscribe();
         loop {
             let leads = leadership.borrow_and_update().leader == Some(node);
+            // A leader that has begun a transfer accepts no writes, and ignores requests to campaign. If the transfer
+            // fails, only openraft's own timer can end that state. It does not run on any other leader.
+            self.raft.runtime_config().elect(leads);
             host::select! {
                 _ = leadership.changed() => {}
                 ended = self.send_heartbeats(), if leads => return ended,

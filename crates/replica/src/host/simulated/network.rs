@@ -14,6 +14,8 @@ use super::{TcpListener, lock};
 
 /// The delay of a perfect link. It is the resolution of Tokio's timers.
 const MIN_DELAY: Duration = Duration::from_millis(1);
+/// The time after which TCP repeats a request for a connection that got no response.
+const SYN_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of connections that a node has not accepted yet.
 const MAX_BACKLOG: usize = 128;
 
@@ -45,7 +47,7 @@ pub(crate) struct Network {
 struct State {
     links: Links,
     without_power: BTreeSet<u64>,
-    listeners: BTreeMap<u64, mpsc::Sender<Socket>>,
+    listeners: BTreeMap<SocketAddr, mpsc::Sender<Socket>>,
     /// Both pipes of every connection, with the direction in which it was opened.
     pipes: Vec<(Direction, Weak<Mutex<Pipe>>)>,
     /// The time until which each throttled link is busy.
@@ -53,17 +55,27 @@ struct State {
     received: BTreeMap<u64, u64>,
 }
 
-/// Returns a node's address. No real socket can have its port.
+/// Returns a node's first address.
 pub(crate) fn address(node: u64) -> SocketAddr {
-    SocketAddr::from((Ipv4Addr::new(127, 0, 0, u8::try_from(node).expect("a small id")), 0))
+    address_in(0, node)
+}
+
+/// Returns a node's address in one of many subnets. No real socket can have its port. If nothing listens there,
+/// connections are refused in even subnets, and get no response in odd ones.
+pub(crate) fn address_in(subnet: u8, node: u64) -> SocketAddr {
+    SocketAddr::from((Ipv4Addr::new(127, 0, subnet, u8::try_from(node).expect("a small id")), 0))
 }
 
 impl Network {
-    /// Opens a node's port, which stays open until the listener is dropped.
-    pub(crate) fn listen(&self, node: u64) -> TcpListener {
+    /// Opens a port, which stays open until the listener is dropped.
+    pub(crate) fn listen(&self, address: SocketAddr) -> TcpListener {
         let (sender, backlog) = mpsc::channel(MAX_BACKLOG);
-        lock(&self.state).listeners.insert(node, sender);
+        lock(&self.state).listeners.insert(address, sender);
         TcpListener::Simulated(Mutex::new(backlog))
+    }
+
+    fn listener(&self, address: SocketAddr) -> Option<mpsc::Sender<Socket>> {
+        lock(&self.state).listeners.get(&address).filter(|listener| !listener.is_closed()).cloned()
     }
 
     /// Replaces all links.
@@ -127,11 +139,15 @@ impl Network {
 
     pub(super) async fn connect(self: &Arc<Self>, from: u64, address: SocketAddr) -> io::Result<Socket> {
         let IpAddr::V4(ip) = address.ip() else { return Err(ErrorKind::AddrNotAvailable.into()) };
-        let to = u64::from(ip.octets()[3]);
+        let [.., subnet, node] = ip.octets();
+        let to = u64::from(node);
+        while subnet % 2 == 1 && self.listener(address).is_none() {
+            sleep(SYN_INTERVAL).await;
+        }
 
         // The nodes do not spend CPU time on TLS, but its handshake still takes a second round trip.
-        self.handshake(from, to).await?;
-        let listener = self.handshake(from, to).await?;
+        self.handshake(from, to, address).await?;
+        let listener = self.handshake(from, to, address).await?;
 
         let (client, server) = Socket::pair(self, (from, to));
         lock(&self.state).pipes.extend(client.pipes().map(|pipe| ((from, to), pipe)));
@@ -139,7 +155,7 @@ impl Network {
         Ok(client)
     }
 
-    async fn handshake(&self, from: u64, to: u64) -> io::Result<mpsc::Sender<Socket>> {
+    async fn handshake(&self, from: u64, to: u64, address: SocketAddr) -> io::Result<mpsc::Sender<Socket>> {
         for direction in [(from, to), (to, from)] {
             while self.link(direction).drops {
                 self.changed.notified().await;
@@ -147,9 +163,8 @@ impl Network {
             sleep(self.link(direction).delay).await;
         }
 
-        let listener = lock(&self.state).listeners.get(&to).cloned();
-        match listener {
-            Some(listener) if !listener.is_closed() && !self.link((from, to)).rejects => Ok(listener),
+        match self.listener(address) {
+            Some(listener) if !self.link((from, to)).rejects => Ok(listener),
             Some(_) | None => Err(ErrorKind::ConnectionRefused.into()),
         }
     }

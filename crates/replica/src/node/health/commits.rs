@@ -83,6 +83,9 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
             let before = waiting.filter(|(before, _)| *before == index);
             *waiting = is_due.then(|| before.unwrap_or((index, Instant::now())));
         }
+        if is_idle && is_pending {
+            shared.peers.retry_snapshots();
+        }
         if is_idle && !is_pending && shared.leads() {
             ignore(timeout(POLL_INTERVAL, raft.write_blank()).await);
         }

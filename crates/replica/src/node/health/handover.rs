@@ -1,13 +1,11 @@
 //! Transfers leadership to a healthier voter if the leader's disk hangs or its files are damaged. Otherwise the other
 //! nodes would keep following a leader that cannot send them a snapshot, and one more failure would stop all writes.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::commits;
 use crate::cluster::successor::{self, Reason};
 use crate::ignore;
 use crate::node::report;
@@ -29,7 +27,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
         quiet += POLL_INTERVAL;
         let Some((successor, reason)) = plan(&shared, &raft).await else { continue };
         tracing::warn!(successor, "{reason}; transferring leadership");
-        ignore(timeout(FIRST_PAUSE, raft.trigger().transfer_leader(successor)).await);
+        ignore(timeout(FIRST_PAUSE, successor::transfer(&shared, &raft, successor)).await);
         pause = if std::mem::take(&mut quiet) >= MAX_PAUSE { FIRST_PAUSE } else { pause };
         sleep(pause).await;
         pause = (pause * 2).min(MAX_PAUSE);
@@ -46,20 +44,7 @@ fn fault(shared: &Shared) -> Option<&'static str> {
 /// Returns the voter that should replace this node as the leader, and the reason.
 async fn plan(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> {
     let reason = shared.leads().then(|| fault(shared))??;
-    let voters: BTreeSet<u64> = shared.published.newest().membership.voter_ids().collect();
-
-    // Write no probe if no voter would be suitable even with an up-to-date log.
-    successor::choose(shared, raft, Reason::Faulty, &voters)?;
-
-    // An election needs a majority of nodes with working disks.
-    let choose = |synced: &BTreeSet<u64>| {
-        let has_majority = voters.intersection(synced).count() * 2 > voters.len();
-        if !has_majority {
-            return None;
-        }
-        successor::choose(shared, raft, Reason::Faulty, synced)
-    };
-    let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
+    let successor = successor::find(shared, raft, Reason::Faulty).await?;
 
     // The disk may have recovered in the meantime.
     fault(shared).map(|_| (successor, reason))

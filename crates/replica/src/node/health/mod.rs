@@ -2,3 +2,4 @@
 
 pub(crate) mod commits;
 pub(crate) mod handover;
+pub(crate) mod succession;

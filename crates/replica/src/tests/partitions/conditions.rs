@@ -14,7 +14,7 @@ const THROTTLED_BITS_PER_SECOND: u32 = 1_000_000;
 const LOW_SPACE_BYTES: u64 = 1 << 20;
 
 /// The faults of a step, by the nodes' ids.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Conditions {
     pub links: Links,
     pub down: BTreeMap<u64, Ending>,
@@ -91,6 +91,21 @@ impl Conditions {
         let delay = self.links.values().map(|link| link.delay).max();
         let sync = self.sync_times.iter().map(|(_, time)| *time).filter(|time| *time != HANGS).max();
         2 * delay.unwrap_or_default() + sync.unwrap_or_default()
+    }
+
+    /// Returns true if the links allow one node to open a connection to another.
+    pub(super) fn can_connect(&self, from: u64, to: u64) -> bool {
+        let link = |direction| self.links.get(&direction).copied().unwrap_or_default();
+        !link((from, to)).rejects && !link((from, to)).drops && !link((to, from)).drops
+    }
+
+    /// Returns true if a link is broken or a disk hangs.
+    pub(super) fn has_obstacles(&self) -> bool {
+        self.links.values().any(|link| link.drops || link.rejects) || self.has_hang()
+    }
+
+    pub(super) fn has_hang(&self) -> bool {
+        self.sync_times.iter().any(|(_, time)| *time == HANGS)
     }
 
     pub(super) fn clock_error_ms(&self, node: u64) -> i64 {

@@ -189,7 +189,7 @@ fn a_verdict_ends_once_a_snapshot_has_removed_the_difference() {
         testbed.node(3).wait_until_serving().await;
         let without_leader = Conditions::new(&[Crash(vec![1])], &testbed.ids(), None);
         testbed.impose(&without_leader);
-        limits::check(testbed, &without_leader).await;
+        limits::check_readiness_during(testbed, limits::check_service(testbed), || ()).await;
         assert!(testbed.running().iter().all(|node| node.replica.status().rejected.is_empty()));
     });
 }

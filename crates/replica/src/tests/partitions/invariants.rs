@@ -12,6 +12,9 @@ use tokio::time::{sleep, timeout};
 use super::testbed::{POLL_INTERVAL, Testbed};
 use crate::Status;
 use crate::apply::journal::{POSITION_KEY, Position};
+use crate::cluster::successor::Transfer;
+use crate::host::disk::HANGS;
+use crate::peers::client::lock;
 use crate::store::StateDb;
 use crate::tests::fixture::Node;
 
@@ -29,7 +32,10 @@ pub(super) async fn watch(testbed: &Testbed) -> String {
             if described.insert(node.id, description.clone()).as_ref() != Some(&description) {
                 testbed.note(&description);
             }
-            if let Err(broken) = check_failure(testbed, node).and_then(|()| check_purge(node, &mut checked_purges)) {
+            let checked = check_failure(testbed, node)
+                .and_then(|()| check_purge(node, &mut checked_purges))
+                .and_then(|()| check_transfers(testbed, node));
+            if let Err(broken) = checked {
                 return broken;
             }
         }
@@ -65,6 +71,27 @@ fn check_failure(testbed: &Testbed, node: &Node) -> Result<(), String> {
         return Ok(());
     }
     Err(format!("node {} has failed: {reason}", node.id))
+}
+
+/// Checks that a leader that is not stopping gives up only for a successor that can win. A fault that the nodes have had
+/// no time to notice may still defeat the successor, and then only the time limits apply.
+fn check_transfers(testbed: &Testbed, node: &Node) -> Result<(), String> {
+    let Ok(shared) = node.cluster.shared() else { return Ok(()) };
+    let transfers = std::mem::take(&mut *lock(&shared.transfers));
+    let conditions = testbed.conditions.borrow();
+    let works = |id: u64| !testbed.machine(id).is_down && conditions.sync_time(id) != HANGS;
+
+    for Transfer { at, successor, voters } in transfers {
+        testbed.note(&format!("node {} gave up for node {successor}", node.id));
+        testbed.transferred_at.set(Some(at));
+        let is_reached = |id: u64| conditions.can_connect(successor, id) && testbed.unannounced.get() != Some(id);
+        let votes = voters.iter().filter(|&&id| works(id) && (id == successor || is_reached(id))).count();
+        let can_win = works(successor) && votes * 2 > voters.len();
+        if !can_win && at >= testbed.noticed_at.get() {
+            return Err(format!("node {} gave up for node {successor}, which cannot win", node.id));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the files of the state database cover all purged entries, whatever the node believes it has flushed.

@@ -1,11 +1,13 @@
 //! One simulated machine, from the start of its node to the disk that the node leaves behind.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::host::disk::copy_tree;
-use crate::host::{Process, Simulation, network};
+use crate::host::{Process, Simulation};
 use crate::tests::fixture::{Node, default_options};
 use crate::{Cluster, FlushPolicy, Options, Phase, ignore};
 
@@ -16,6 +18,13 @@ pub(super) enum Ending {
     Kill,
     /// The machine also loses unsynced writes, and falls silent.
     PowerCut,
+}
+
+/// What a node reads from its configuration when it starts.
+pub(super) struct Settings {
+    pub flush_policy: FlushPolicy,
+    pub peer_listen: SocketAddr,
+    pub peer_address: BTreeMap<u64, String>,
 }
 
 #[derive(Clone)]
@@ -30,11 +39,12 @@ pub(super) struct Machine {
 }
 
 impl Machine {
-    pub(super) fn boot(simulation: &Rc<Simulation>, id: u64, disk: PathBuf, flush_policy: FlushPolicy) -> Machine {
+    pub(super) fn boot(simulation: &Rc<Simulation>, id: u64, disk: PathBuf, settings: Settings) -> Machine {
+        let Settings { flush_policy, peer_listen, peer_address } = settings;
         simulation.network().power_on(id);
-        let address = network::address(id).to_string();
-        let options = Options { flush_policy, ..default_options(id, &disk, &address) };
-        let (cluster, replica) = Cluster::simulated(options, simulation.network().listen(id));
+        let address = peer_listen.to_string();
+        let options = Options { flush_policy, peer_address, ..default_options(id, &disk, &address) };
+        let (cluster, replica) = Cluster::simulated(options, simulation.network().listen(peer_listen));
 
         let process = simulation.new_process(id);
         let owner = Rc::clone(simulation);

@@ -16,8 +16,10 @@ mod history;
 mod invariants;
 mod limits;
 mod machine;
+mod operations;
 mod operator;
 mod plan;
+mod procedures;
 mod rollbacks;
 mod run;
 mod seeds;
@@ -25,8 +27,8 @@ mod testbed;
 mod tolerance;
 
 use plan::Fault::{
-    self, Crash, Cut, DropConnections, EmptyDisk, Firewall, FullDisk, HangingSyncs, OneWay, PowerCut, Replace,
-    RoundTrip, SlowSyncs, WrongClock,
+    self, Crash, Cut, DropConnections, EmptyDisk, Firewall, FullDisk, HangingSyncs, LowSpace, OneWay, PowerCut,
+    Replace, RoundTrip, SlowSyncs, WrongClock,
 };
 use plan::Load::{self, Brief, Busy, Lasting, Quiet};
 use plan::{MAX_ROUND_TRIP_MS, MAX_SYNC_MS, Plan, Step};
@@ -71,6 +73,11 @@ fn a_leader_whose_disk_hangs_gives_way_to_a_majority() {
 }
 
 #[test]
+fn nodes_whose_disks_hang_are_not_ready_once_their_leader_has_given_way() {
+    check(5, [step(Busy, 0, [RoundTrip(vec![0, 1, 2, 3, 4], 139), HangingSyncs(vec![0, 3])])]);
+}
+
+#[test]
 fn a_leader_that_needs_a_hanging_disk_for_its_majority_gives_way() {
     check(5, [step(Busy, 0, [HangingSyncs(vec![1]), Cut(vec![0], vec![3, 4])])]);
 }
@@ -88,6 +95,16 @@ fn two_nodes_behind_a_firewall_do_not_keep_the_lead_between_them() {
 #[test]
 fn a_node_that_was_away_catches_up_by_snapshot() {
     let steps = vec![step(Busy, 1_000, [Crash(vec![1])]), step(Busy, 1_000, [Cut(vec![0], vec![1, 2])])];
+    check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: false, steps });
+}
+
+#[test]
+fn a_snapshot_that_has_often_failed_is_sent_at_once_when_the_majority_needs_it() {
+    let steps = vec![
+        step(Brief, 1_000, [Crash(vec![1])]),
+        step(Quiet, 16_000, [LowSpace(vec![1])]),
+        step(Busy, 0, [Crash(vec![2])]),
+    ];
     check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: false, steps });
 }
 

@@ -9,7 +9,7 @@ pub(super) const MAX_ROUND_TRIP_MS: u64 = 300;
 /// The slowest sync that they are made for.
 pub(super) const MAX_SYNC_MS: u64 = 500;
 /// The number of steps in a seeded plan.
-const STEPS: RangeInclusive<usize> = 3..=6;
+const STEPS: RangeInclusive<usize> = 2..=5;
 /// The largest errors of a clock: one that a leader follows by itself, one that needs a majority, and one that needs an
 /// administrator.
 const MAX_CLOCK_ERRORS_MS: [i64; 3] = [50_000, 2 * 86_400_000, 400 * 86_400_000];
@@ -147,6 +147,16 @@ fn slowness(rng: &mut Rng, nodes: usize) -> Fault {
         2 | 3 => Fault::SlowSyncs(ranks, sync),
         _ => Fault::Throttle(ranks),
     }
+}
+
+/// Returns a failure of links, disks or machines, for a cluster of any size.
+pub(super) fn outage(rng: &mut Rng, nodes: usize) -> Fault {
+    if nodes == 1 {
+        return Fault::PowerCut(vec![0]);
+    }
+    // A single wrong clock is harmless only among three or more voters.
+    let is_outage = |fault: &Fault| !matches!(fault, Fault::WrongClock(..) | Fault::Transfer(_));
+    std::iter::repeat_with(|| failure(rng, nodes)).find(is_outage).expect("the faults never end")
 }
 
 fn failure(rng: &mut Rng, nodes: usize) -> Fault {

@@ -18,7 +18,7 @@ use crate::peers::messages::MembersCall;
 use crate::tests::fixture::long_deadline;
 
 /// The size of the log in plans that purge it. The clients write this much within seconds.
-const KEEP_LOG_BYTES: u64 = 16 << 10;
+pub(super) const KEEP_LOG_BYTES: u64 = 16 << 10;
 /// The time between two drops of connections, which is enough to connect and send requests again.
 const BETWEEN_DROPS: Duration = Duration::from_millis(350);
 /// The quiet spell after healing, which is longer than a leader's lease.
@@ -29,10 +29,46 @@ const MAX_VISITOR_PAUSE_MS: u64 = 2_000;
 pub(super) fn simulate(plan: Plan) -> Outcome {
     let setup = Setup { seed: plan.seed, voters: plan.nodes, keep_log_bytes: plan.purges.then_some(KEEP_LOG_BYTES) };
     setup.simulate(async move |testbed: &Testbed| {
-        let run = Run { testbed, plan, clients: Clients::new(testbed), is_healed: Cell::new(false) };
-        Box::pin(run.under_load()).await;
-        Box::pin(run.check_result()).await;
+        let faults = async |clients: &Clients<'_>| {
+            let run = Run { testbed, plan: &plan, clients, is_healed: Cell::new(false) };
+            join(Box::pin(run.steps()), Box::pin(run.visitors())).await;
+        };
+        Box::pin(under_load(testbed, plan.seed, faults)).await;
     })
+}
+
+/// Runs clients during `work`, which must leave the cluster without faults. Then checks what the clients saw.
+pub(super) async fn under_load(testbed: &Testbed, seed: u64, work: impl AsyncFnOnce(&Clients<'_>)) {
+    let clients = Clients::new(testbed);
+    require(clients.prepare().await);
+
+    let requests = async { require(clients.run(seed).await) };
+    let work = async {
+        work(&clients).await;
+        eventually("all nodes accept writes after healing", limits::take_writes(testbed, testbed.ids().len())).await;
+        clients.mode.set(Mode::Stop);
+    };
+    join(Box::pin(requests), Box::pin(work)).await;
+    Box::pin(check_result(testbed, &clients)).await;
+}
+
+async fn check_result(testbed: &Testbed, clients: &Clients<'_>) {
+    sleep(QUIET_SPELL).await;
+    limits::check_all_serve(testbed, &testbed.running()).await;
+    limits::check_readiness(testbed).await;
+    for id in testbed.ids() {
+        assert!(clients.read(id, long_deadline()).await, "node {id} serves no read");
+    }
+    require(history::check(clients.calls.take()));
+    require(eventually("all nodes apply the last record", invariants::check_digests(testbed)).await);
+
+    let deadline = long_deadline();
+    while !invariants::held(testbed).is_empty() {
+        assert!(Instant::now() < deadline, "idle nodes still hold {:?}", invariants::held(testbed));
+        sleep(POLL_INTERVAL).await;
+    }
+    testbed.stop(&testbed.ids()).await;
+    require(invariants::check_released(testbed));
 }
 
 fn require(result: Result<(), String>) {
@@ -41,23 +77,12 @@ fn require(result: Result<(), String>) {
 
 struct Run<'a> {
     testbed: &'a Testbed,
-    plan: Plan,
-    clients: Clients<'a>,
+    plan: &'a Plan,
+    clients: &'a Clients<'a>,
     is_healed: Cell<bool>,
 }
 
 impl Run<'_> {
-    async fn under_load(&self) {
-        require(self.clients.prepare().await);
-        let clients = async { require(self.clients.run(self.plan.seed).await) };
-        let faults = async {
-            join(Box::pin(self.steps()), Box::pin(self.visitors())).await;
-            self.recover("all nodes accept writes after healing").await;
-            self.clients.mode.set(Mode::Stop);
-        };
-        join(clients, faults).await;
-    }
-
     async fn steps(&self) {
         let testbed = self.testbed;
         for step in &self.plan.steps {
@@ -68,7 +93,8 @@ impl Run<'_> {
         }
 
         self.is_healed.set(true);
-        self.step(&Step { load: Load::Busy, ms: 0, faults: Vec::new() }).await;
+        self.step(&Step { load: Load::Brief, ms: 0, faults: Vec::new() }).await;
+        limits::check_service(testbed).await;
         eventually("the node with the empty disk is replaced", operator::replace_emptied(testbed)).await;
     }
 
@@ -96,12 +122,9 @@ impl Run<'_> {
             }
         };
         let checks = async {
-            if step.load == Load::Busy {
-                limits::check(testbed, &conditions).await;
-            }
-            sleep_until(end).await;
-            if step.load != Load::Brief {
-                limits::check(testbed, &conditions).await;
+            match step.load {
+                Load::Brief => sleep_until(end).await,
+                Load::Busy | Load::Quiet | Load::Lasting => self.check_limits(step.load, end).await,
             }
         };
         join3(transfer, come_back, checks).await;
@@ -109,6 +132,30 @@ impl Run<'_> {
         if step.load == Load::Lasting {
             tolerance::check(testbed).await;
         }
+    }
+
+    /// Checks the time limits of a step that lasts at least until `end`.
+    async fn check_limits(&self, load: Load, end: Instant) {
+        let testbed = self.testbed;
+        let mode = self.clients.mode.get();
+        let is_past_deadline = Cell::new(false);
+        let service = async {
+            if load == Load::Busy {
+                limits::check_service(testbed).await;
+            }
+            sleep_until(end).await;
+            limits::check_service(testbed).await;
+
+            // Requests during the wait for the deadline would only make the run slower.
+            if !is_past_deadline.get() {
+                self.clients.mode.set(Mode::Pause);
+            }
+        };
+        let resume = || {
+            is_past_deadline.set(true);
+            self.clients.mode.set(mode);
+        };
+        limits::check_readiness_during(testbed, service, resume).await;
     }
 
     /// Imposes the faults of a step, and carries out those that happen only once.
@@ -132,29 +179,5 @@ impl Run<'_> {
             eventually("the node with the empty disk is replaced", operator::replace_emptied(testbed)).await;
         }
         conditions
-    }
-
-    async fn recover(&self, what: &str) {
-        eventually(what, limits::take_writes(self.testbed, self.plan.nodes)).await;
-        limits::check(self.testbed, &Conditions::default()).await;
-    }
-
-    async fn check_result(&self) {
-        let testbed = self.testbed;
-        sleep(QUIET_SPELL).await;
-        self.recover("all nodes accept writes after a quiet spell").await;
-        for id in testbed.ids() {
-            assert!(self.clients.read(id, long_deadline()).await, "node {id} serves no read");
-        }
-        require(history::check(self.clients.calls.take()));
-        require(eventually("all nodes apply the last record", invariants::check_digests(testbed)).await);
-
-        let deadline = long_deadline();
-        while !invariants::held(testbed).is_empty() {
-            assert!(Instant::now() < deadline, "idle nodes still hold {:?}", invariants::held(testbed));
-            sleep(POLL_INTERVAL).await;
-        }
-        testbed.stop(&testbed.ids()).await;
-        require(invariants::check_released(testbed));
     }
 }

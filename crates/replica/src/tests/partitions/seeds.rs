@@ -10,7 +10,7 @@ use super::plan::Fault::{EmptyDisk, PowerCut, Replace, SlowSyncs, Throttle};
 use super::plan::Load::Busy;
 use super::plan::Plan;
 use super::testbed::test_command;
-use super::{days, rollbacks, run, step};
+use super::{days, operations, rollbacks, run, step};
 use crate::host::Outcome;
 
 /// The scenarios take turns, and this many seeds cover all of them.
@@ -18,11 +18,15 @@ const CYCLE: u64 = 8;
 /// One seed of each scenario is run twice in every range of this length.
 const REPEAT_EVERY: u64 = 200;
 /// The output says how many seeds have these texts in their traces, which shows that the faults have an effect.
-const EVENTS: [&str; 8] = [
+const EVENTS: [&str; 12] = [
     "the power failed during a sync",
     "No space left on device",
     "installed a snapshot",
     "done: Remove",
+    "done: Update",
+    "refused: ",
+    "setting peer_address",
+    "gave up for",
     "the status tolerates",
     "a node was outvoted",
     "a node had lost entries",
@@ -33,6 +37,7 @@ fn simulate(seed: u64) -> Outcome {
     match seed % CYCLE {
         0 | 4 => rollbacks::simulate(seed),
         1 => days::simulate(seed),
+        3 | 7 => operations::simulate(seed),
         _ => run::simulate(Plan::from_seed(seed)),
     }
 }
@@ -117,7 +122,7 @@ fn assert_repeats(replay: &str, simulate: impl Fn() -> Outcome + Send) {
 #[test]
 fn a_seed_gives_the_same_trace_beside_a_busy_loop() {
     let first = seeds().start;
-    for seed in seeds().filter(|seed| (seed - first) % REPEAT_EVERY < 3) {
+    for seed in seeds().filter(|seed| (seed - first) % REPEAT_EVERY < 4) {
         assert_repeats(&replay_command(seed, &test_command()), || simulate(seed));
     }
 }

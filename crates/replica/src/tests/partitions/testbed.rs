@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,11 +12,11 @@ use quartermaster_core::domain::cluster::InitCluster;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::conditions::Conditions;
-use super::machine::{Ending, Machine};
+use super::machine::{Ending, Machine, Settings};
 use super::plan::Fault;
 use super::{invariants, operator};
 use crate::host::disk::copy_tree;
-use crate::host::{self, Outcome, Simulation};
+use crate::host::{self, Outcome, Simulation, network};
 use crate::node::purge::renew_snapshot;
 use crate::peers::messages::MembersCall;
 use crate::tests::fixture::{Node, init_logging, wait_until};
@@ -25,6 +26,10 @@ use crate::{FlushPolicy, Unavailable, create, ignore};
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time to wait for a purge, which does not end on a disk that hangs.
 const PURGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Within this time, nodes notice a fault that closes no connection, and their peers hear of it.
+const SILENCE_NOTICED: Duration = Duration::from_secs(5);
+/// Within this time, nodes notice that a process has ended, if their links are fast.
+const EXIT_NOTICED: Duration = Duration::from_millis(500);
 /// Maximum duration of a scenario, in simulated time.
 const MAX_DURATION: Duration = Duration::from_secs(600);
 
@@ -85,8 +90,20 @@ pub(super) struct Testbed {
     pub emptied: Cell<Option<u64>>,
     /// True once a disk has been rolled back. From then on, nodes may stop because of conflicts.
     pub has_rolled_back: Cell<bool>,
-    /// The new ids of the nodes that were replaced.
+    /// The nodes that have taken over the clients of those that were replaced or removed.
     pub successors: RefCell<BTreeMap<u64, u64>>,
+    /// The node that listens at an address which the others cannot know.
+    pub unannounced: Cell<Option<u64>>,
+    /// The setting of this name, which each node reads when it starts.
+    pub peer_address: RefCell<BTreeMap<u64, String>>,
+    /// The current faults.
+    pub conditions: RefCell<Conditions>,
+    /// The time from which the nodes can know of all faults so far.
+    pub noticed_at: Cell<Instant>,
+    /// The time of the last transfer of leadership by a leader that was not stopping.
+    pub transferred_at: Cell<Option<Instant>>,
+    /// The addresses of the nodes that have moved.
+    addresses: RefCell<BTreeMap<u64, SocketAddr>>,
     machines: RefCell<BTreeMap<u64, Machine>>,
 }
 
@@ -100,6 +117,12 @@ impl Testbed {
             emptied: Cell::default(),
             has_rolled_back: Cell::default(),
             successors: RefCell::default(),
+            unannounced: Cell::default(),
+            peer_address: RefCell::default(),
+            conditions: RefCell::default(),
+            noticed_at: Cell::new(Instant::now()),
+            transferred_at: Cell::default(),
+            addresses: RefCell::default(),
             machines: RefCell::default(),
         }
     }
@@ -131,7 +154,25 @@ impl Testbed {
 
     /// Returns a node, or the one that has replaced it.
     pub(super) fn node(&self, id: u64) -> Rc<Node> {
-        self.machine(self.successors.borrow().get(&id).copied().unwrap_or(id)).node
+        match self.successors.borrow().get(&id) {
+            Some(&successor) => self.node(successor),
+            None => self.machine(id).node,
+        }
+    }
+
+    /// Returns the address at which a node listens.
+    pub(super) fn address(&self, id: u64) -> SocketAddr {
+        self.addresses.borrow().get(&id).copied().unwrap_or_else(|| network::address(id))
+    }
+
+    /// Makes a node listen at another address from its next start.
+    pub(super) fn set_address(&self, id: u64, address: SocketAddr) {
+        self.note(&format!("node {id} moves to {address}"));
+        self.addresses.borrow_mut().insert(id, address);
+    }
+
+    pub(super) fn slowest_round(&self) -> Duration {
+        self.conditions.borrow().slowest_round()
     }
 
     /// Returns the nodes that the test has not ended, whether or not they are members.
@@ -157,11 +198,23 @@ impl Testbed {
     }
 
     fn boot(&self, id: u64, disk: PathBuf) {
-        let machine = Machine::boot(&self.simulation, id, disk, self.flush_policy);
+        let machine = Machine::boot(&self.simulation, id, disk, self.settings(id));
         self.machines.borrow_mut().insert(id, machine);
     }
 
+    fn settings(&self, id: u64) -> Settings {
+        let peer_address = self.peer_address.borrow().clone();
+        Settings { flush_policy: self.flush_policy, peer_listen: self.address(id), peer_address }
+    }
+
+    fn expect_notice_within(&self, time: Duration) {
+        self.noticed_at.set(self.noticed_at.get().max(Instant::now() + time + 2 * self.slowest_round()));
+    }
+
     pub(super) fn end(&self, id: u64, ending: Ending) {
+        if !self.machine(id).is_down {
+            self.expect_notice_within(if ending == Ending::Kill { EXIT_NOTICED } else { SILENCE_NOTICED });
+        }
         self.machines.borrow_mut().get_mut(&id).expect("a machine").end(&self.simulation, ending);
     }
 
@@ -193,7 +246,7 @@ impl Testbed {
     pub(super) async fn wipe(&self, id: u64) {
         let disk = self.simulation.new_path();
         std::fs::create_dir(&disk).expect("an empty directory");
-        let mut machine = Machine::boot(&self.simulation, id, disk, self.flush_policy);
+        let mut machine = Machine::boot(&self.simulation, id, disk, self.settings(id));
         machine.node.wait_for_failure().await;
         machine.end(&self.simulation, Ending::Kill);
 
@@ -215,6 +268,11 @@ impl Testbed {
 
     /// Replaces the faults.
     pub(super) fn impose(&self, conditions: &Conditions) {
+        self.conditions.replace(conditions.clone());
+        if conditions.has_obstacles() {
+            self.expect_notice_within(SILENCE_NOTICED);
+        }
+
         self.simulation.network().set_links(conditions.links.clone());
         for id in self.ids() {
             if let Some(&ending) = conditions.down.get(&id) {

@@ -75,5 +75,5 @@ async fn an_older_peer_gets_only_the_calls_that_it_knows() {
         assert_eq!(report.takes_writes.is_some(), messages >= 3);
     }
 
-    assert_eq!(poll(5).await.0, NodeReport { snapshot_transfer: None, ..full_report() });
+    assert_eq!(poll(5).await.0, NodeReport { snapshot_transfer: None, just_lost: [].into(), ..full_report() });
 }
