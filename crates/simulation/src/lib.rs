@@ -3,8 +3,6 @@
 
 mod cluster;
 mod path;
-mod seeds;
 
 pub use cluster::{Cluster, Message};
 pub use path::{ADDRESSES, Fault, Path, Sent};
-pub use seeds::for_each_seed;

@@ -7,6 +7,7 @@
 //! | send an HTTP request | [`exchange`] |
 //! | mock an HTTP server | [`MockServer`] |
 //! | skip a test whose prerequisite is missing | [`require!`], or [`skip`] |
+//! | choose the seeds of a model | [`seeds`], or [`for_each_seed`] |
 //! | test the domain rules | [`world`], [`history`] and [`invariants`] |
 //!
 //! Clusters of real nodes need the product's binary, so they are started by `tests/processes/harness`.
@@ -19,6 +20,7 @@ pub mod invariants;
 mod mock;
 mod output;
 mod prerequisites;
+mod seeds;
 mod wait;
 pub mod world;
 
@@ -29,4 +31,5 @@ pub use mock::{MockRequest, MockServer, Reaction};
 pub use output::{Output, assert_contains};
 pub use prerequisites::{Prerequisite, client_library, lint_metrics, skip};
 pub use rustix::process::Signal;
+pub use seeds::{for_each_seed, is_seed_count_chosen, replay_command, seeds};
 pub use wait::{TIMEOUT, wait_for, wait_for_async, wait_for_text};

@@ -11,24 +11,21 @@ mod views;
 
 use history::{ZONES, play};
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_testkit::seeds;
 use reference::SEATS;
 use true_up::rows;
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
-}
-
 #[tokio::test]
 async fn every_view_agrees_with_the_model() {
-    let (first, count) = (setting("QM_FIRST_SEED", 1), setting("QM_HISTORIES", 6));
+    let seeds = seeds(1..7);
     let mut failures = Vec::new();
-    for seed in first..first + count {
+    for seed in seeds.clone() {
         let mut pair = play(seed, NEWEST_RULES, &ZONES).await;
         pair.finish().await;
         failures.extend(pair.differences.iter().map(|(view, how)| format!("seed {seed}, {view}: {how}")));
     }
     assert!(failures.is_empty(), "{failures:#?}");
-    println!("{count} histories agree with the model, from seed {first} on");
+    println!("the histories of the seeds {seeds:?} agree with the model");
 }
 
 #[tokio::test]

@@ -18,14 +18,16 @@ use quartermaster_core::projection::demand::Past;
 use quartermaster_core::projection::expiry::Coverage;
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::of_loss;
+use quartermaster_testkit::seeds;
 use quartermaster_testkit::world::{DAY_MS, START, World, license, report, seats, system};
 use quartermaster_types::api::{Sufficiency, Verdict};
 
 use super::history::Dice;
 use super::pair::USERS;
-use super::setting;
 use crate::api::fixture::HASH;
 
+/// Fewer histories may miss a verdict by chance.
+const MIN_SEEDS_FOR_COVERAGE: usize = 150;
 const DAYS: u32 = 3;
 const STEPS_PER_DAY: u64 = 8;
 const WEB_QUOTA: u64 = 30;
@@ -202,9 +204,9 @@ impl Run {
 
 #[test]
 fn every_enough_is_confirmed_by_a_replay() {
-    let first = setting("QM_FIRST_SEED", 1);
+    let seeds = seeds(1..201);
     let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-    for seed in first..first + setting("QM_HISTORIES", 0).max(200) {
+    for seed in seeds.clone() {
         let is_idle = seed.is_multiple_of(10);
         let verdicts = Run::play(seed, is_idle, Variant::Original).verdicts();
         assert_eq!(Run::play(seed, is_idle, Variant::Retrying).verdicts(), verdicts, "seed {seed}");
@@ -219,14 +221,14 @@ fn every_enough_is_confirmed_by_a_replay() {
     }
 
     println!("{counts:?}");
-    assert_eq!(counts.len(), 6, "a verdict never occurred: {counts:?}");
+    assert!(seeds.count() < MIN_SEEDS_FOR_COVERAGE || counts.len() == 6, "a verdict never occurred: {counts:?}");
 }
 
 #[test]
 fn every_short_volume_is_confirmed_by_a_replay() {
-    let first = setting("QM_FIRST_SEED", 1);
+    let seeds = seeds(1..201);
     let mut short = 0;
-    for seed in first..first + setting("QM_HISTORIES", 0).max(200) {
+    for seed in seeds.clone() {
         let [_, verdict] = Run::play(seed, false, Variant::Original).verdicts();
         let is_short = verdict.result == Sufficiency::Short;
         short += u64::from(is_short);
@@ -239,5 +241,5 @@ fn every_short_volume_is_confirmed_by_a_replay() {
         assert!(was_over || !is_short, "seed {seed}: the replay stayed within the quota: {verdict:?}");
         assert!(is_short || !pools_were_over, "seed {seed}: the replay exceeded the quota: {verdict:?}");
     }
-    assert!(short > 0, "no history was short");
+    assert!(seeds.count() < MIN_SEEDS_FOR_COVERAGE || short > 0, "no history was short");
 }

@@ -6,29 +6,36 @@ mod history;
 mod verifiers;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
-use quartermaster_testkit::require;
+use quartermaster_testkit::{require, seeds};
 use verifiers::Verifiers;
 
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name).map_or(default, |text| text.parse().expect("a number"))
+/// Plays a history for each seed, and checks that its valid proofs stay within the licenses.
+async fn check_histories(seeds: Range<u64>, mut verifiers: Verifiers) {
+    let mut failures = Vec::new();
+    for seed in seeds.clone() {
+        let excess = history::play(seed, NEWEST_RULES, &mut verifiers).await;
+        failures.extend(excess.into_iter().map(|(what, how)| format!("seed {seed}, {what}: {how}")));
+    }
+    assert!(failures.is_empty(), "{failures:#?}");
+
+    // Refusing every proof would keep the invariant, too.
+    let verdicts = &verifiers.verdicts;
+    assert!(seeds.count() < 40 || 2 * verdicts["valid"] > verdicts.values().sum::<u64>(), "{verdicts:?}");
 }
 
 #[tokio::test]
 async fn valid_proofs_never_exceed_the_licenses() {
     require!(Library("cryptography-51.0.1"));
+    check_histories(seeds(1..41), Verifiers::start()).await;
+}
 
-    let (first, count) = (setting("QM_FIRST_SEED", 1), setting("QM_HISTORIES", 40));
-    let (mut verifiers, mut failures) = (Verifiers::start(), Vec::new());
-    for seed in first..first + count {
-        let excess = history::play(seed, NEWEST_RULES, &mut verifiers).await;
-        failures.extend(excess.into_iter().map(|(what, how)| format!("seed {seed}, {what}: {how}")));
-    }
-    println!("{count} histories from seed {first} on; verdicts: {:?}", verifiers.verdicts);
-    assert!(failures.is_empty(), "{failures:#?}");
-    // Refusing every proof would keep the invariant, too.
-    assert!(count < 40 || 2 * verifiers.verdicts["valid"] > verifiers.verdicts.values().sum::<u64>());
+/// This needs no Python library, so it runs on any machine.
+#[tokio::test]
+async fn the_client_crate_accepts_no_proof_beyond_the_licenses() {
+    check_histories(seeds(41..44), Verifiers::client_crate_only()).await;
 }
 
 #[tokio::test]

@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 const ISSUER: &str = "examples/example-issuer.pem.pub";
 
 pub(super) struct Verifiers {
-    python: Process,
+    python: Option<Process>,
     /// How often each verdict was given.
     pub(super) verdicts: BTreeMap<&'static str, u64>,
-    /// The result of the example of 0.3 for the last proof.
-    pub(super) released: Value,
+    /// The result of the example of 0.3 for the last proof, if the examples run.
+    pub(super) released: Option<Value>,
 }
 
 impl Verifiers {
@@ -29,7 +29,11 @@ impl Verifiers {
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())
             .spawn();
-        Verifiers { python, verdicts: BTreeMap::new(), released: Value::Null }
+        Verifiers { python: Some(python), ..Verifiers::client_crate_only() }
+    }
+
+    pub(super) fn client_crate_only() -> Verifiers {
+        Verifiers { python: None, verdicts: BTreeMap::new(), released: None }
     }
 
     /// Returns the crate's verdict. The example and 0.4's copy have to agree, and 0.3's has to accept what they accept.
@@ -42,16 +46,19 @@ impl Verifiers {
     ) -> Result<Verified, ProofError> {
         let program = Program::new(include_str!("../../../examples/example-issuer.pem.pub"), released);
         let ours = program.expect("a program").verify_at(proof.as_bytes(), expected, Timestamp::from_millis(now_ms));
+        let code = ours.as_ref().map_or_else(ProofError::code, |_| "valid");
+        *self.verdicts.entry(code).or_default() += 1;
+
+        let Some(python) = &mut self.python else { return ours };
         let question = json!({
             "proof": proof, "released": released, "seat_type": expected.product, "client": expected.client,
             "nonce": expected.nonce, "renewal": expected.is_renewal, "now_ms": now_ms,
         });
-        self.python.write_line(&question.to_string());
-        let line = self.python.read_line();
+        python.write_line(&question.to_string());
+        let line = python.read_line();
         let [example, of_release, of_0_4]: [Value; 3] = serde_json::from_str(&line).expect("three results");
         assert_eq!(of_0_4, example, "{question}");
 
-        let code = ours.as_ref().map_or_else(ProofError::code, |_| "valid");
         assert_eq!(example["verdict"], code, "{question}");
         if let Ok(verified) = &ours {
             let (valid_for_ms, features) = (millis(verified.valid_for), json!(verified.features));
@@ -59,8 +66,7 @@ impl Verifiers {
             assert_eq!(of_release["features"], features, "{of_release} for {question}");
             assert!(of_release["valid_for_ms"].as_u64() >= Some(valid_for_ms), "{of_release} for {question}");
         }
-        *self.verdicts.entry(code).or_default() += 1;
-        self.released = of_release;
+        self.released = Some(of_release);
         ours
     }
 }

@@ -13,13 +13,13 @@ mod scenarios;
 mod shipper;
 mod site;
 
-use quartermaster_simulation::for_each_seed;
+use quartermaster_testkit::for_each_seed;
 
 use crate::site::Site;
 
 #[test]
 fn every_seed_bills_each_byte_once_and_on_its_day() {
-    for_each_seed("hosts", 50, |seed| drop(Site::random(seed).run()));
+    for_each_seed("--test hosts", 0..50, |seed| drop(Site::random(seed).run()));
 }
 
 #[test]

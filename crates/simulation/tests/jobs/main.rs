@@ -12,13 +12,13 @@ mod server;
 mod site;
 mod throughput;
 
-use quartermaster_simulation::for_each_seed;
+use quartermaster_testkit::for_each_seed;
 
 use crate::site::Site;
 
 #[test]
 fn no_seed_stops_or_fails_a_job_without_a_real_reason() {
-    for_each_seed("jobs", 60, |seed| drop(Site::new(seed).run()));
+    for_each_seed("--test jobs", 0..60, |seed| drop(Site::new(seed).run()));
 }
 
 #[test]

@@ -17,13 +17,13 @@ use quartermaster_core::domain::state::{NEWEST_RULES, RULES_7};
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::domain::usage::backlog::BacklogReport;
+use quartermaster_testkit::seeds;
 use quartermaster_testkit::world::{self, system};
 use serde_json::json;
 
 use super::history::{Dice, SLAVES, ZONES, buy, change_licenses, change_pools, report_late};
 use super::pair::{Pair, USERS};
 use super::reference::{DAY, HOUR, SEATS, written};
-use super::setting;
 use super::true_up::STACKS;
 use crate::api::fixture::{BEGIN, HASH};
 
@@ -337,15 +337,18 @@ impl Run {
 
 #[tokio::test]
 async fn statements_and_renewals_agree_with_the_model() {
-    let (first, count) = (setting("QM_FIRST_SEED", 1), setting("QM_HISTORIES", 20));
+    let seeds = seeds(1..21);
     let mut failures = Vec::new();
     let mut histories: BTreeMap<Case, u64> = BTreeMap::new();
-    for seed in first..first + count {
+    for seed in seeds.clone() {
         let run = Run::play(seed).await;
         failures.extend(run.pair.differences.iter().map(|(view, how)| format!("seed {seed}, {view}: {how}")));
         run.cases.into_iter().for_each(|case| *histories.entry(case).or_default() += 1);
     }
     assert!(failures.is_empty(), "{failures:#?}");
-    println!("{count} histories agree with the model, from seed {first} on. Histories with each case: {histories:#?}");
-    assert!(first > 1 || count < 20 || histories.len() == CASE_COUNT, "a case never occurred");
+    println!("the histories of the seeds {seeds:?} agree with the model. Histories with each case: {histories:#?}");
+
+    // These seeds are known to reach every case. Others may miss one by chance.
+    let has_known_seeds = seeds.contains(&4) && seeds.contains(&20);
+    assert!(!has_known_seeds || histories.len() == CASE_COUNT, "a case never occurred");
 }

@@ -1,10 +1,11 @@
-//! Runs the random scenarios, and checks that a seed repeats exactly. `QM_SEEDS` sets the number of seeds, and `QM_SEED`
-//! the first one.
+//! Runs the random scenarios, and checks that a seed repeats exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
 use std::thread;
+
+use quartermaster_testkit::is_seed_count_chosen;
 
 use super::plan::Fault::{EmptyDisk, PowerCut, Replace, SlowSyncs, Throttle};
 use super::plan::Load::Busy;
@@ -42,13 +43,8 @@ fn simulate(seed: u64) -> Outcome {
     }
 }
 
-fn setting(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|value| value.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
-}
-
 fn seeds() -> Range<u64> {
-    let first = setting("QM_SEED").unwrap_or(0);
-    first..first + setting("QM_SEEDS").unwrap_or(CYCLE)
+    quartermaster_testkit::seeds(0..CYCLE)
 }
 
 fn replay_command(seed: u64, test: &str) -> String {
@@ -89,7 +85,7 @@ fn no_seed_breaks_a_guarantee() {
     };
 
     // By default, other tests run at the same time and need the remaining cores.
-    let threads = if setting("QM_SEEDS").is_some() { thread::available_parallelism().unwrap().get() } else { 1 };
+    let threads = if is_seed_count_chosen() { thread::available_parallelism().unwrap().get() } else { 1 };
     thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(work);
