@@ -157,13 +157,55 @@ proptest! {
     }
 }
 
+const MIN_REFUSALS: usize = 31;
+const EVENTS: &[&str] = &[
+    "Accepted",
+    "Duplicate",
+    "Late",
+    "Refused(TooOld)",
+    "Refused(Overflow)",
+    "Refused(TimeRequired)",
+    "Refused(Unidentified)",
+    "Refused(NotYourSlave)",
+    "Refused(EpochClosed)",
+    "GapClosed",
+    "EpochClosed",
+    "DayClosed",
+    "LicenseStarted",
+    "LicenseExpired",
+    "WarningsReset",
+    "GroupActivated",
+    "PoolCreated",
+    "PoolEdited",
+    "PoolDeleted",
+    "SlaveEdited",
+    "SlaveForgotten",
+    "TokensEnded",
+    "LocksEnded",
+    "TicketsEnded",
+    "UserDeleted",
+    "RoleDeleted",
+    "KeyDistrusted",
+    "NodeJoined",
+    "NodeRemoved",
+    "Repeated",
+    "StateMarked",
+    "UserGroupPut",
+    "UserGroupMembers",
+    "UserGroupDeleted",
+];
+
 /// The properties above prove something only if the histories reach every event.
 #[test]
 fn histories_reach_every_event_and_most_refusals() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut facts: BTreeMap<String, usize> = BTreeMap::new();
+    let mut missing: BTreeSet<&str> = EVENTS.iter().copied().collect();
     let mut refusals = BTreeSet::new();
     for _ in 0..800 {
+        if missing.is_empty() && refusals.len() >= MIN_REFUSALS {
+            break;
+        }
+
         let steps = vec(step(), 1..60).new_tree(&mut runner).expect("a history is made").current();
         let (world, _) = run(&steps);
         for stored in &world.journal {
@@ -177,53 +219,18 @@ fn histories_reach_every_event_and_most_refusals() {
                         };
                         let word = name.split(['(', ' ']).next().unwrap_or_default().to_owned();
                         let word = if word == "Refused" { name } else { word };
-                        *facts.entry(word).or_default() += 1;
+                        missing.remove(word.as_str());
                     }
                 }
                 Outcome::Refused(refusal) => {
                     refusals.insert(format!("{refusal:?}").split(' ').next().unwrap_or_default().to_owned());
                 }
-                Outcome::Repeated { .. } => *facts.entry("Repeated".to_owned()).or_default() += 1,
+                Outcome::Repeated { .. } => {
+                    missing.remove("Repeated");
+                }
             }
         }
     }
-    for fact in [
-        "Accepted",
-        "Duplicate",
-        "Late",
-        "Refused(TooOld)",
-        "Refused(Overflow)",
-        "Refused(TimeRequired)",
-        "Refused(Unidentified)",
-        "Refused(NotYourSlave)",
-        "Refused(EpochClosed)",
-        "GapClosed",
-        "EpochClosed",
-        "DayClosed",
-        "LicenseStarted",
-        "LicenseExpired",
-        "WarningsReset",
-        "GroupActivated",
-        "PoolCreated",
-        "PoolEdited",
-        "PoolDeleted",
-        "SlaveEdited",
-        "SlaveForgotten",
-        "TokensEnded",
-        "LocksEnded",
-        "TicketsEnded",
-        "UserDeleted",
-        "RoleDeleted",
-        "KeyDistrusted",
-        "NodeJoined",
-        "NodeRemoved",
-        "Repeated",
-        "StateMarked",
-        "UserGroupPut",
-        "UserGroupMembers",
-        "UserGroupDeleted",
-    ] {
-        assert!(facts.contains_key(fact), "no history reaches {fact}: {facts:?}");
-    }
-    assert!(refusals.len() > 30, "{refusals:?}");
+    assert!(missing.is_empty(), "no history reaches {missing:?}");
+    assert!(refusals.len() >= MIN_REFUSALS, "{refusals:?}");
 }

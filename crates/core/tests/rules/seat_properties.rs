@@ -43,13 +43,48 @@ proptest! {
     }
 }
 
+const EVENTS: &[&str] = &[
+    "Taken",
+    "Queued",
+    "Kept",
+    "Claimed",
+    "Ended",
+    "Borrowed",
+    "Reserved",
+    "RulesSet",
+    "Returned",
+    "LeaseEnded",
+    "Released",
+    "served",
+];
+const REFUSALS: &[&str] = &[
+    "NoSuchSeatType",
+    "SeatTypeExpired",
+    "NoSeatLeft",
+    "NoWorkersLeft",
+    "SeatNotAllowed",
+    "SeatsPerUser",
+    "SeatsPerAddress",
+    "NoSuchSeat",
+    "SeatEnded",
+    "NotYourSeat",
+    "SeatNotGranted",
+    "BorrowBeyondLimit",
+    "SeatIsBorrowed",
+    "ReservedBeyondCount",
+];
+
 /// The property above proves something only if the histories reach every event.
 #[test]
 fn histories_of_seats_reach_every_event() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut facts: BTreeSet<String> = BTreeSet::new();
-    let mut refusals = BTreeSet::new();
+    let mut missing_events: BTreeSet<&str> = EVENTS.iter().copied().collect();
+    let mut missing_refusals: BTreeSet<&str> = REFUSALS.iter().copied().collect();
     for _ in 0..1_500 {
+        if missing_events.is_empty() && missing_refusals.is_empty() {
+            break;
+        }
+
         let steps = history().new_tree(&mut runner).expect("a history is made").current();
         let (world, _) = run(&steps);
         for stored in &world.journal {
@@ -58,51 +93,21 @@ fn histories_of_seats_reach_every_event() {
                 Outcome::Done(events) => {
                     for event in &events {
                         if let Event::Seat(event) = event {
-                            facts.extend(event_names(event, kind));
+                            for name in event_names(event, kind) {
+                                missing_events.remove(name.as_str());
+                            }
                         }
                     }
                 }
                 Outcome::Refused(refusal) => {
-                    refusals.insert(format!("{refusal:?}").split(' ').next().unwrap_or_default().to_owned());
+                    missing_refusals.remove(format!("{refusal:?}").split(' ').next().unwrap_or_default());
                 }
                 Outcome::Repeated { .. } | Outcome::Counted(_) => {}
             }
         }
     }
-    for fact in [
-        "Taken",
-        "Queued",
-        "Kept",
-        "Claimed",
-        "Ended",
-        "Borrowed",
-        "Reserved",
-        "RulesSet",
-        "Returned",
-        "LeaseEnded",
-        "Released",
-        "served",
-    ] {
-        assert!(facts.contains(fact), "no history reaches {fact}: {facts:?}");
-    }
-    for refusal in [
-        "NoSuchSeatType",
-        "SeatTypeExpired",
-        "NoSeatLeft",
-        "NoWorkersLeft",
-        "SeatNotAllowed",
-        "SeatsPerUser",
-        "SeatsPerAddress",
-        "NoSuchSeat",
-        "SeatEnded",
-        "NotYourSeat",
-        "SeatNotGranted",
-        "BorrowBeyondLimit",
-        "SeatIsBorrowed",
-        "ReservedBeyondCount",
-    ] {
-        assert!(refusals.contains(refusal), "no history is refused by {refusal}: {refusals:?}");
-    }
+    assert!(missing_events.is_empty(), "no history reaches {missing_events:?}");
+    assert!(missing_refusals.is_empty(), "no history is refused by {missing_refusals:?}");
 }
 
 /// The holders and waiters of seats, computed from the journal alone.
