@@ -11,6 +11,7 @@ mod links;
 mod recipes;
 mod source;
 mod style;
+mod targets;
 mod tour;
 
 use std::fs;
