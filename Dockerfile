@@ -12,8 +12,10 @@ RUN scripts/tool packages.skeleton /plan
 
 FROM tools AS build
 COPY --from=plan /plan/rocksdb /rocksdb
-# `quick` builds faster but produces a slower binary.
+# `quick`, which docker-compose.yml selects, builds faster but produces a slower binary.
 ARG QM_PROFILE=optimized
+# No layer could reuse the results of incremental compilation.
+ENV CARGO_INCREMENTAL=0
 RUN /rocksdb/scripts/setup
 COPY --from=plan /plan/dependencies .
 RUN scripts/build

@@ -1,10 +1,24 @@
-//! Turns `docs/SUMMARY.md` and `docs/redirects.txt` into the `Manual` that `src/main.rs` embeds.
+//! Prepares the build of the binary.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::{env, fs};
 
 fn main() {
+    choose_linker();
+    generate_manual();
+}
+
+/// Links the binary with the linker that `QM_LINKER` names, such as `bfd`. RUSTFLAGS would recompile every dependency.
+fn choose_linker() {
+    println!("cargo::rerun-if-env-changed=QM_LINKER");
+    if let Ok(linker) = env::var("QM_LINKER") {
+        println!("cargo::rustc-link-arg-bins=-fuse-ld={linker}");
+    }
+}
+
+/// Turns `docs/SUMMARY.md` and `docs/redirects.txt` into the `Manual` that `src/main.rs` embeds.
+fn generate_manual() {
     let mut paths = BTreeSet::from(["docs/SUMMARY.md".to_owned()]);
 
     let summary = read("docs/SUMMARY.md");

@@ -30,7 +30,7 @@ services:
     build:
       context: .
       target: node
-      args: &build { QM_PROFILE: "${QM_PROFILE:-optimized}", QM_REVISION: "${QM_REVISION:-}" }
+      args: &build { QM_PROFILE: "${QM_PROFILE:-quick}", QM_REVISION: "${QM_REVISION:-}" }
     command: serve --form /setup --node-name n1 --expect n1,n2,n3 --zone ${QM_ZONE:-UTC}
     volumes: ["n1:/data", "setup:/setup"]
     ports: ["127.0.0.1:${QM_N1_PORT:-8089}:8089"]

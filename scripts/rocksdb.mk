@@ -19,6 +19,8 @@ FLAGS := -std=c++20 $(OPTIMIZE) -fPIC -ffunction-sections -fdata-sections -w -in
 COUNT := $(shell echo $$(( ($(words $(SOURCES)) + $(PER_UNIT) - 1) / $(PER_UNIT) )))
 UNITS := $(shell seq $(COUNT))
 OBJECTS := $(UNITS:%=$(OUT)/unit-%.o) $(OUT)/build_version.o
+# rustc passes the crate lz4-sys to the linker before this library, and GNU ld does not search backwards.
+OBJECTS += $(OUT)/lz4.o $(OUT)/lz4hc.o
 
 $(OUT)/librocksdb.a: $(OBJECTS)
 	@rm -f $@.new
@@ -35,4 +37,9 @@ $(OUT)/unit-%.o:
 
 $(OUT)/build_version.o: $(CRATE)/build_version.cc
 	@$(CXX) $(FLAGS) -c $< -o $@.new
+	@mv $@.new $@
+
+# The crate lz4-sys always uses -O3.
+$(OUT)/lz4.o $(OUT)/lz4hc.o: $(OUT)/%.o: $(LZ4)/%.c
+	@$(CC) -O3 -fPIC -ffunction-sections -fdata-sections -w -c $< -o $@.new
 	@mv $@.new $@

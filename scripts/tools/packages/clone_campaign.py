@@ -1,6 +1,6 @@
 """`docker compose up` in a fresh clone, with Docker alone: the Dockerfile compiles the program.
 
-Needs root and Debian's mirror, but no image registry. QM_PROFILE=quick takes less time.
+Needs root and Debian's mirror, but no image registry. QM_PROFILE selects the build, as it does for Compose.
 """
 
 import argparse
@@ -24,7 +24,7 @@ def rebuild(clone: Path) -> None:
     with (clone / "src/main.rs").open("a", encoding="utf-8") as source:
         source.write("// changed\n")
     began = time.monotonic()
-    output = system("sh", "-c", f"docker build --build-arg QM_PROFILE={os.environ.get('QM_PROFILE', 'optimized')} '{clone}' 2>&1")
+    output = system("sh", "-c", f"docker build --build-arg QM_PROFILE={os.environ.get('QM_PROFILE', 'quick')} '{clone}' 2>&1")
     expect("compiling RocksDB" not in output and "Compiling tokio " not in output, "the second build uses the cache")
     say(f"after a change, `docker build .` took {time.monotonic() - began:.0f} s")
 
