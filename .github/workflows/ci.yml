@@ -17,6 +17,10 @@ defaults:
   run:
     shell: bash
 
+env:
+  # The restored caches would otherwise make the scripts assume that files are being edited.
+  CARGO_INCREMENTAL: 0
+
 jobs:
   test:
     if: github.event_name != 'schedule'
@@ -26,12 +30,13 @@ jobs:
       matrix:
         # Steps that use the same build share a job. `scripts/test scripts` checks that no step is missing.
         include:
-          - steps: format tidy scripts alerts licenses
+          - steps: format scripts alerts licenses
           - steps: clippy client
-          - steps: rules
-          - steps: unit
-          - steps: in_memory docs
-          - steps: processes
+          - steps: --short tidy compile rules unit in_memory processes
+          - steps: --rest rules
+          - steps: --rest unit
+          - steps: --rest in_memory docs
+          - steps: --rest processes
           - steps: released restore generated browser panels chart packages
     runs-on: ubuntu-latest
     container:
@@ -57,6 +62,45 @@ jobs:
         with: { persist-credentials: false }
       - run: rustup toolchain install 1.95 --profile minimal
       - run: cargo +1.95 check --locked --package quartermaster-standalone
+
+  # The two ways to start on a laptop that the README and the scripts name.
+  compose:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - run: docker compose up --detach
+      - name: Check the nodes and the monitoring
+        run: |
+          timeout 180 bash -c 'until docker compose exec -T n1 quartermaster status; do sleep 5; done'
+          for url in 127.0.0.1:9090/-/ready 127.0.0.1:9093/-/ready 127.0.0.1:3000/api/health; do
+            curl --fail --silent --show-error --retry 30 --retry-delay 2 --retry-all-errors "http://$url"
+          done
+      - if: failure()
+        run: docker compose logs --tail 100
+
+  macos-node:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: macos-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+        with: { persist-credentials: false }
+      - run: rustup toolchain install 1.95 --profile minimal
+      - run: cargo +1.95 build --locked
+      - name: Start a node, and wait until it is ready
+        run: |
+          cargo +1.95 run --locked -- serve --dev &
+          node=$!
+          curl --fail --silent --show-error --retry 30 --retry-delay 2 --retry-all-errors http://127.0.0.1:8089/readyz
+          kill "$node"
+          wait "$node"
 
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -44,6 +44,9 @@ pub enum Prerequisite {
 /// The programs that a test must require before it runs them.
 const OPTIONAL_PROGRAMS: [&str; 4] = ["curl", "node", "openssl", "python3"];
 
+/// The only prerequisites that a test in the short set of `scripts/test` may have.
+const INSTALLED_BY_DEMO: [Prerequisite; 2] = [Prerequisite::Faketime, Prerequisite::Program("python3")];
+
 thread_local! {
     static REQUIRED: RefCell<Vec<Prerequisite>> = const { RefCell::new(Vec::new()) };
 }
@@ -62,10 +65,18 @@ impl Prerequisite {
     /// Returns true if this is installed, and otherwise reports a [`skip`].
     #[track_caller]
     pub fn require(self) -> bool {
+        let name = self.name();
+        let thread = thread::current();
+        let test = thread.name().unwrap_or("a test");
+
+        // This also fails on a machine that has the prerequisite, so that the test's author notices.
+        let is_short_set = env::var("QM_TEST_SET").is_ok_and(|set| set == "short");
+        assert!(
+            !is_short_set || INSTALLED_BY_DEMO.contains(&self),
+            "{test} needs {name}, which the demo does not install: move it out of the short set in tests/sets.txt"
+        );
+
         if self.find().is_none() {
-            let name = self.name();
-            let thread = thread::current();
-            let test = thread.name().unwrap_or("a test");
             skip(name, &format!("{test} needs {name}, which `scripts/cargo test` installs"));
             return false;
         }
