@@ -1,4 +1,5 @@
-//! Reads the steps of a page from its `console` blocks and its comments. CONTRIBUTING.md describes the format.
+//! Reads the steps of a page from its `console` blocks and its comments.
+//! `docs/contributing/manual.md` describes the format.
 
 use std::iter::Peekable;
 

@@ -1,4 +1,4 @@
-//! Bans the dense idioms that `CONTRIBUTING.md` advises against.
+//! Bans the dense idioms that `docs/contributing/style.md` advises against.
 
 use super::source::code;
 use super::{File, Violation, expect_none, line_of, rust_files, snippet};

@@ -1,5 +1,5 @@
-//! Finds the steps of the recipes in CONTRIBUTING.md whose omission still compiles: a command, a field or an endpoint
-//! that the next layer never uses.
+//! Finds the steps of the recipes in `docs/contributing/recipes.md` whose omission still compiles: a command, a field or
+//! an endpoint that the next layer never uses.
 //!
 //! The checks compare names, so they miss a field whose name the next layer already uses for something else.
 
