@@ -1,6 +1,6 @@
 """Measures what an agent or a job costs a node, for a released binary and for this build.
 
-Each row comes from a new cluster with TLS and default settings, and is the average of its nodes. The released binary is
+Each row comes from a new cluster with TLS and default settings, and is the average of its nodes. A release before 0.6 is
 measured with agents that behave like those of version 0.5. Disk bytes and CPU time include what a node needs anyway, and
 memory is the growth since before the clients' accounts were created, which includes caches.
 """
@@ -20,7 +20,7 @@ from typing import NamedTuple
 from testkit.checks import expect_equal, say
 from testkit.cluster import Member, start_cluster
 from testkit.legacy import local
-from testkit.node import current_binary
+from testkit.node import current_binary, is_at_least
 from testkit.tool import run_main, temp_dir
 
 from measure.fleet import WARM_UP_SECONDS, Site
@@ -87,7 +87,7 @@ def add_hosts(site: Site, count: int, has_gates: bool) -> Path:
     return file
 
 
-def start_clients(site: Site, kind: str, count: int, is_old: bool) -> None:
+def start_clients(site: Site, kind: str, count: int, has_old_agents: bool) -> None:
     if kind in ("running", "waiting"):
         site.add_seats(count if kind == "running" else 1)
         site.generate("--jobs", count, "--addresses", 200, *site.login("batch"))
@@ -95,7 +95,7 @@ def start_clients(site: Site, kind: str, count: int, is_old: bool) -> None:
 
     hosts = add_hosts(site, count, kind == "gate")
     flags = ["--gates"] if kind == "gate" else []
-    if is_old:
+    if has_old_agents:
         flags.append("--old-agents")
     site.generate("--agents", count, "--hosts", hosts, "--addresses", 200, *flags, *site.login("agent"))
 
@@ -112,7 +112,7 @@ def measure(kind: str, is_old: bool, options: argparse.Namespace) -> Usage:
         with contextlib.ExitStack() as stack:
             site = Site(cluster, load, stack)
             empty = average_usage(site)
-            start_clients(site, kind, options.clients, is_old)
+            start_clients(site, kind, options.clients, has_old_agents=not is_at_least(binary, (0, 6)))
             time.sleep(WARM_UP_SECONDS + SETTLING_SECONDS)
 
             say(f"measuring: {KINDS[kind]}, {binary}")

@@ -14,7 +14,7 @@ from testkit.client import Client
 from testkit.process import Daemon, run
 from testkit.web import Response
 
-from released import exits, pair, questions, rules_8, rules_9, surface, user_files
+from released import exits, pair, questions, rules_8, rules_9, rules_10, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import (
     CORRECTED_RELEASES,
@@ -34,6 +34,7 @@ FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
 FIRST = "f014c14"
 BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
 BEFORE_RULES_9 = (*BEFORE_RULES_8, "1158ab4")
+BEFORE_RULES_10 = (*BEFORE_RULES_9, "4e5e9b6")
 RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 """Cluster time in the first release's recorded answers."""
 LATE_SECONDS = 120
@@ -63,9 +64,10 @@ class Verdict:
 def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
     promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
-    correct_defaults(promised["commands"])
-    for one in asked:
-        correct_demand(one)
+    if fixtures.name in BEFORE_RULES_10:
+        correct_defaults(promised["commands"])
+        for one in asked:
+            correct_demand(one)
     if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
             correct_accounting(one)
@@ -122,6 +124,8 @@ def check_additions(verdict: Verdict, binary: Path, fixtures: Path) -> None:
             rules_8.check(verdict.expect, client)
             if fixtures.name not in BEFORE_RULES_9:
                 rules_9.check(verdict.expect, client)
+            if fixtures.name not in BEFORE_RULES_10:
+                rules_10.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:

@@ -13,7 +13,7 @@ from testkit.clock import CLOCK_FORMAT, Clock, parse_clock
 from testkit.node import Node, is_at_least, is_first_release
 from testkit.process import Daemon, run
 
-from released import history, identities, pair, prelude, questions, rules_8, rules_9, user_files
+from released import backlog_agent, history, identities, pair, prelude, questions, rules_8, rules_9, rules_10, user_files
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """With this the license days of Europe/Berlin hold the one that has 23 hours."""
@@ -138,6 +138,7 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
     begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
     client.offline(0, *begin, "--admin-password-file", client.password_file)
     has_rules_9 = is_at_least(node.binary, (0, 5))
+    has_rules_10 = is_at_least(node.binary, (0, 6))
     agent = None
     try:
         node.start()
@@ -157,13 +158,16 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
                 rules_8.live(client, number)
             if has_rules_9:
                 rules_9.live(client, number)
+            if has_rules_10:
+                rules_10.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 an_hour(node, clock, client)
         history.last_hour(client)
         agent = measure(node.binary, home / "agent", clock, node.api)
         client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
-        asked = rules_9.finish(client) if has_rules_9 else []
+        asked = rules_10.finish(client) if has_rules_10 else []
+        asked += rules_9.finish(client) if has_rules_9 else []
         asked += rules_8.finish(client) if has_rules_8 else []
         if not first:
             prelude.sign(client)
@@ -175,6 +179,8 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
         outage(agent, home / "agent")
         if has_user_files:
             user_files.outage(client)
+        if has_rules_10:
+            backlog_agent.outage(client)
     finally:
         node.stop()
         if agent:

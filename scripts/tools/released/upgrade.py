@@ -7,8 +7,8 @@ upgrade is finalized while a node is killed, and the released build must refuse 
 still keep a backup.
 
 Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. As soon as the cluster has
-rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Since 0.5, each build also
-catches up from an incremental snapshot of the other.
+rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules, and under rules 10 also
+backlogs and short leases. Since 0.5, each build also catches up from an incremental snapshot of the other.
 
 Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """

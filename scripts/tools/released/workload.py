@@ -1,22 +1,27 @@
-"""Writes that need rules 9, which the upgrade soak repeats in every step so that both builds propose and decide them."""
+"""Writes of rules 9 and later, which the upgrade soak repeats in every step so that both builds propose and decide them."""
 
 from testkit.checks import expect_equal
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
 
-from released import access, gates, rules_9, surveys
+from released import access, gates, late_usage, rules_9, short_leases, surveys
+
+SHARED_EPOCHS = 6
+"""More epochs than a slave could have open before rules 10."""
 
 
 class Workload:
     def __init__(self, cluster: Cluster[Member]) -> None:
         self.cluster = cluster
         self.rounds = 0
+        self.has_waiting_jobs = False
 
         client = self.client(cluster.members[0])
         client.call(200, "PUT", "/api/v1/user-groups/web-team", {})
         client.command(0, "user", "create", "nightly", "--role", "seat_holder", "--no-password")
         gates.configure(client)
         surveys.bind(client)
+        short_leases.bind(client)
         # The server already lists this job, so it only fits without the spare seat.
         client.call(200, "PUT", "/api/v1/seats/hpc/binding", {**surveys.BINDING, "spare": 0})
         surveys.read_server(client)
@@ -56,6 +61,9 @@ class Workload:
         client.call(200, "PUT", "/api/v1/users/nightly/trust", {"rules": rules, "intended": [rules[self.rounds % 2]]})
         text = client.sign(f"round-{self.rounds}", {"label": f"Round {self.rounds}", "quota": "1GB"})
         self.license = client.call(201, "POST", f"/api/v1/licenses/{self.license}/replace", text).get("id")
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 10:
+            self.send_backlog(client)
+            self.run_short_jobs(client)
         client.check()
 
         for node in self.cluster.members:
@@ -71,3 +79,17 @@ class Workload:
             report = {"slave": "flapping@relay", "epoch": f"{gates.TRANSIENT}-keyed", "sequence": number, "rows": []}
             response = client.call(200, "POST", "/api/v1/usage", report, idempotency_key=f"report {number}")
             expect_equal(response["results"][0]["status"], "accepted", f"the status of the report of round {number}")
+
+    def send_backlog(self, client: Client) -> None:
+        """Reports as several agents that share a slave id. A new cluster keeps no final day, so the old report is refused."""
+        reports = [late_usage.report("opened@relay", self.rounds, 1, None, epoch=f"agent {n}") for n in range(SHARED_EPOCHS)]
+        old = late_usage.report("opened@relay", self.rounds, 1, "2020-01-01T12:00:00Z", epoch="old")
+        late_usage.send(client, ["too_old", *["accepted"] * SHARED_EPOCHS], old, *reports, is_unsent=True)
+        late_usage.send(client, ["duplicate"] * SHARED_EPOCHS, *reports)
+
+    def run_short_jobs(self, client: Client) -> None:
+        """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""
+        if self.has_waiting_jobs:
+            short_leases.check(lambda what, expected, found: expect_equal(found, expected, what), client)
+        short_leases.queue_jobs(client)
+        self.has_waiting_jobs = True

@@ -10,6 +10,9 @@ mod first;
 mod fourth;
 #[path = "../../released/35f2d7e/client.rs"]
 mod second;
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
+#[path = "../../released/2e28e24/client.rs"]
+mod sixth;
 #[path = "../../released/7a7d9ae/client.rs"]
 mod third;
 
@@ -31,4 +34,5 @@ fn the_programs_of_all_releases_run() {
     runtime.block_on(fourth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
     let licenses = ["1GB", "2GB"].map(|quota| cluster.signed_license(quota));
     runtime.block_on(fifth::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
+    runtime.block_on(sixth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
 }

@@ -106,6 +106,20 @@ fn an_upgraded_journal_of_the_fifth_release_and_its_copy_verify_and_replay() {
 }
 
 #[test]
+fn the_sixth_release_has_stored_reports_without_whole_digests_and_they_verify() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = StateDb::open(&unpack("2e28e24", dir.path()).state()).unwrap();
+    let blocks = blocks(&db);
+
+    let (records, _) = journal(&db);
+    let bulk: Vec<_> = records.iter().filter(|record| record.class == Class::Bulk).collect();
+    let is_short = |record: &Stored| blocks.iter().all(|(_, block)| find(block, &record.digest).is_none());
+    assert!(bulk.iter().rev().take(20).all(|record| is_short(record)));
+
+    verify_database(&db, None, |_, _| {}).unwrap();
+}
+
+#[test]
 fn damage_to_any_byte_of_a_block_is_found_and_a_changed_report_is_named() {
     let world = history();
     let (_dir, db) = database(&world.journal);

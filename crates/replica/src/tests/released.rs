@@ -8,7 +8,7 @@ use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, Stored};
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_testkit::Command;
 
@@ -74,6 +74,12 @@ async fn the_fourth_releases_log_is_decided_again_record_by_record() {
 async fn the_fifth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("4e5e9b6", RULES_9, 1001, "54cca9c47ed36c40dae95e0e6e19ec16da66996152e0ece90734ec9aa1c1f561").await;
+}
+
+#[tokio::test]
+async fn the_sixth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("2e28e24", RULES_10, 1060, "d7c2dd30db269f74c9d4ee80d6e031f19d5c59932ca7e14f362a627349d9f2af").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
