@@ -88,7 +88,10 @@ fn add_ons_are_shown_with_their_attributes() {
 async fn a_vendors_file_is_refused_with_the_next_step() {
     let (estate, redis) =
         (Estate::new(), "----- LICENSE START -----\nqJ9xmadeUp+/text\n----- LICENSE END -----\n".to_owned());
-    for (file, product) in [(splunk(), "Splunk"), (elastic(), "Elasticsearch"), (redis, "Redis Enterprise")] {
+    let trial = redis.replace("LICENSE START", "DEFAULT LICENSE START");
+    for (file, product) in
+        [(splunk(), "Splunk"), (elastic(), "Elasticsearch"), (redis, "Redis Enterprise"), (trial, "Redis Enterprise")]
+    {
         let (status, text) = estate.cluster.ask_as("admin", "POST", "/api/v1/licenses", &file).await;
         assert!(
             status == 400 && ["license_of_vendor", product, "as a source"].iter().all(|part| text.contains(part)),

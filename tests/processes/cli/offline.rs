@@ -7,6 +7,7 @@ use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_server::config::NodeFile;
 use quartermaster_system::identity::{NodeIdentity, hosts};
 use quartermaster_testkit::free_address;
+use serde_json::{Value, json};
 
 use crate::harness::Cluster;
 use crate::harness::files::contains_text;
@@ -20,6 +21,26 @@ fn an_unreachable_node_exits_with_3_and_a_missing_password_with_2() {
     quartermaster(&list).run().exits(3);
     quartermaster(&list).args("--user u --password-file /nonexistent").run().exits(2);
     quartermaster("pool list --addr ftp://a").run().exits(2);
+}
+
+#[test]
+fn sign_reads_the_claims_in_a_request_body_or_says_why_it_cannot() {
+    let cluster = Cluster::empty();
+    cluster.anonymous("license keygen --algorithm rsa --out r").run().succeeds();
+    let sign = |format: &str, body: Value| {
+        fs::write(cluster.path("body"), body.to_string()).unwrap();
+        cluster.anonymous("license sign --key r --claims body --format").arg(format).run()
+    };
+
+    let license = json!({"type": "basic", "max_nodes": 3, "issued_to": "a", "issuer": "b", "signature": "none"});
+    let list = json!({"licenses": [license]});
+    for body in [license.clone(), json!({"license": license}), list.clone(), json!(list.to_string())] {
+        assert_eq!(sign("elastic", body).succeeds().json()["license"]["max_nodes"], 3);
+    }
+
+    sign("native", list).exits(2).prints_to_stderr("--format elastic");
+    sign("elastic", json!({"licenses": [license, license]})).exits(2).prints_to_stderr("exactly one license");
+    sign("immuta", json!({"licensekey": "text"})).exits(2).prints_to_stderr("claims file");
 }
 
 #[test]

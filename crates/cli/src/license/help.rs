@@ -20,6 +20,7 @@ pub(crate) const SIGN_EXAMPLES: &str = "\
 Examples:
   quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic
   echo 'quota = \"10TB\"' | quartermaster license sign --key issuer.pem --claims -
+  quartermaster license sign --format redis --key issuer.pem --claims redis.toml --request-body
 
 Claims of the native format (defaults in parentheses):
   quota            daily quota, such as \"10TB\" (powers of 1024); required unless there are seats
@@ -71,6 +72,7 @@ Claims of the elastic format (RSA key):
                    expiry_date_in_millis or expiry_date (optional for basic)
   optional         uid, issue_date_in_millis or issue_date, start_date_in_millis or start_date,
                    version from 2 to 5
+  The file can also be a body for PUT /_license with one license, whose signature is replaced.
 
 Claims of the redis format (Ed25519 key):
   expiration_date  date or RFC 3339 time in whole seconds; required

@@ -6,6 +6,7 @@ mod issue;
 pub(super) mod key;
 pub(super) mod message;
 pub(super) mod mix;
+mod request_body;
 mod shrinking;
 pub(super) mod stack;
 pub(super) mod summary;
@@ -70,6 +71,9 @@ pub(super) enum LicenseCommand {
         /// TOML or JSON file with the license's claims, or - for standard input
         #[arg(long, value_name = "FILE")]
         claims: PathBuf,
+        /// Write the complete body of the request that installs the license through the format's API
+        #[arg(long)]
+        request_body: bool,
         /// Output file [default: standard output]
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
@@ -183,16 +187,24 @@ impl LicenseCommand {
         match self {
             LicenseCommand::Issue(issue) => issue.run(context).await,
             LicenseCommand::Keygen { algorithm, out, public } => keygen(context, algorithm, out, public),
-            LicenseCommand::Sign { format, key, claims, out } => {
+            LicenseCommand::Sign { format, key, claims, request_body, out } => {
                 let key = SigningKey::from_pem(&files::read_text(&key, MAX_KEY_BYTES)?)?;
                 let claims = files::read_text(&claims, MAX_DOCUMENT_BYTES)?;
                 let claims = vendor::claims(&claims, format)?;
-                let document = signing::sign(format, &key, claims, now())?;
+                let mut document = signing::sign(format, &key, claims, now())?;
                 warn_of_missing_workers(&document);
-                match out {
-                    Some(path) => files::write(&path, document.as_bytes()),
-                    None => context.out.document(&document),
+
+                if request_body {
+                    document = request_body::wrap(document, format);
                 }
+                match out {
+                    Some(path) => files::write(&path, document.as_bytes())?,
+                    None => context.out.document(&document)?,
+                }
+                if request_body {
+                    context.out.say(&format!("send this body with {}", request_body::request(format)));
+                }
+                Ok(())
             }
             LicenseCommand::Inspect { file, key } => inspect(context, file, key),
             LicenseCommand::Add { files, replay, instead_of } if replay.is_requested() => {

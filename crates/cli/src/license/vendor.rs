@@ -9,6 +9,7 @@ use quartermaster_types::duration::{self, missing_unit_warning};
 use quartermaster_types::text::is_blank_toml;
 use serde_json::{Value, json};
 
+use super::request_body;
 use crate::print::{Kind, grid, plain};
 use crate::{Context, Failure, print, times, warnings};
 
@@ -38,10 +39,10 @@ fn format_field(name: &str, value: &Value) -> String {
     }
 }
 
-/// Parses a claims file, or extracts the claims from a vendor's license in the given format.
+/// Parses a claims file, or extracts the claims from a request body or a vendor's license in the given format.
 pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> {
     let Some(license) = VendorLicense::recognize(text) else {
-        return parse_claims(text);
+        return request_body::claims(parse_claims(text)?, format);
     };
     let what = format!("this is a vendor-issued license for {}", product(license.format));
     if license.fields.is_empty() {
@@ -65,6 +66,10 @@ pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
 }
 
 fn parse_claims(text: &str) -> Result<ClaimsFile, Failure> {
+    // The curl example in Elasticsearch's documentation encodes the body as a JSON string.
+    let unquoted = serde_json::from_str::<String>(text).ok();
+    let text = unquoted.as_deref().unwrap_or(text);
+
     let claims = ClaimsFile::parse(text).map_err(|problem| Failure::usage(problem.to_string()))?;
     if is_blank_toml(text) {
         return Err(Failure::usage("the claims file is empty").hint("see quartermaster license sign --help"));

@@ -35,6 +35,8 @@ const VENDOR_FINGERPRINT: &str = "0a39ff1ea1aec1a1d46aaaac99b2e2a826102ee02b4538
 const MAGIC_BYTES: usize = 13;
 /// Maximum number of licenses in one upload: the product's own files hold one or two.
 const MAX_LICENSES: usize = 100;
+/// The beginning of the product's message for a signature that cannot be decoded.
+pub const MALFORMED_SIGNATURE: &str = "malformed signature";
 
 /// A parsed license whose signature is not verified yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -220,7 +222,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
 }
 
 fn malformed(uid: &str) -> LicenseError {
-    unreadable(format!("malformed signature for license [{}]", uid.escape_debug()))
+    unreadable(format!("{MALFORMED_SIGNATURE} for license [{}]", uid.escape_debug()))
 }
 
 fn unreadable(why: impl Into<String>) -> LicenseError {

@@ -30,6 +30,8 @@ use crate::domain::time::Moment;
 
 /// The first line of every document of this format.
 pub(super) const BEGIN: &str = "----- LICENSE START -----";
+/// The first line of the trial license that the product generates itself.
+pub(super) const DEFAULT_BEGIN: &str = "----- DEFAULT LICENSE START -----";
 const END: &str = "----- LICENSE END -----";
 /// The words in the first and the last line.
 pub(super) const BEGIN_MARK: &str = "LICENSE START";

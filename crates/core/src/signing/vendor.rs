@@ -142,6 +142,10 @@ fn elastic(text: &str) -> Option<Map<String, Value>> {
 
 /// Our own Redis licenses start with the byte 1, which identifies them even if they are damaged further on.
 fn is_redis(text: &str) -> bool {
+    if text.starts_with(redis::DEFAULT_BEGIN) {
+        return true;
+    }
+
     let inner = text
         .strip_prefix(redis::BEGIN)
         .filter(|rest| rest.contains(redis::END_MARK) && !rest.contains(redis::BEGIN_MARK));
