@@ -27,6 +27,7 @@ pub mod response;
 pub mod rights;
 pub mod router;
 pub mod shedding;
+mod similar_routes;
 pub mod splunk;
 mod submit;
 mod wildcard;

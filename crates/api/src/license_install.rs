@@ -3,14 +3,36 @@
 use ::metrics::counter;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
-use quartermaster_core::domain::license::{License, LicenseId};
+use quartermaster_core::domain::license::{Format, License, LicenseId};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::signing::{LicenseError, read_license};
+use quartermaster_core::signing::{LicenseError, format_name, read_license};
 use quartermaster_replica::{Consistency, Reply, check_rules_version, metrics};
 
 use super::Call;
 use super::error::ApiError;
+
+/// Returns the advice that leads to a request body for the API of this format.
+pub(super) fn signing_advice(format: Format) -> String {
+    format!(
+        "to sign a request body yourself, run `quartermaster license sign --format {} --key KEY --claims FILE \
+         --request-body`",
+        format_name(format)
+    )
+}
+
+/// Returns a problem and its remedies in one text, for a vendor's error format that has no field for a hint.
+pub(super) fn explain(problem: &LicenseError, format: Format) -> String {
+    let text = format!("{problem}; {}", problem.hint());
+    match problem {
+        LicenseError::Unreadable(_)
+        | LicenseError::UnknownKey { .. }
+        | LicenseError::DistrustedKey { .. }
+        | LicenseError::BadSignature { .. } => format!("{text}; {}", signing_advice(format)),
+        // The first two have a valid signature, and the hint for a vendor's license already names the command.
+        LicenseError::BadClaims { .. } | LicenseError::OtherSite { .. } | LicenseError::Vendor(_) => text,
+    }
+}
 
 impl Call {
     /// Reads a document and verifies it with the keys that the cluster trusts. If this node does not know the key, it

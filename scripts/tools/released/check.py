@@ -19,6 +19,7 @@ from released.compare import Difference, differences, lost_lines, without_wordin
 from released.corrections import (
     CORRECTED_RELEASES,
     add_old_agents,
+    add_signing_advice,
     correct_accounting,
     correct_defaults,
     correct_demand,
@@ -68,6 +69,8 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
         correct_defaults(promised["commands"])
         for one in asked:
             correct_demand(one)
+    for one in asked:
+        add_signing_advice(one)
     if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
             correct_accounting(one)

@@ -69,6 +69,18 @@ def corrected(one: Question) -> Question:
     return {**one, "answer": reworded(response)}
 
 
+def add_signing_advice(one: Question) -> None:
+    """Adds the command that signs a request body to our own hint in the vendors' error formats."""
+    formats = {"/v1/license": "redis", "/admin/license": "immuta"}
+    if one["path"] not in formats:
+        return
+
+    hint = "`quartermaster license sign` wrote it"
+    command = f"quartermaster license sign --format {formats[one['path']]} --key KEY --claims FILE --request-body"
+    advice = f"to sign a request body yourself, run `{command}`"
+    one["answer"] = json.loads(json.dumps(one["answer"]).replace(hint, f"{hint}; {advice}"))
+
+
 def correct_metrics(metrics: dict[str, Any]) -> None:
     """Removes the expiry of "This year", which was renewed early and must not raise an alert."""
     labels = metrics.get("quartermaster_source_license_expiry_timestamp_seconds", {}).get("labels", {})

@@ -176,6 +176,51 @@ fn the_client_has_exactly_one_entry_for_each_native_route() {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn every_nuix_route_responds_alike_without_its_prefix() {
+    let cluster = Cluster::new();
+    let too_large = " ".repeat(2 << 20);
+    for (_, route, path) in routes().filter(|(dialect, ..)| *dialect == DialectId::Nuix) {
+        let bare = path.strip_prefix("/svc").expect("has the prefix");
+        for (user, body) in [("admin", "{}"), ("admin", too_large.as_str()), ("", "")] {
+            let mut headers = HeaderMap::new();
+            if !user.is_empty() {
+                headers.insert("authorization", basic(user, PASSWORD).parse().expect("is a header"));
+            }
+            let (expected, expected_text) = cluster.ask(route.method, &path, headers.clone(), body).await;
+            let (response, text) = cluster.ask(route.method, bare, headers, body).await;
+            assert_eq!((response.status, text), (expected.status, expected_text), "{} {bare}", route.method);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_404_names_the_routes_that_differ_only_by_their_prefix() {
+    let cluster = Cluster::new();
+    for (method, path, expected) in [
+        ("GET", "/licenser/stacks/enterprise", Some("/api/v1/stacks/{id} or /services/licenser/stacks/{name}")),
+        ("GET", "/api/whoami", Some("/api/v1/whoami")),
+        ("GET", "/proxy/api/v1/whoami", Some("/api/v1/whoami")),
+        ("PUT", "/api/v1/_license", Some("/_license")),
+        ("PUT", "/v2/license", Some("/v1/license")),
+        ("GET", "/license/licenseStatus", Some("/admin/license/licenseStatus")),
+        ("GET", "/nuix-restful-service/about", Some("/svc/about")),
+        ("GET", "/admin/about", Some("/svc/about")),
+        ("GET", "/services/about", Some("/svc/about")),
+        // None of these would be helped by another prefix.
+        ("POST", "/admin/about", None),
+        ("GET", "/api/v1", None),
+        ("GET", "/api/v1/sessions/text", None),
+        ("GET", "/api/v1/pools/web/license", None),
+        ("PUT", "/api/v1/dry-run/license", None),
+        ("GET", "/services/server/health", None),
+    ] {
+        let (status, text) = cluster.ask_as("admin", method, path, "").await;
+        let suggested = text.split_once("did you mean ").and_then(|(_, rest)| rest.split('?').next());
+        assert_eq!((status, suggested), (404, expected), "{method} {path}: {text}");
+    }
+}
+
 #[tokio::test]
 async fn the_older_license_path_of_elasticsearch_is_an_alias() {
     let cluster = Cluster::new();

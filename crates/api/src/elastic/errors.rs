@@ -9,8 +9,10 @@ use hyper::StatusCode;
 use hyper::header::{
     ALLOW, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE,
 };
+use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::LicenseError;
+use quartermaster_core::signing::elastic::MALFORMED_SIGNATURE;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::Unavailable;
@@ -20,6 +22,7 @@ use super::json::{Node, list, object};
 use super::{media, routes};
 use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::license_install::{explain, signing_advice};
 use crate::request::Head;
 use crate::response::Response;
 
@@ -263,12 +266,15 @@ fn refused(head: &Head, refusal: &Refusal) -> ErrorBody {
 
 fn license(problem: &LicenseError) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
+    let unsigned = |why: &str| error(bad, PARSE, format!("{why}; {}", signing_advice(Format::Elastic)));
     match problem {
+        LicenseError::Unreadable(why) if why.starts_with(MALFORMED_SIGNATURE) => unsigned(why),
+        LicenseError::BadClaims { field, why } if field == "signature" => unsigned(why),
         LicenseError::Unreadable(why) => error(bad, PARSE, why.clone()),
         LicenseError::BadClaims { field, why } => {
             let kind = match field.as_str() {
                 "type" => ILLEGAL,
-                "issue_date" | "expiry_date" | "start_date" | "signature" => PARSE,
+                "issue_date" | "expiry_date" | "start_date" => PARSE,
                 _limit => "illegal_state_exception",
             };
             error(bad, kind, why.clone())
@@ -277,7 +283,7 @@ fn license(problem: &LicenseError) -> ErrorBody {
         | LicenseError::DistrustedKey { .. }
         | LicenseError::BadSignature { .. }
         | LicenseError::OtherSite { .. }
-        | LicenseError::Vendor(_) => error(bad, PARSE, format!("{problem}; {}", problem.hint())),
+        | LicenseError::Vendor(_) => error(bad, PARSE, explain(problem, Format::Elastic)),
     }
 }
 

@@ -4,6 +4,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use hyper::StatusCode;
+use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::signing::LicenseError;
 use quartermaster_presentation::refusal_messages;
@@ -13,8 +14,10 @@ use serde::Serialize;
 
 use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
+use crate::similar_routes::with_suggestion;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,13 +40,13 @@ fn boom(status: StatusCode, message: impl Into<String>) -> Response {
 
 /// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
-    let response = describe(api_error);
+    let response = describe(head, api_error);
     finish_error_response(head, api_error, response)
 }
 
-fn describe(api_error: &ApiError) -> Response {
+fn describe(head: &Head, api_error: &ApiError) -> Response {
     match api_error {
-        ApiError::BadRequest(bad_request) => self::bad_request(bad_request),
+        ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
         ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
@@ -65,10 +68,10 @@ fn refused(refusal: &Refusal) -> Response {
     boom(status, format!("{}; {}", texts.message, texts.hint))
 }
 
-fn bad_request(bad_request: &BadRequest) -> Response {
+fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
-        BadRequest::UnknownPath => boom(StatusCode::NOT_FOUND, "Not Found"),
+        BadRequest::UnknownPath => boom(StatusCode::NOT_FOUND, with_suggestion(head, "Not Found")),
         // hapi also responds 404 when a path has no route for the method
         BadRequest::WrongMethod { allow } => boom(StatusCode::NOT_FOUND, "Not Found").with("allow", allow),
         BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
@@ -125,7 +128,7 @@ fn auth_error(auth_error: AuthError) -> Response {
 }
 
 fn license(problem: &LicenseError) -> Response {
-    boom(StatusCode::UNPROCESSABLE_ENTITY, format!("Invalid license key: {problem}; {}", problem.hint()))
+    boom(StatusCode::UNPROCESSABLE_ENTITY, format!("Invalid license key: {}", explain(problem, Format::Immuta)))
 }
 
 fn unavailable(unavailable: &Unavailable) -> Response {

@@ -17,6 +17,11 @@ use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::request::Head;
 use crate::response::Response;
+use crate::similar_routes::suggestion;
+
+/// The hint for an unknown path that resembles no route.
+const PATHS_HINT: &str =
+    "GET /api/v1/openapi.json lists the paths under /api/v1, and the manual at /ui/manual/ those of the vendors' APIs";
 
 struct ErrorMessage {
     status: StatusCode,
@@ -77,6 +82,19 @@ pub(super) fn provider_unavailable(provider: &str) -> Response {
         .with("quartermaster-write", "not-done")
 }
 
+/// Returns the response for a path that the metrics port does not serve.
+#[must_use]
+pub fn not_on_metrics_port(head: &Head) -> Response {
+    render(unknown_path(
+        head,
+        "this port serves only /metrics and the health checks; send other requests to the API port",
+    ))
+}
+
+fn unknown_path(head: &Head, hint: &str) -> ErrorMessage {
+    describe(StatusCode::NOT_FOUND, "unknown_path", format!("path {} not found", truncate(&head.display_path())), hint)
+}
+
 fn render(ErrorMessage { status, code, message, numbers, hint, done, headers }: ErrorMessage) -> Response {
     let mut response = Response::json(
         status,
@@ -134,16 +152,10 @@ fn refused(refusal: &Refusal) -> ErrorMessage {
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "one arm for each error, and no `_` arm")]
 fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
-        BadRequest::UnknownPath => describe(
-            StatusCode::NOT_FOUND,
-            "unknown_path",
-            format!("path {} not found", truncate(&head.display_path())),
-            "GET /api/v1/openapi.json lists every path",
-        ),
+        BadRequest::UnknownPath => unknown_path(head, suggestion(head).as_deref().unwrap_or(PATHS_HINT)),
         BadRequest::WrongMethod { allow } => describe(
             StatusCode::METHOD_NOT_ALLOWED,
             "wrong_method",

@@ -14,6 +14,7 @@ pub mod schema;
 mod times;
 mod views;
 
+pub use errors::not_on_metrics_port;
 pub use handlers::cluster::settings::default_settings;
 use hyper::StatusCode;
 

@@ -18,6 +18,7 @@ use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
 use crate::request::Head;
 use crate::response::Response;
+use crate::similar_routes::with_suggestion;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -48,12 +49,12 @@ fn with_more(status: StatusCode, code: &'static str, message: impl Into<String>,
 
 /// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
-    finish_error_response(head, api_error, describe(api_error))
+    finish_error_response(head, api_error, describe(head, api_error))
 }
 
-fn describe(api_error: &ApiError) -> Response {
+fn describe(head: &Head, api_error: &ApiError) -> Response {
     match api_error {
-        ApiError::BadRequest(bad_request) => self::bad_request(bad_request),
+        ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
         ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
@@ -69,10 +70,12 @@ fn describe(api_error: &ApiError) -> Response {
     }
 }
 
-fn bad_request(bad_request: &BadRequest) -> Response {
+fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
     let bad = |code, message: String| error(StatusCode::BAD_REQUEST, code, message);
     match bad_request {
-        BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", "path not found"),
+        BadRequest::UnknownPath => {
+            error(StatusCode::NOT_FOUND, "RESOURCE_NOT_FOUND", with_suggestion(head, "path not found"))
+        }
         BadRequest::WrongMethod { allow } => error(
             StatusCode::METHOD_NOT_ALLOWED,
             "METHOD_NOT_ALLOWED",

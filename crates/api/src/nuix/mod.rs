@@ -27,14 +27,25 @@ pub struct Nuix;
 
 impl Dialect for Nuix {
     const NAME: &'static str = "nuix";
-    const PREFIXES: &'static [&'static str] = &["svc", "nuix-restful-service"];
+    /// The base paths, followed by the first segment of each route, because the documentation omits the base.
+    const PREFIXES: &'static [&'static str] = &[
+        "svc",
+        "nuix-restful-service",
+        "about",
+        "asyncFunctions",
+        "asyncFunctionsQueue",
+        "authenticatedUsers",
+        "functions",
+        "licenses",
+        "system",
+    ];
 
     fn router() -> &'static Router {
         &routes::ROUTER
     }
 
     fn path(head: &Head) -> std::result::Result<Cow<'_, [String]>, BadRequest> {
-        routes::without_base(&head.path).map(Cow::Owned).ok_or(BadRequest::UnknownPath)
+        Ok(Cow::Owned(routes::table_path(&head.path)))
     }
 
     fn credentials(head: &Head) -> std::result::Result<Credentials, AuthError> {

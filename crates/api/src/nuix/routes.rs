@@ -6,8 +6,8 @@ use super::{handlers, jobs, session};
 use crate::Needs;
 use crate::router::{Route, Router, async_route, sync_route};
 
-/// Every route, under each of [`BASES`]. The route that starts a function is our addition: the product's own functions
-/// work on cases, which a license master does not have.
+/// Every route. Each is also served under the other base paths, and without one. The route that starts a function is our
+/// addition: the product's own functions work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
     async_route("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
     async_route("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
@@ -30,25 +30,29 @@ pub static ROUTES: [Route; 11] = [
 
 pub(super) static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 1));
 
-/// The base paths that may replace `/svc` in a route: the product's own and the embedded one, with or without a
-/// version.
-pub const BASES: [&str; 4] = ["/svc", "/svc/v1", "/nuix-restful-service/svc", "/nuix-restful-service/svc/v1"];
-
-/// The path as in the route table; `None` when it is under none of the base paths.
-pub(super) fn without_base(path: &[String]) -> Option<Vec<String>> {
-    let path = path.strip_prefix(&["nuix-restful-service".to_owned()]).unwrap_or(path);
-    let (svc, rest) = path.split_first().filter(|(svc, _)| *svc == "svc")?;
-    let rest = if version(path).is_some() { &rest[1..] } else { rest };
-    Some([std::slice::from_ref(svc), rest].concat())
+/// Returns the path as it is in the route table.
+pub(super) fn table_path(path: &[String]) -> Vec<String> {
+    let (_, rest) = split_base(path);
+    [["svc".to_owned()].as_slice(), rest].concat()
 }
 
 /// The API version that a path names, if any: 1 or 2.
 pub(super) fn version(path: &[String]) -> Option<u8> {
-    let path = path.strip_prefix(&["nuix-restful-service".to_owned()]).unwrap_or(path);
-    match path.get(1).map(String::as_str) {
-        Some("v1") => Some(1),
-        Some("v2") => Some(2),
-        Some(_) | None => None,
+    split_base(path).0
+}
+
+/// Returns the version in a path's base, and the segments after the base. The base is that of the product or of the
+/// embedded service, with or without a version. A path may also have no base at all.
+fn split_base(path: &[String]) -> (Option<u8>, &[String]) {
+    let rest = match path {
+        [service, svc, rest @ ..] if service == "nuix-restful-service" && svc == "svc" => rest,
+        [svc, rest @ ..] if svc == "svc" => rest,
+        _ => return (None, path),
+    };
+    match rest {
+        [version, rest @ ..] if version == "v1" => (Some(1), rest),
+        [version, rest @ ..] if version == "v2" => (Some(2), rest),
+        _ => (None, rest),
     }
 }
 
@@ -62,17 +66,16 @@ mod tests {
 
     #[test]
     fn every_base_leads_to_the_same_routes() {
-        for base in BASES {
-            // Also a user who is called like the path of the login.
-            for user in ["corp\\ann@x y", "login"] {
+        for base in ["", "/svc", "/svc/v1", "/nuix-restful-service/svc", "/nuix-restful-service/svc/v1"] {
+            // A user may have the same name as the login's path or a version.
+            for user in ["corp\\ann@x y", "login", "v1"] {
                 let path = segments(&format!("{base}/authenticatedUsers/{user}"));
                 assert_eq!(version(&path), base.ends_with("v1").then_some(1), "{base}");
-                let path = without_base(&path).expect("is a base");
-                let (template, names) = ROUTER.find(&path, "DELETE").expect("is a route");
+                let (template, names) = ROUTER.find(&table_path(&path), "DELETE").expect("is a route");
                 assert_eq!((template.methods().collect::<Vec<_>>(), &*names[0]), (vec!["DELETE"], user));
             }
         }
         assert_eq!(version(&segments("/svc/v2/about")), Some(2));
-        assert_eq!(without_base(&segments("/other/licenses")), None);
+        assert!(ROUTER.find(&table_path(&segments("/other/licenses")), "GET").is_none());
     }
 }

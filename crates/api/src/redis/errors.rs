@@ -5,6 +5,7 @@
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
@@ -13,8 +14,10 @@ use serde_json::json;
 
 use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
+use crate::similar_routes::with_suggestion;
 
 struct ErrorBody {
     status: StatusCode,
@@ -57,7 +60,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { .. } => error(StatusCode::NOT_FOUND, "no_license", "no license is installed"),
         ApiError::License(problem) => {
-            error(StatusCode::BAD_REQUEST, "invalid_license", format!("{problem}; {}", problem.hint()))
+            error(StatusCode::BAD_REQUEST, "invalid_license", explain(problem, Format::Redis))
         }
         ApiError::TooLate { write: true } => error(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -74,7 +77,8 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
         BadRequest::UnknownPath => {
-            error(StatusCode::NOT_FOUND, "unknown_uri", format!("path {} not found", truncate(&head.display_path())))
+            let message = format!("path {} not found", truncate(&head.display_path()));
+            error(StatusCode::NOT_FOUND, "unknown_uri", with_suggestion(head, &message))
         }
         BadRequest::WrongMethod { allow } => error(
             StatusCode::METHOD_NOT_ALLOWED,

@@ -8,6 +8,7 @@
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, RETRY_AFTER, WWW_AUTHENTICATE};
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::license::Format;
 use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Unavailable;
 
@@ -16,8 +17,10 @@ use super::render::{self, json, xml};
 use super::{refusal, routes, session};
 use crate::auth::AuthError;
 use crate::error::{ApiError, BadRequest};
+use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
+use crate::similar_routes::with_suggestion;
 
 /// An error message, with its status and headers.
 pub(super) struct ErrorBody {
@@ -104,7 +107,7 @@ pub(super) fn no_license_folder(name: &str) -> String {
 
 /// The message for a license that cannot be read.
 pub(super) fn bad_license(problem: &LicenseError) -> String {
-    format!("failed to add because: {problem}; {}", problem.hint())
+    format!("failed to add because: {}", explain(problem, Format::Splunk))
 }
 
 /// Like [`bad_license`], for a license that was damaged by being put into a form without encoding.
@@ -153,7 +156,7 @@ pub(super) fn missing(name: &str) -> ErrorBody {
 fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
-        BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, "Not Found"),
+        BadRequest::UnknownPath => error(StatusCode::NOT_FOUND, with_suggestion(head, "Not Found")),
         BadRequest::WrongMethod { allow: _ } if routes::is_collection(head) => error(bad, no_target(head)),
         BadRequest::WrongMethod { allow } => {
             error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed").with(ALLOW, allow.as_str())

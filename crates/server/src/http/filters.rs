@@ -14,6 +14,7 @@ use hyper::{HeaderMap, Method};
 use percent_encoding::percent_decode_str;
 use quartermaster_api::DialectId;
 use quartermaster_api::error::{ApiError, BadRequest};
+use quartermaster_api::native::not_on_metrics_port;
 use quartermaster_api::request::{Body, Head, Raw, Request};
 use quartermaster_api::response::{Content, Response};
 use quartermaster_api::shedding::Load;
@@ -53,7 +54,7 @@ pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
         Serves::Metrics => {
             let metrics = is_metrics
                 .and(respond(|state, request| async move { metrics_endpoint::serve(&state, &request.head).await }));
-            let other = respond(|_, request| future::ready(refusal(&request.head, BadRequest::UnknownPath)));
+            let other = respond(|_, request| future::ready(not_on_metrics_port(&request.head)));
             health.or(metrics).unify().or(other).unify().boxed()
         }
         Serves::Api => {
