@@ -21,6 +21,7 @@ pub mod offload;
 pub mod oidc_login;
 mod pipeline;
 pub mod redis;
+pub mod rejected_writes;
 pub mod request;
 pub mod request_metrics;
 pub mod response;
@@ -45,6 +46,7 @@ use pipeline::serve;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_replica::{Replica, View, metrics};
 use quartermaster_system::identity::CurrentSigner;
+use rejected_writes::RejectedWrites;
 use request::{Body, Head, Request};
 use request_metrics::RequestMetrics;
 use response::Response;
@@ -94,6 +96,7 @@ pub struct Context {
     pub oidc: Providers,
     pub limits: Limits,
     pub request_metrics: RequestMetrics,
+    pub rejected_writes: RejectedWrites,
     /// The only folder from which licenses can be installed by file name; `None` disables this.
     pub license_folder: Option<PathBuf>,
     /// The runtime for slow requests. If `None`, they run on the thread that received them.
@@ -117,6 +120,7 @@ impl Context {
             replica,
             limits,
             request_metrics: RequestMetrics::default(),
+            rejected_writes: RejectedWrites::default(),
             license_folder: None,
             offload: None,
             signer: None,

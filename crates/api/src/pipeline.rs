@@ -8,6 +8,7 @@ use hyper::header::HeaderName;
 use hyper::{Method, StatusCode};
 use quartermaster_core::domain::account::user::Credential;
 use quartermaster_core::domain::fair_use;
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::owner;
 use quartermaster_replica::{Consistency, View, metrics};
 use tokio::sync::OwnedSemaphorePermit;
@@ -214,6 +215,9 @@ async fn authenticate_and_handle<D: Dialect>(
         Ok(_permit) => D::respond(&mut call).await,
         Err(error) => Err(error),
     };
+    if let Err(error) = &result {
+        call.log_rejection(error);
+    }
 
     // A long read may have waited for a record, or for its turn to scan the journal. The future is boxed, so that it
     // does not enlarge that of every request.
@@ -242,7 +246,33 @@ pub(super) async fn check_caller_again(call: &Call, view: &View) -> Result<(), A
     let current = user.map(|user| Credential::Password { version: user.password_version });
     let verified = Credentials::Verified(caller.actor.clone());
     let credentials = if current == Some(caller.actor.credential) { &verified } else { credentials };
-    check_access(&call.cx, credentials, view, &call.head, call.route).await.map(drop)
+    check_access(&call.cx, credentials, view, &call.head, call.route).await.map(drop).map_err(|denial| denial.error)
+}
+
+/// The result of a failed access check.
+struct Denial {
+    error: AuthError,
+    /// The user, if the credentials were valid.
+    user: Option<Name>,
+}
+
+impl Denial {
+    /// Makes the denial final, and logs it if it is that of a forbidden write.
+    fn into_error(self, cx: &Context, head: &Head, route: &Route) -> ApiError {
+        let error = self.error.into();
+        if let Some(user) = &self.user
+            && !route.reads()
+        {
+            cx.rejected_writes.record(head, user, &error);
+        }
+        error
+    }
+}
+
+impl From<AuthError> for Denial {
+    fn from(error: AuthError) -> Denial {
+        Denial { error, user: None }
+    }
 }
 
 /// Authenticates the caller and checks the required right.
@@ -260,10 +290,11 @@ async fn authenticate(
     let consistency = if is_read { consistency(head)? } else { Consistency::Stale };
     let view = cx.replica.view(consistency, head.deadline).await?;
 
-    let error = match check_access(cx, credentials, &view, head, route).await {
+    let denial = match check_access(cx, credentials, &view, head, route).await {
         Ok(caller) => return Ok((caller, view)),
-        Err(error) => error,
+        Err(denial) => denial,
     };
+    let error = denial.error;
     if matches!(error, AuthError::Busy) && shedding::is_for_agents(route) {
         return Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS));
     }
@@ -275,7 +306,7 @@ async fn authenticate(
     // relied on this node's clock alone, whereas a linearizable read consults the other nodes.
     let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     if fresh.state.heads.seq == view.state.heads.seq && !matches!(credentials, Credentials::Token(_)) {
-        return Err(error.into());
+        return Err(denial.into_error(cx, head, route));
     }
 
     // Do not hash the same wrong password twice, which would also count as two failed logins.
@@ -288,8 +319,10 @@ async fn authenticate(
         }
     }
 
-    let caller = check_access(cx, credentials, &fresh, head, route).await?;
-    Ok((caller, fresh))
+    match check_access(cx, credentials, &fresh, head, route).await {
+        Ok(caller) => Ok((caller, fresh)),
+        Err(denial) => Err(denial.into_error(cx, head, route)),
+    }
 }
 
 /// Checks the credentials and the route's required right against one view.
@@ -299,18 +332,18 @@ async fn check_access(
     view: &View,
     head: &Head,
     route: &Route,
-) -> Result<Caller, AuthError> {
+) -> Result<Caller, Denial> {
     let queue = if shedding::is_for_agents(route) { PasswordQueue::Agents } else { PasswordQueue::General };
     let caller = cx.access.authenticate_in(queue, credentials, &view.state, head.peer).await?;
     if (caller.closing && route.needs != Needs::Job) || (caller.is_lapsed && !route.is_for_lapsed) {
-        return Err(AuthError::Wrong);
+        return Err(AuthError::Wrong.into());
     }
 
     if let Needs::Right(right) = route.needs
         && let Err(forbidden) = caller.must(right)
         && !(route.is_for_owners && owner::owned_by(&view.state, &caller.actor.user).next().is_some())
     {
-        return Err(forbidden);
+        return Err(Denial { error: forbidden, user: Some(caller.actor.user) });
     }
     Ok(caller)
 }

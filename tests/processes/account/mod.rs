@@ -1,5 +1,6 @@
 //! Credentials, lockouts and secrets.
 
 mod lockouts;
+mod rejected_writes;
 mod secrets;
 mod tokens;

@@ -1,4 +1,4 @@
-//! Rate-limited logging of failed logins, so that password guessing cannot fill the disk.
+//! Rate-limited logging of failures that clients cause, so that password guessing or a script cannot fill the disk.
 
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
@@ -7,22 +7,25 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Maximum number of lines per [`WINDOW`]. This is far more than mistyped passwords normally produce, yet limits the
-/// output to 60 MB a day.
+/// output for failed logins to 60 MB a day.
 const MAX_LINES: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(60);
 /// Maximum length of a logged user name.
 const MAX_USER_CHARS: usize = quartermaster_core::domain::name::MAX_NAME_CHARS;
 
-/// Logs failed logins.
-#[derive(Default)]
-pub(super) struct FailureLog(Mutex<Option<Window>>);
+/// Limits the lines that are logged for one kind of failure.
+pub(crate) struct FailureLog {
+    /// The kind of failure, in the plural.
+    kind: &'static str,
+    window: Mutex<Option<Window>>,
+}
 
 struct Window {
     begun: Instant,
     failures: u32,
 }
 
-/// Describes what to log for one failed login.
+/// Describes what to log for one failure.
 #[derive(Debug, PartialEq, Eq)]
 struct Lines {
     /// True if this failure gets its own line.
@@ -32,6 +35,10 @@ struct Lines {
 }
 
 impl FailureLog {
+    pub(crate) const fn new(kind: &'static str) -> FailureLog {
+        FailureLog { kind, window: Mutex::new(None) }
+    }
+
     /// Logs a failed login unless the limit has been reached. The number of suppressed lines is logged later.
     pub(super) fn record(&self, user: &str, address: IpAddr) {
         if self.admits() {
@@ -41,16 +48,16 @@ impl FailureLog {
     }
 
     /// Counts a failure, and returns true if it may be logged.
-    pub(super) fn admits(&self) -> bool {
+    pub(crate) fn admits(&self) -> bool {
         let Lines { own, left_out } = self.count(Instant::now());
         if left_out > 0 {
-            tracing::warn!(left_out, "some failed logins were not logged");
+            tracing::warn!(left_out, "some {} were not logged", self.kind);
         }
         own
     }
 
     fn count(&self, now: Instant) -> Lines {
-        let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
         let ended = window.take_if(|window| now.saturating_duration_since(window.begun) >= WINDOW);
         let window = window.get_or_insert(Window { begun: now, failures: 0 });
         window.failures = window.failures.saturating_add(1);
@@ -65,7 +72,7 @@ mod tests {
 
     #[test]
     fn a_hundred_failures_a_minute_are_logged_and_the_others_counted() {
-        let (log, now) = (FailureLog::default(), Instant::now());
+        let (log, now) = (FailureLog::new("failures"), Instant::now());
         for _ in 0..MAX_LINES {
             assert_eq!(log.count(now), Lines { own: true, left_out: 0 });
         }

@@ -2,7 +2,7 @@
 //!
 //! These checks are not final. `decide` checks the credential again when a command is applied.
 
-mod failure_log;
+pub(crate) mod failure_log;
 pub mod login_failures;
 pub mod oidc;
 pub mod password;
@@ -181,7 +181,7 @@ impl Access {
             agent_hasher: password::Hasher::default(),
             password_cache: Arc::default(),
             failures: Arc::default(),
-            failure_log: failure_log::FailureLog::default(),
+            failure_log: failure_log::FailureLog::new("failed logins"),
             uses: token_use::PendingUses::default(),
         }
     }

@@ -7,7 +7,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::in_force::{
     ReplaceLicense, StartGrant, TRIAL_KINDS, is_trial_available, mode_of,
 };
-use quartermaster_core::domain::license::{BuiltinGrant, License};
+use quartermaster_core::domain::license::{BuiltinGrant, Format, License};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
@@ -21,6 +21,7 @@ use super::params::{self, Common};
 use super::{VERSION, license, media, warnings};
 use crate::Call;
 use crate::error::{ApiError, BadRequest};
+use crate::license_install::signing_advice;
 use crate::request::check_depth;
 use crate::response::Response;
 use crate::router::Result;
@@ -138,12 +139,14 @@ fn accept_enterprise(call: &Call) -> Result<bool> {
 
 /// Adds the warning that `accept_enterprise` is deprecated.
 pub(super) fn with_warning(response: Response, warn: bool) -> Response {
-    let text = format!(
-        "299 Elasticsearch-{VERSION}-{} \"Including [accept_enterprise] in get license requests is deprecated. The \
-         parameter will be removed in the next major version\"",
-        build_hash()
-    );
-    if warn { response.with("warning", &text) } else { response }
+    let text = "Including [accept_enterprise] in get license requests is deprecated. The parameter will be removed in \
+                the next major version";
+    if warn { response.with("warning", &warning(text)) } else { response }
+}
+
+/// Returns a `Warning` header in the product's format. The text must not contain quotation marks.
+fn warning(text: &str) -> String {
+    format!("299 Elasticsearch-{VERSION}-{} \"{text}\"", build_hash())
 }
 
 /// The license in force.
@@ -189,9 +192,15 @@ pub(super) fn xpack(call: &Call) -> Result {
 /// The result of an upload, in the product's terms.
 enum UploadOutcome {
     Valid,
+    /// The license is not signed by a trusted key.
+    Unverified,
     Invalid,
     Expired,
-    Unacknowledged { from: Name, to: Name, older: bool },
+    Unacknowledged {
+        from: Name,
+        to: Name,
+        older: bool,
+    },
 }
 
 /// Replaces the license in force.
@@ -206,14 +215,16 @@ pub(super) async fn put(call: &mut Call) -> Result {
     let outcome = install(call, &body, acknowledged).await;
     let result = match &outcome {
         Ok(UploadOutcome::Valid) => "installed",
-        Ok(UploadOutcome::Invalid) => "bad_signature",
+        Ok(UploadOutcome::Unverified | UploadOutcome::Invalid) => "bad_signature",
         Err(ApiError::License(_) | ApiError::BadRequest(_)) => "malformed",
         Ok(UploadOutcome::Expired | UploadOutcome::Unacknowledged { .. }) | Err(_) => "refused",
     };
     counter!(metrics::LICENSE_INSTALLS, "dialect" => "elastic", "result" => result).increment(1);
+
+    let is_unverified = matches!(outcome, Ok(UploadOutcome::Unverified));
     let (acknowledged, status, messages) = match outcome? {
         UploadOutcome::Valid => (true, "valid", None),
-        UploadOutcome::Invalid => (true, "invalid", None),
+        UploadOutcome::Unverified | UploadOutcome::Invalid => (true, "invalid", None),
         UploadOutcome::Expired => (true, "expired", None),
         UploadOutcome::Unacknowledged { from, to, older } => {
             (false, "valid", Some(warnings::acknowledge(UPDATE, &from, &to, older)))
@@ -222,7 +233,15 @@ pub(super) async fn put(call: &mut Call) -> Result {
     let mut members =
         vec![("acknowledged".to_owned(), Node::from(acknowledged)), ("license_status".to_owned(), status.into())];
     members.extend(messages.map(|messages| ("acknowledge".to_owned(), messages)));
-    Ok(render(call, &common, Node::Object(members)))
+    let response = render(call, &common, Node::Object(members));
+
+    // The product's body has no field for the reason, but its clients show warnings.
+    if is_unverified {
+        let advice = signing_advice(Format::Elastic);
+        let text = format!("the license has no valid signature from a key in `quartermaster key list`; {advice}");
+        return Ok(response.with("warning", &warning(&text)));
+    }
+    Ok(response)
 }
 
 async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
@@ -235,10 +254,11 @@ async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<Upl
     };
     let basic = mode_of(&envelope.spec.kind) == mode_of("basic");
     if basic && policy::current_choice(state, Policy::SignedBasic) == Choice::Refuse {
+        call.cx.rejected_writes.license(&call.head, &call.caller().actor.user, "signed basic licenses are refused");
         return Err(Refusal::SignedBasicRefused.into());
     }
     let Some(license) = verify(call, Document::Elastic(Box::new(envelope))).await? else {
-        return Ok(UploadOutcome::Invalid);
+        return Ok(UploadOutcome::Unverified);
     };
     let request = ReplaceLicense { license: Box::new(license), acknowledged, in_use: Vec::new() };
     match call.submit(Command::ReplaceLicense(request), body).await {
@@ -278,8 +298,13 @@ async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
     match read {
         Ok(license) => Ok(Some(license)),
         Err(
-            LicenseError::UnknownKey { .. } | LicenseError::DistrustedKey { .. } | LicenseError::BadSignature { .. },
-        ) => Ok(None),
+            problem @ (LicenseError::UnknownKey { .. }
+            | LicenseError::DistrustedKey { .. }
+            | LicenseError::BadSignature { .. }),
+        ) => {
+            call.log_rejection(&problem.into());
+            Ok(None)
+        }
         Err(problem) => Err(problem.into()),
     }
 }

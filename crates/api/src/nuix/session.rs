@@ -88,7 +88,9 @@ pub(super) async fn login(call: &mut Call) -> Result {
         },
         short_lease: false,
     });
-    let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await?;
+    let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await;
+    // This route is public, so the pipeline does not know the user.
+    let answer = answer.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
     let session = granted_session(&answer)
         .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
     let logged_in = LoggedIn {

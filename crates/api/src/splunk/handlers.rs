@@ -40,7 +40,9 @@ pub(super) async fn handle(call: &mut Call) -> Result {
         Ok(reply) => Ok(reply),
         Err(error) if !writes && mode == Mode::of(&call.head) => Err(error),
         Err(error) => {
+            // The pipeline only sees a response, so it cannot do this itself.
             count_error("splunk", &error);
+            call.log_rejection(&error);
             Ok(errors::reply(&call.head, mode, &error))
         }
     }
@@ -209,7 +211,9 @@ async fn add_license(call: &mut Call, args: &Args, mode: Mode) -> Result {
         Err(ApiError::License(problem))
             if is_damaged(&problem) && payload.is_some() && (args.is_pasted() || is_file_name) =>
         {
-            Err(wrong(errors::damaged_license(&problem)))
+            let message = errors::damaged_license(&problem);
+            call.log_rejection(&problem.into());
+            Err(wrong(message))
         }
         Err(error) => Err(error),
     }

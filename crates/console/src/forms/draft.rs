@@ -47,7 +47,12 @@ impl<'a> Draft<'a> {
     pub(super) async fn new(visit: &'a Visit, values: Values) -> Result<Draft<'a>> {
         let (screen, action) = asked_for(&visit.api.head).ok_or_else(Problem::no_page)?;
         if let Some(needs) = action.missing_right(visit) {
-            return Err(Problem::of(&visit.api.head, AuthError::Forbidden { needs }));
+            let error = ApiError::from(AuthError::Forbidden { needs });
+            // A submitted form ends here, so the API never sees the write.
+            if visit.api.head.method == Method::POST {
+                visit.api.cx.rejected_writes.record(&visit.api.head, &visit.identity.username, &error);
+            }
+            return Err(Problem::of(&visit.api.head, error));
         }
         let current = match action.subject.load(visit).await {
             // After a double click on Delete the subject is gone, but the key still returns the first response.

@@ -114,6 +114,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
         hint: "restrict the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
         done: schema::Done::No,
     };
+    call.cx.rejected_writes.forbidden(&call.head, &user, &error.message);
     Ok(Some(Response::json(StatusCode::FORBIDDEN, &schema::ErrorResponse { error })))
 }
 
