@@ -153,33 +153,6 @@ def kill_leader_under_load(cluster, fleet, crew):
     local.say(f"{counted} reports acknowledged, {again} of them sent twice and counted once, longest wait {gap:.2f} s")
 
 
-def screen(cluster, sample):
-    """One screen: where it is, who may in, what to try."""
-    nodes, admin, folder = cluster["nodes"], cluster["admin"], sample.folder
-    addresses = ",".join(node["api"] for node in nodes)
-    lines = ["", f"Console: {nodes[0]['api']}/ui/   user {admin['username']}   password {admin['password']}", ""]
-    lines += ["Three nodes run. Most data is sample data; the slaves live-01 to live-06 are real agents.", ""]
-    lines += [f"  {each['name']}  {each['api']}   metrics {each['metrics']}/metrics" for each in nodes]
-    lines += [
-        "",
-        "Three things to try:",
-        "  1. Who ate the quota? On Today, open the pool web.",
-        "  2. Renew the license that expires: open it on Today, press Renew, and choose",
-        f"       {sample.renewal}",
-        "  3. Kill the leader, watch Cluster on another node, and start it again:",
-        f"       kill -9 {leader_of(cluster)['pid']}",
-        f"       scripts/cluster up --dir {folder}",
-        "",
-        "The command line:",
-        f"  alias quartermaster={os.environ['QUARTERMASTER_BIN']}",
-        f"  quartermaster login --user {admin['username']} --addr {addresses}",
-        "  quartermaster status",
-        "",
-        "The slaves go on reporting. Ctrl-C stops everything.",
-    ]
-    print("\n".join(lines), flush=True)
-
-
 def run_until_stopped(cluster, fleet):
     """Slaves report every few seconds until somebody stops it."""
     stop = threading.Event()
@@ -198,9 +171,9 @@ def run_until_stopped(cluster, fleet):
         local.reap()
 
 
-def main(Sample):
+def main(Sample, Tour):
     parser = argparse.ArgumentParser(prog="scripts/demo", description=__doc__)
-    parser.add_argument("--once", action="store_true", help="check everything, kill the leader under load, and end")
+    parser.add_argument("--once", action="store_true", help="write through each API, kill the leader, check the results, and end")
     parser.add_argument("--dir", help="where the cluster lies (default: a new directory, removed at the end)")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -220,12 +193,14 @@ def main(Sample):
             if options.once:
                 raise
             print(f"warning: the self-check failed, and the demo goes on: {problem}", file=sys.stderr)
+        tour = Tour(sample, cluster)
         if options.once:
+            tour.check_failover()
             kill_leader_under_load(cluster, fleet, crew)
             check(cluster, fleet, "after the leader was killed and came back")
             crew.stop()
         else:
-            screen(cluster, sample)
+            tour.show()
             crew.write()
             run_until_stopped(cluster, fleet)
     except local.Problem as problem:

@@ -1,7 +1,10 @@
-"""The entry point of scripts/demo. It passes the sample data to scripts/py/demo.py, which must not import from here."""
+"""The entry point of scripts/demo. It passes its parts to scripts/py/demo.py, which must not import from here."""
 
 import sys
+from functools import partial
 
+from demo_nodes import ReadmeBuilder
+from demo_tour import Tour
 from sample import Sample
 from testkit.legacy import script
 from testkit.tool import clean_own_environment
@@ -9,4 +12,4 @@ from testkit.tool import clean_own_environment
 if __name__ == "__main__":
     if "--once" in sys.argv:
         clean_own_environment()
-    script("demo").main(Sample)
+    script("demo").main(partial(Sample, builder=ReadmeBuilder), Tour)

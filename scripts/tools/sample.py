@@ -34,6 +34,9 @@ NOISY, NOISE = "web-07", "app:debug"
 """The slave on which somebody left debug logging on, two days ago, and its source type."""
 NOISE_GB_AN_HOUR = 21
 SEAT_TYPE, SEATS = "simulator", 4
+NUIX_TYPE = "enterprise-workstation"
+"""The license type that the examples in Nuix's documentation ask for."""
+OWNER = "Sample Company"
 
 
 @dataclass(frozen=True)
@@ -130,12 +133,14 @@ class Fleet:
 class Sample:
     """A cluster of three nodes with the sample's past."""
 
-    def __init__(self, folder: Path, binary: str) -> None:
+    def __init__(self, folder: Path, binary: str, builder: Callable[..., Any] = local.Builder) -> None:
         # In this zone it is mid-afternoon: today has something to show, and does not end soon.
         ahead = (15 - time.gmtime().tm_hour + 12) % 24 - 12
         self.fleet = Fleet(timezone(ahead * HOUR))
+        # The demo's commands are pasted in other directories.
+        binary = str(Path(binary).absolute())
         # plain HTTP, on loopback: no browser trusts the CA of a new cluster
-        self.builder = local.Builder(folder, 3, True, binary, name="sample-data", zone=f"Etc/GMT{-ahead:+d}")
+        self.builder = builder(folder, 3, True, binary, name="sample-data", zone=f"Etc/GMT{-ahead:+d}")
         self.folder: Path = self.builder.folder
         self.renewal = self.folder / "renewal.lic"
         self.holders: list[Any] = []
@@ -215,25 +220,27 @@ class Sample:
     def sign(self, form: str, claims: dict[str, Any], file: Path) -> Path:
         source = self.folder / "issuer" / "claims.json"
         source.write_text(json.dumps(claims), encoding="utf-8")
+        return self.sign_file(form, source, file)
+
+    def sign_file(self, form: str, claims: Path, file: Path, *flags: str) -> Path:
         key = self.keys["rsa" if form == "elastic" else "ed25519"]
-        self.builder.run("license", "sign", "--format", form, "--key", key, "--claims", source, "--out", file)
+        self.builder.run("license", "sign", "--format", form, "--key", key, "--claims", claims, "--out", file, *flags)
         return file
 
     def install_licenses(self) -> None:
         """One of each format. The largest expires soon, and its renewal lies ready."""
         soon, then, later = (self.fleet.midnight(-days).date().isoformat() for days in (19, 20, 384))
-        owner = "Sample Company"
-        volume = {"id": str(uuid.uuid4()), "label": "Sample volume", "owner": owner, "quota": "1400GB", "expires": soon}
+        volume = {"id": str(uuid.uuid4()), "label": "Sample volume", "owner": OWNER, "quota": "1400GB", "expires": soon}
         seats = [{"type": SEAT_TYPE, "count": SEATS, "workers": 16, "description": "Sample solver"}]
-        search = {"type": "platinum", "issued_to": owner, "issuer": "sample"}
+        search = {"type": "platinum", "issued_to": OWNER, "issuer": "sample"}
         licenses: list[tuple[str, dict[str, Any]]] = [
             ("native", volume),
-            ("native", {"label": "Sample seats", "owner": owner, "seats": seats, "expires": later}),
+            ("native", {"label": "Sample seats", "owner": OWNER, "seats": seats, "expires": later}),
             ("splunk", {"label": "Sample add-on", "quota": "136GB", "expiration_time": later}),
             ("elastic", {**search, "uid": "sample-search", "max_nodes": 12, "expiry_date": later}),
-            ("redis", {"owner": owner, "shards_limit": 24, "expiration_date": later}),
+            ("redis", {"owner": OWNER, "shards_limit": 24, "expiration_date": later}),
             ("immuta", {"seats": 50, "expires": later}),
-            ("nuix", {"shortname": "review", "description": "Sample review", "count": 10, "workers": 20, "expiry": later}),
+            ("nuix", {"shortname": NUIX_TYPE, "description": "Sample review", "count": 10, "workers": 20, "expiry": later}),
         ]
         for form, claims in licenses:
             document = self.sign(form, claims, self.folder / "issuer" / "signed.license")
@@ -250,7 +257,7 @@ class Sample:
         wish = {"name": LIVE, "stack": "enterprise", "quota": "5GB", "slaves": ["*"]}
         self.api.post("pools", {**wish, "description": "Real agents that measure files on this machine"})
         month = 30 * 24 * 3_600_000
-        for kind in (SEAT_TYPE, "review"):
+        for kind in (SEAT_TYPE, NUIX_TYPE):
             self.api.call("PATCH", f"seats/{kind}", {"lease_ms": month, "place_ms": month})
         for number in range(1, SEATS + 4):
             name = f"engineer-{number}"
@@ -271,7 +278,7 @@ class Sample:
         self.return_seats()
         chance = random.Random(moment.toordinal() * 24 + moment.hour)
         is_morning = moment.hour < 12
-        wanted = {SEAT_TYPE: chance.randint(2, SEATS + 1), "review": chance.randint(1, 4)}
+        wanted = {SEAT_TYPE: chance.randint(2, SEATS + 1), NUIX_TYPE: chance.randint(1, 4)}
         for kind, count in wanted.items() if is_morning else [(SEAT_TYPE, chance.randint(0, 1))]:
             for number in chance.sample(range(SEATS + 2), count):
                 with contextlib.suppress(local.Refused):
@@ -290,4 +297,4 @@ class Sample:
                 self.take(number, queue=number < len(self.holders) - 1)
         for holder in self.holders[:3]:
             holder.close()
-            holder.post("sessions", {"type": "review", "workers": 2})
+            holder.post("sessions", {"type": NUIX_TYPE, "workers": 2})

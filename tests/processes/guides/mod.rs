@@ -10,7 +10,7 @@ use std::path::Path;
 use quartermaster_testkit::require;
 use serde_json::json;
 use steps::Step;
-use terminal::Terminal;
+use terminal::{KILL_LEADER, Terminal};
 
 use crate::harness::Cluster;
 
@@ -38,6 +38,7 @@ pages! {
     configuration_in_git: "docs/guides/configuration-in-git.md",
     flexnet: "docs/guides/flexnet.md",
     history: "docs/guides/history.md",
+    license_apis: "docs/guides/license-apis.md",
     licenses: "docs/guides/licenses.md",
     schedulers: "docs/guides/schedulers.md",
     seats: "docs/guides/seats.md",
@@ -105,14 +106,22 @@ fn the_tutorial_works_as_it_is_written() {
     Terminal::with_dev_node(NOON).follow(&steps_of("docs/tutorial.md"));
 }
 
+fn kills_leader(step: &Step) -> bool {
+    matches!(step, Step::Typed { command, .. } if command == KILL_LEADER)
+}
+
 #[test]
-fn the_example_in_the_readme_ends_with_a_response_from_another_node() {
+fn the_example_in_the_readme_survives_the_loss_of_the_leader() {
     require!(Program("curl"));
 
     let steps = steps_of("README.md");
-    let Some(Step::Typed { command, shown }) = steps.last() else { panic!("expected a command") };
+    let kill = steps.iter().position(kills_leader).expect("the example does not kill the leader");
+    let Step::Typed { command, shown } = &steps[kill + 1] else { panic!("expected a command") };
     assert!(command.contains("127.0.0.1:8289") && !shown.is_empty(), "{command}");
-    Terminal::new(Cluster::start(3)).follow(&steps);
+
+    let mut terminal = Terminal::new(Cluster::start(3));
+    terminal.prepare_like_demo();
+    terminal.follow(&steps);
 }
 
 #[test]
@@ -121,7 +130,10 @@ fn the_example_in_the_readme_leaves_nothing_that_needs_attention() {
 
     // Just after midnight, the forecast extends one report over the longest time.
     let mut terminal = Terminal::with_dev_node(0);
-    terminal.follow(&steps_of("README.md"));
+    let mut steps = steps_of("README.md");
+    steps.retain(|step| !kills_leader(step));
+    terminal.prepare_like_demo();
+    terminal.follow(&steps);
     // The example has no backup, and `status` asks for the first one.
     terminal.run("quartermaster backup save first.backup").succeeds();
 

@@ -9,11 +9,15 @@ use rustix::process::{Pid, kill_process_group};
 
 use super::steps::Step;
 use crate::harness::Cluster;
-use crate::harness::node::BINARY;
+use crate::harness::node::{BINARY, Node};
 
 /// The addresses by which the pages refer to the nodes.
 const API_ADDRESSES: [&str; 3] = ["127.0.0.1:8089", "127.0.0.1:8189", "127.0.0.1:8289"];
-const METRICS_ADDRESS: &str = "127.0.0.1:8091";
+const METRICS_ADDRESSES: [&str; 3] = ["127.0.0.1:8091", "127.0.0.1:8191", "127.0.0.1:8291"];
+
+/// The demo's script that kills the first node while it leads. The harness must know about every kill, so the terminal
+/// does this itself.
+pub(super) const KILL_LEADER: &str = "./kill-leader";
 
 pub(super) struct Terminal {
     background: Vec<Process>,
@@ -41,10 +45,28 @@ impl Terminal {
         terminal
     }
 
+    /// Provides what the README expects of the demo: the password file, a quota, and a login with every address.
+    pub(super) fn prepare_like_demo(&self) {
+        fs::copy(&self.cluster.password_file, self.cluster.path("work/admin.password"))
+            .expect("cannot copy the password");
+        self.cluster.run("license issue --quota 100GB").succeeds();
+
+        let urls: Vec<String> = self.cluster.nodes.iter().map(Node::url).collect();
+        self.run(&format!("quartermaster login --addr {} --user admin", urls.join(","))).succeeds();
+    }
+
+    fn kill_leader(&mut self) {
+        if self.cluster.leader() != 0 {
+            self.cluster.run("cluster transfer n1").succeeds();
+        }
+        self.cluster.nodes[0].kill();
+    }
+
     pub(super) fn follow(&mut self, steps: &[Step]) {
         let mut last_output = String::new();
         for step in steps {
             match step {
+                Step::Typed { command, .. } if command == KILL_LEADER => self.kill_leader(),
                 Step::Typed { command, shown } => {
                     let seq = last_output.lines().last().and_then(|line| line.split(' ').next()).unwrap_or_default();
                     let output = self.run(&command.replace("SEQ", seq));
@@ -91,9 +113,9 @@ impl Terminal {
 
     fn with_real_addresses(&self, text: &str) -> String {
         let nodes = &self.cluster.nodes;
-        let mut text = text.replace(METRICS_ADDRESS, &nodes[0].metrics.to_string());
-        for (address, node) in API_ADDRESSES.into_iter().zip(nodes.iter().cycle()) {
-            text = text.replace(address, &node.api.to_string());
+        let mut text = text.to_owned();
+        for ((api, metrics), node) in API_ADDRESSES.into_iter().zip(METRICS_ADDRESSES).zip(nodes.iter().cycle()) {
+            text = text.replace(api, &node.api.to_string()).replace(metrics, &node.metrics.to_string());
         }
         text
     }

@@ -1,0 +1,104 @@
+"""What the demo shows once it runs: a screen of things to try, or with --once, a failover through all five APIs."""
+
+import shlex
+from typing import Any
+
+from demo_nodes import README_PORTS, kill_leader
+from sample import Sample
+from sample_vendors import create_examples
+from testkit import ROOT
+from testkit.checks import expect, expect_equal
+from testkit.legacy import local
+
+
+class Tour:
+    def __init__(self, sample: Sample, cluster: dict[str, Any]) -> None:
+        self.sample = sample
+        self.cluster = cluster
+        self.nodes: list[dict[str, Any]] = cluster["nodes"]
+        self.admin: dict[str, str] = cluster["admin"]
+        self.examples = create_examples(sample)
+
+    def check_failover(self) -> None:
+        """Writes through each API on the leader, kills it, and reads the results from the other nodes."""
+        first, *others = self.nodes
+        local.say(f"writing through each vendor's API on {first['name']}")
+        before = self.read_all(first)
+        for example in self.examples:
+            example.write(first["api"], self.admin)
+        written = self.read_all(first)
+        for example, old, new in zip(self.examples, before, written, strict=True):
+            expect(old != new, f"the write through {example.product}'s API changes {old}")
+
+        kill_leader(self.cluster)
+        survivors = [self.read_all(node) for node in others]
+        columns = [
+            ["API", *(example.product for example in self.examples)],
+            ["WRITE", *(f"{example.method} {example.path.partition('?')[0]}" for example in self.examples)],
+            ["BEFORE", *before],
+            [f"ON {first['name']} (KILLED)", *written],
+            *([f"ON {node['name']}", *results] for node, results in zip(others, survivors, strict=True)),
+        ]
+        padded = [[cell.ljust(max(map(len, column))) for cell in column] for column in columns]
+        print("", *("  ".join(row).rstrip() for row in zip(*padded, strict=True)), "", sep="\n", flush=True)
+        for node, results in zip(others, survivors, strict=True):
+            expect_equal(results, written, f"the results on {node['name']}")
+
+        local.wait_ready(first, local.start(first))
+        local.wait_alike(self.cluster)
+
+    def read_all(self, node: dict[str, Any]) -> list[str]:
+        return [example.read(node["api"], self.admin) for example in self.examples]
+
+    def show(self) -> None:
+        """Writes the scripts that the README's example uses, and prints the addresses and the things to try."""
+        folder = shlex.quote(str(self.sample.folder))
+        binary = shlex.quote(self.sample.builder.binary)
+        scripts = shlex.quote(str(ROOT / "scripts"))
+        self.write_script("kill-leader", f"exec {scripts}/tool demo_nodes {folder}")
+        self.write_script("restart", f"QUARTERMASTER_BIN={binary} exec {scripts}/cluster up --dir {folder}")
+
+        first = self.nodes[0]["api"]
+        user = self.admin["username"]
+        addresses = ",".join(node["api"] for node in self.nodes)
+        lines = [
+            "",
+            "Three nodes are running. The slaves live-01 to live-06 are real agents, and the rest is sample data.",
+            *(f"  {node['name']}  {node['api']}   metrics {node['metrics']}/metrics" for node in self.nodes),
+            *self.port_notice(),
+            "",
+            "A write through each vendor's API, for any node:",
+        ]
+        for example in self.examples:
+            lines += [f"  {line}" for line in example.curl(first, self.admin)]
+        lines += [
+            "",
+            "For the README's example, paste this into another terminal. ./restart then undoes ./kill-leader.",
+            f"  cd {folder}",
+            f"  alias quartermaster={shlex.quote(binary)}",
+            f"  {binary} login --user {user} --password-file admin.password \\",
+            f"    --addr {addresses}",
+            "",
+            "To change a body, edit its .claims file there and sign it again. The format elastic needs issuer/rsa.pem.",
+            "  quartermaster license sign --format redis --key issuer/ed25519.pem \\",
+            "    --claims redis.claims --request-body --out redis.body",
+            "",
+            f"Console: {self.nodes[-1]['api']}/ui/   user {user}   password {self.admin['password']}",
+            "  Who used up the quota? On Today, open the pool web.",
+            f"  Renew the license that expires: open it on Today, press Renew, and choose {self.sample.renewal}",
+            "",
+            "The slaves go on reporting. Ctrl-C stops everything.",
+        ]
+        print("\n".join(lines), flush=True)
+
+    def write_script(self, name: str, command: str) -> None:
+        script = self.sample.folder / name
+        script.write_text(f"#!/bin/sh\n{command}\n", encoding="utf-8")
+        script.chmod(0o700)
+
+    def port_notice(self) -> list[str]:
+        if self.nodes[0]["api"].endswith(f":{README_PORTS[0][0]}"):
+            return []
+
+        ports = ", ".join(f"{api} and {metrics}" for api, metrics in README_PORTS)
+        return [f"One of the README's ports is in use. In its example, use these in place of {ports}."]
