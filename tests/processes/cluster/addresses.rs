@@ -125,6 +125,11 @@ fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
         assert_eq!(cluster.run_at(node, "slave show web-1 -o json").json()["used_bytes"], acknowledged);
     }
     wait_for("a healthy status", || cluster.run("status").into_result());
+
+    // The state on a node's disk may still have its old address, but the node must not advise returning there.
+    for node in &cluster.nodes {
+        assert!(!node.log_text().contains("this node announces"), "{}", node.log_text());
+    }
 }
 
 #[test]

@@ -2,11 +2,17 @@
 //! connections, and its own log would not say why.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
 use quartermaster_client::{host_of, port_of};
-use quartermaster_replica::{Phase, Replica};
+use quartermaster_replica::{Consistency, Phase, Replica};
+use tokio::time::{Instant, sleep};
 
 use crate::config::{NodeConfig, NodeFile};
+
+/// Maximum time to wait for the cluster. A node that listens on the wrong address may never hear from it.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Checks the addresses that the cluster has for this node. `cluster update` does not change those in its file, so they
 /// only count until the node has heard from the cluster.
@@ -16,9 +22,18 @@ pub(super) async fn check_member(replica: Replica, config: NodeConfig, file: Nod
         return;
     }
 
-    match replica.status().members.iter().find(|member| member.id == file.node) {
-        Some(own) => check(&config, &own.member.peer, &own.member.api),
-        None => check(&config, &file.peer, &file.api),
+    // The state on disk may predate a change of address, and advice based on it would undo that change.
+    let until = Instant::now() + MAX_WAIT;
+    while Instant::now() < until && replica.view(Consistency::Linearizable, until).await.is_err() {
+        sleep(RETRY_DELAY).await;
+    }
+
+    let status = replica.status();
+    let Some(own) = status.members.iter().find(|member| member.id == file.node) else {
+        return check(&config, &file.peer, &file.api);
+    };
+    for warning in warnings(&config, &own.member.peer, &own.member.api) {
+        tracing::warn!("{warning}, or announce another address with `quartermaster cluster update`");
     }
 }
 
