@@ -12,7 +12,8 @@ use std::{env, thread};
 
 /// The first part has one in this many of the default seeds, but at least `MIN_FIRST_PART`.
 const FIRST_PART_DIVISOR: u64 = 10;
-const MIN_FIRST_PART: u64 = 3;
+/// This many seeds include each scenario of the replica's simulator.
+const MIN_FIRST_PART: u64 = 4;
 
 /// Returns the seeds that a test runs, which are `default` unless the environment selects others.
 pub fn seeds(default: Range<u64>) -> Range<u64> {
@@ -88,6 +89,6 @@ mod tests {
             assert!(first.chain(rest).eq(1..end), "1..{end}");
         }
         assert_eq!(selected(0..60, &[("QM_SEED_PART", "first")]), 0..6);
-        assert_eq!(selected(0..8, &[("QM_SEED_PART", "first")]), 0..3);
+        assert_eq!(selected(0..8, &[("QM_SEED_PART", "first")]), 0..4);
     }
 }

@@ -4,6 +4,7 @@ mod books;
 mod compare;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use books::Books;
 use quartermaster_core::domain::account::user::UserCommand;
@@ -335,20 +336,32 @@ impl Run {
     }
 }
 
-#[tokio::test]
-async fn statements_and_renewals_agree_with_the_model() {
-    let seeds = seeds(1..21);
+/// Compares a history for each seed with the model, and returns how many of the histories had each case.
+async fn check_histories(seeds: Range<u64>) -> BTreeMap<Case, u64> {
     let mut failures = Vec::new();
     let mut histories: BTreeMap<Case, u64> = BTreeMap::new();
-    for seed in seeds.clone() {
+    for seed in seeds {
         let run = Run::play(seed).await;
         failures.extend(run.pair.differences.iter().map(|(view, how)| format!("seed {seed}, {view}: {how}")));
         run.cases.into_iter().for_each(|case| *histories.entry(case).or_default() += 1);
     }
     assert!(failures.is_empty(), "{failures:#?}");
+    histories
+}
+
+#[tokio::test]
+async fn statements_and_renewals_agree_with_the_model() {
+    let seeds = seeds(1..21);
+    let histories = check_histories(seeds.clone()).await;
     println!("the histories of the seeds {seeds:?} agree with the model. Histories with each case: {histories:#?}");
 
-    // These seeds are known to reach every case. Others may miss one by chance.
-    let has_known_seeds = seeds.contains(&4) && seeds.contains(&20);
-    assert!(!has_known_seeds || histories.len() == CASE_COUNT, "a case never occurred");
+    // The default seeds are known to reach every case. Others may miss one by chance.
+    let has_default_seeds = seeds.contains(&1) && seeds.contains(&20);
+    assert!(!has_default_seeds || histories.len() == CASE_COUNT, "a case never occurred");
+}
+
+/// The test above needs all of its seeds to reach every case, so the short set runs this one instead.
+#[tokio::test]
+async fn a_few_more_statements_agree_with_the_model() {
+    check_histories(21..23).await;
 }

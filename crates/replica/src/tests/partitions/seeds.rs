@@ -16,6 +16,8 @@ use crate::host::Outcome;
 
 /// The scenarios take turns, and this many seeds cover all of them.
 const CYCLE: u64 = 8;
+/// These seeds have five random plans of faults, and at least two of every other scenario.
+const DEFAULT_SEEDS: Range<u64> = 0..14;
 /// One seed of each scenario is run twice in every range of this length.
 const REPEAT_EVERY: u64 = 200;
 /// The output says how many seeds have these texts in their traces, which shows that the faults have an effect.
@@ -44,7 +46,7 @@ fn simulate(seed: u64) -> Outcome {
 }
 
 fn seeds() -> Range<u64> {
-    quartermaster_testkit::seeds(0..CYCLE)
+    quartermaster_testkit::seeds(DEFAULT_SEEDS)
 }
 
 fn replay_command(seed: u64, test: &str) -> String {
