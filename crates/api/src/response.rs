@@ -7,6 +7,7 @@ use bytes::Bytes;
 use futures_util::Stream;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+use quartermaster_types::api::WARNING_HEADER;
 use serde::Serialize;
 
 /// Initial capacity of a JSON buffer. Most responses fit, which avoids reallocation.
@@ -87,6 +88,12 @@ impl Response {
     pub fn stream(kind: &'static str, chunks: BodyStream) -> Response {
         let headers = vec![(CONTENT_TYPE, HeaderValue::from_static(kind))];
         Response { status: StatusCode::OK, headers, body: Content::Stream(chunks) }
+    }
+
+    /// Adds a warning, which the command line and the console show. It must also be true of a dry run.
+    #[must_use]
+    pub fn with_warning(self, text: &str) -> Response {
+        self.with(WARNING_HEADER, text)
     }
 
     /// Adds a header. An invalid header value is silently ignored.

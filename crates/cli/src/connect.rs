@@ -444,6 +444,7 @@ impl ClientOptions {
             Some(discovery) => client.with_discovery(discovery.clone()),
             None => client,
         };
+        let client = client.with_warnings(super::warnings::warn);
         let client = if self.dry_run { client.with_changes(super::dry_run::changes::show) } else { client };
         Ok(match &self.reason {
             Some(reason) => client.with_reason(reason)?,

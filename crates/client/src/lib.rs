@@ -247,6 +247,8 @@ pub struct Client {
     reason: Option<HeaderValue>,
     /// Gets the reply to each write, which is then asked for what it would change.
     on_changes: Option<fn(&Reply)>,
+    /// Gets each warning in a response.
+    on_warning: Option<fn(&str)>,
     /// Whether writes are dry runs.
     dry_run: bool,
     /// The moment that reads are as of; `None` for the present.
@@ -378,7 +380,14 @@ impl Client {
             attempt_timeout: config.attempt_timeout,
             unreachable_patience: config.unreachable_patience,
         };
-        Ok(Client { inner: Arc::new(inner), reason: None, on_changes: None, dry_run: false, past: None })
+        Ok(Client {
+            inner: Arc::new(inner),
+            reason: None,
+            on_changes: None,
+            on_warning: None,
+            dry_run: false,
+            past: None,
+        })
     }
 
     /// The same client, whose writes carry a reason for the audit trail.
@@ -402,6 +411,13 @@ impl Client {
     #[must_use]
     pub fn with_changes(self, show: fn(&Reply)) -> Client {
         Client { on_changes: Some(show), ..self.with_dry_run() }
+    }
+
+    /// Returns a client that passes the warnings in responses to `show`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_warnings(self, show: fn(&str)) -> Client {
+        Client { on_warning: Some(show), ..self }
     }
 
     /// Returns the token that the client was configured with.

@@ -58,6 +58,7 @@ pub(crate) struct Delivered {
     pub(crate) nodes: Vec<String>,
     /// The responding cluster, if it was requested and the node supports that.
     pub(crate) cluster: Option<AnsweringCluster>,
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The accumulated outcome of the failed attempts.
@@ -90,14 +91,19 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
-        if let Some(show_changes) = self.on_changes
-            && !request.is_read()
-        {
-            let reply = self.deliver(request.query("changes", true)).await?.reply;
+        let on_changes = if request.is_read() { None } else { self.on_changes };
+        let request = if on_changes.is_some() { request.query("changes", true) } else { request };
+        let Delivered { reply, warnings, .. } = self.deliver(request).await?;
+
+        if let Some(show_changes) = on_changes {
             show_changes(&reply);
-            return Ok(reply);
         }
-        Ok(self.deliver(request).await?.reply)
+        if let Some(show_warning) = self.on_warning {
+            for warning in &warnings {
+                show_warning(warning);
+            }
+        }
+        Ok(reply)
     }
 
     /// Like [`Client::send`], but also returns details about the attempts.
@@ -534,12 +540,14 @@ impl Tries {
 impl From<Response> for Delivered {
     fn from(Response { address, status, headers, body, unread }: Response) -> Delivered {
         let reply = Reply { node: address, status, body };
+        let warnings = headers.get_all(crate::types::WARNING_HEADER).iter();
         Delivered {
             reply,
             unread,
             repeated: false,
             nodes: node_urls(&headers),
             cluster: AnsweringCluster::read(&headers),
+            warnings: warnings.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect(),
         }
     }
 }

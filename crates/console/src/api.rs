@@ -13,7 +13,7 @@ use quartermaster_api::request::{Head, Raw, Request};
 use quartermaster_api::response::{Content, Response};
 use quartermaster_api::{Context, DialectId};
 use quartermaster_presentation::refusal_messages::for_people;
-use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse, Refusal};
+use quartermaster_types::api::{Done, ErrorDetail, ErrorResponse, Refusal, WARNING_HEADER};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -174,6 +174,12 @@ pub(super) fn body<T: DeserializeOwned>(response: &Response) -> Result<T> {
 
 pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers.iter().find(|(other, _)| other == name)?.1.to_str().ok()
+}
+
+/// Returns the warnings in a response, separated by semicolons.
+pub(super) fn warnings(response: &Response) -> String {
+    let headers = response.headers.iter().filter(|(name, _)| name == WARNING_HEADER);
+    headers.map(|(_, value)| String::from_utf8_lossy(value.as_bytes())).collect::<Vec<_>>().join("; ")
 }
 
 /// A value as text, without JSON's quotes.

@@ -127,7 +127,7 @@ impl Visit {
 
     /// Returns this page's URL without the parameters of a success notice.
     pub(super) fn here(&self) -> Url {
-        Url::of(&self.api.head).with("done", "").with("record", "").with("seal", "")
+        Url::of(&self.api.head).with("done", "").with("record", "").with("warning", "").with("seal", "")
     }
 
     /// Returns the URL of another page as of the same time.

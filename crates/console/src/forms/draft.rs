@@ -173,7 +173,15 @@ impl<'a> Draft<'a> {
         }
         let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         Ok(Some(match one_time {
-            Some(password) => self.secret_page("The one-time password", "Give it to the user.", password),
+            Some(password) => {
+                let warning = api::warnings(&response);
+                let consequence = if warning.is_empty() { warning } else { sentence(&warning) + " " };
+                self.secret_page(
+                    "The one-time password",
+                    &format!("{consequence}Give the password to the user."),
+                    password,
+                )
+            }
             None => self.after(response)?,
         }))
     }
@@ -218,8 +226,10 @@ impl<'a> Draft<'a> {
         Ok(match self.action.then {
             Then::Screen | Then::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
-                let seal = self.visit.seal(&[self.action.id, record]);
-                self.back().with("done", self.action.id).with("record", record).with("seal", seal).redirect()
+                let warning = api::warnings(&response);
+                let seal = self.visit.seal(&[self.action.id, record, &warning]);
+                let url = self.back().with("done", self.action.id).with("record", record).with("warning", warning);
+                url.with("seal", seal).redirect()
             }
             Then::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)

@@ -42,10 +42,15 @@ pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
 pub(super) fn done(visit: &Visit) -> Option<Notice> {
     let (_, action) = actions::find(visit.param("done"))?;
     // The seal keeps a crafted link from showing a false success notice.
-    if visit.param("seal") != visit.seal(&[action.id, visit.param("record")]) {
+    let warning = visit.param("warning");
+    if visit.param("seal") != visit.seal(&[action.id, visit.param("record"), warning]) {
         return None;
     }
-    let notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
+
+    let mut notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
+    if !warning.is_empty() {
+        notice = notice.more(sentence(warning));
+    }
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
     let notice = notice.more(format!("The change was saved as record {record}."));
     let url = Url::page("record").with("name", record);

@@ -63,6 +63,9 @@ pub use statement::*;
 pub use time::*;
 pub use usage::*;
 
+/// The response header that warns of a consequence of a successful request. Its value is UTF-8, and it can be repeated.
+pub const WARNING_HEADER: &str = "quartermaster-warning";
+
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]

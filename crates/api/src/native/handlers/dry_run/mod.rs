@@ -48,7 +48,9 @@ pub(in crate::native) async fn respond(call: &mut Call) -> Result {
 fn with_fields(response: Response, added: Value) -> Response {
     let (Content::Whole(body), Value::Object(added)) = (&response.body, added) else { return response };
     if response.status == StatusCode::NO_CONTENT {
-        return Response::ok(&added);
+        let mut with_body = Response::ok(&added);
+        with_body.headers.extend(response.headers);
+        return with_body;
     }
     let Ok(mut fields) = serde_json::from_slice::<Map<String, Value>>(body) else { return response };
     fields.extend(added);
