@@ -29,8 +29,8 @@ pub struct Request {
     pub(crate) key: Option<String>,
     /// The header of a conditional write.
     pub(crate) condition: Option<(HeaderName, String)>,
-    /// The name and value of a header that older nodes ignore. They would reject an unknown field in the body.
-    pub(crate) optional_header: Option<(&'static str, &'static str)>,
+    /// The names and values of headers that older nodes ignore. They would reject an unknown field in the body.
+    pub(crate) optional_headers: &'static [(&'static str, &'static str)],
     pub(crate) accept: Option<&'static str>,
     pub(crate) long_poll: Duration,
     /// True if the caller streams the body of a successful response.
@@ -64,7 +64,7 @@ impl Request {
             body: None,
             key: None,
             condition: None,
-            optional_header: None,
+            optional_headers: &[],
             accept: None,
             long_poll: Duration::ZERO,
             is_download: false,

@@ -69,12 +69,13 @@ struct Checkout<'a, P> {
     age: Stopwatch,
 }
 
+/// Checks out a seat. Whenever it has to wait, `progress` gets a message, and the queue entry if that is the reason.
 pub(super) async fn run(
     client: &Client,
     request: &SeatRequest,
     options: Options,
     cancel: impl Future<Output = ()>,
-    progress: impl Fn(&str),
+    progress: impl Fn(&str, Option<&Seat>),
 ) -> Result<Granted, SeatError> {
     let deadline = options.deadline(request);
     let mut checkout = Checkout {
@@ -121,7 +122,7 @@ fn heartbeat_interval(entry: &Seat) -> Duration {
     entry.next_beat_in_ms.map_or(MAX_LONG_POLL, Duration::from_millis).min(MAX_LONG_POLL)
 }
 
-impl<P: Fn(&str)> Checkout<'_, P> {
+impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     async fn get_seat(&mut self) -> Result<Granted, SeatError> {
         let mut backoff = PAUSE;
         loop {
@@ -177,7 +178,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
     }
 
     fn forget_place(&mut self) {
-        (self.progress)(PLACE_EXPIRED);
+        (self.progress)(PLACE_EXPIRED, None);
         // The old key refers to the entry that has ended.
         self.key = None;
         self.seat = None;
@@ -202,7 +203,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
             Some(source) => format!("; source {source} has no recent reading"),
             None => String::new(),
         };
-        (self.progress)(&format!("waiting in the queue at position {position}{reason}"));
+        (self.progress)(&format!("waiting in the queue at position {position}{reason}"), Some(seat));
         Ok(())
     }
 
@@ -226,10 +227,10 @@ impl<P: Fn(&str)> Checkout<'_, P> {
                 Some(attempt) if !matches!(error, ClientError::NoNode { .. }) => attempt.why.clone(),
                 _ => error.to_string(),
             };
-            (self.progress)(&format!("waiting for the cluster: {cause}"));
+            (self.progress)(&format!("waiting for the cluster: {cause}"), None);
             sleep(error.retry_after().unwrap_or(PAUSE).clamp(PAUSE, MAX_LONG_POLL)).await;
         } else if is_limit(error) {
-            (self.progress)(&format!("waiting: {error}"));
+            (self.progress)(&format!("waiting: {error}"), None);
             *backoff = (*backoff * 2).min(MAX_BACKOFF);
             self.wait_for_limit(error, *backoff).await;
         }
@@ -247,7 +248,7 @@ impl<P: Fn(&str)> Checkout<'_, P> {
 
         let mut request = Request::checkout(&body).key(key);
         if self.options.supervision.is_some_and(|supervision| supervision.short_lease) {
-            request.optional_header = Some(("quartermaster-lease", "short"));
+            request.optional_headers = &[("quartermaster-lease", "short")];
         }
         request
     }

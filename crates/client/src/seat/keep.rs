@@ -48,7 +48,7 @@ async fn replace(lease: &mut Lease) -> Result<(), LossReason> {
     let options =
         Options { with_token: true, supervision: Some(Supervision { short_lease: false, patience: FOREVER }) };
 
-    *lease = Lease::take(&lease.user, request, options, pending(), |_| {}).await.map_err(|error| match error {
+    *lease = Lease::take(&lease.user, request, options, pending(), |_, _| {}).await.map_err(|error| match error {
         SeatError::Unlicensed(error) => LossReason::Unlicensed(error),
         error if error.is_temporary() => LossReason::Expired,
         SeatError::Client(error) => LossReason::NotReplaced(error),

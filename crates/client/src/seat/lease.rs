@@ -59,7 +59,7 @@ impl Lease {
         request: SeatRequest,
         options: Options,
         cancel: impl Future<Output = ()>,
-        progress: impl Fn(&str),
+        progress: impl Fn(&str, Option<&Seat>),
     ) -> Result<Lease, SeatError> {
         let mut cancel = pin!(cancel);
         let deadline = options.deadline(&request);
@@ -241,8 +241,13 @@ impl Lease {
         }
 
         let mut request = Request::return_session(self.term.seat.seat);
-        request.optional_header =
-            end.map(|end| ("quartermaster-job", if end == JobEnd::Succeeded { "succeeded" } else { "refused" }));
+        request.optional_headers = match end {
+            None => &[],
+            Some(JobEnd::Succeeded) => &[("quartermaster-job", "succeeded")],
+            Some(JobEnd::Refused) => &[("quartermaster-job", "refused")],
+            // Under older rules, only a refusal keeps the job's place.
+            Some(JobEnd::Unused) => &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")],
+        };
         // A refused job gets its id back, so an attempt that arrives late must not be applied a second time.
         request.ensure_key();
 

@@ -172,7 +172,7 @@ impl fmt::Display for LossReason {
 
 impl std::error::Error for Loss {}
 
-/// The way in which the job of a bound seat has ended.
+/// The way in which the job of a seat has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobEnd {
@@ -180,6 +180,9 @@ pub enum JobEnd {
     Succeeded,
     /// The license server had no seat. The next request with the same user and client name gets this job's place.
     Refused,
+    /// The job has not started, and will ask again. It keeps its place, even for a licensed type, and no seats are withheld.
+    /// Before rules version 11, this is the same as `Refused`.
+    Unused,
 }
 
 /// A held seat. A background task renews it with the seat's own token, and releases it when this value is dropped.
@@ -308,6 +311,7 @@ impl Client {
         progress: impl Fn(&str),
     ) -> Result<Seat, SeatError> {
         let options = Options { with_token: true, supervision: None };
+        let progress = move |text: &str, _: Option<&types::Seat>| progress(text);
         let mut lease = Box::pin(Lease::take(self, with_random_id(request)?, options, cancel, progress)).await?;
         let of = |term: &Term| Status { details: term.seat.clone(), verified: term.verified.clone(), loss: None };
         let (sender, status) = watch::channel(of(&lease.term));
@@ -340,6 +344,7 @@ impl Client {
         cancel: impl Future<Output = ()>,
         progress: impl Fn(&str),
     ) -> Result<types::SeatAnswer, SeatError> {
+        let progress = move |text: &str, _: Option<&types::Seat>| progress(text);
         Ok(checkout::run(self, request, Options { with_token, supervision: None }, cancel, progress).await?.response)
     }
 }

@@ -12,6 +12,7 @@ use super::checkout::Options;
 use super::lease::Lease;
 pub use super::term::{End, Stopwatch, Term};
 use super::{JobEnd, SeatError, SeatRequest, with_random_id};
+use crate::types::Seat;
 use crate::{Client, ClientError};
 
 /// What a supervisor adds to a [`SeatRequest`].
@@ -34,7 +35,7 @@ pub struct SupervisedSeat {
 
 impl SupervisedSeat {
     /// Takes a seat. After `cancel`, it tries to leave the queue for as long as it could have waited, so that its caller
-    /// never has two places.
+    /// never has two places. Whenever it has to wait, `progress` gets a message, and the queue entry if that is the reason.
     ///
     /// # Errors
     /// See [`SeatError`].
@@ -43,7 +44,7 @@ impl SupervisedSeat {
         request: SeatRequest,
         supervision: Supervision,
         cancel: impl Future<Output = ()>,
-        progress: impl Fn(&str),
+        progress: impl Fn(&str, Option<&Seat>),
     ) -> Result<SupervisedSeat, SeatError> {
         let options = Options { with_token: true, supervision: Some(supervision) };
         let mut lease = Box::pin(Lease::take(client, with_random_id(request)?, options, cancel, progress)).await?;

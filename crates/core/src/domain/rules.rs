@@ -207,5 +207,7 @@ predicates! {
     RULES_11 {
         /// Late usage for a slave that the account may not report for does not make its day unknown.
         ignores_foreign_late_usage,
+        /// A job that returns a seat unused keeps its place in the queue, and causes no seats to be withheld.
+        keeps_places_of_unused_seats,
     }
 }

@@ -164,6 +164,10 @@ pub struct Seat {
     /// started yet may be refused. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overcommitted: bool,
+    /// True for a queue entry if its client can return other seats as unused while it waits, and keep its places in their
+    /// queues. Absent otherwise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_places: bool,
 }
 
 /// A new session or queue entry, with its token.

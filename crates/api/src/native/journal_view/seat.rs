@@ -64,6 +64,7 @@ pub(super) fn event(event: SeatEvent) -> Event {
             until: count.until.into(),
         },
         SeatEvent::LeaseShortened { id } => Event::SeatLeaseShortened { seat: id },
+        SeatEvent::Finished { id, ending: Ending::Unused } => Event::SeatReturnedUnused { seat: id },
         SeatEvent::Finished { id, ending } => {
             Event::SeatJobFinished { seat: id, succeeded: ending == Ending::Succeeded }
         }

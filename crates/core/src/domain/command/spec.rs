@@ -10,8 +10,9 @@ use crate::domain::gate::GateCommand;
 use crate::domain::job::JobCommand;
 use crate::domain::license::License;
 use crate::domain::seat::SeatCommand;
+use crate::domain::seat::evidence::Ending;
 use crate::domain::source::SourceCommand;
-use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
+use crate::domain::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
 
 /// What the engine and the replica need to know about a command, apart from how it is decided.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -223,7 +224,9 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
         SeatCommand::Claim { .. } => dated(Kind::ClaimSeat, TAKE_SEATS),
         SeatCommand::Borrow { .. } => dated(Kind::BorrowSeat, TAKE_SEATS),
         SeatCommand::Return { id, ending } => {
-            dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id))).since_if(ending.is_some(), RULES_9, "a job's result")
+            let spec = dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id)));
+            let spec = spec.since_if(ending.is_some(), RULES_9, "a job's result");
+            spec.since_if(*ending == Some(Ending::Unused), RULES_11, "returning an unused seat")
         }
         SeatCommand::Release { .. } => dated(Kind::ReleaseSeat, MANAGE_SEATS),
         SeatCommand::Reserve { .. } => dated(Kind::ReserveSeats, MANAGE_SEATS),

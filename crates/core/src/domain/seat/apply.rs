@@ -190,11 +190,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
             seats.evidence.assessed(seat_type, count.issued, assessment);
             binding::counted(seats, seat_type, *count, now);
         }
-        SeatEvent::Finished { id, ending } => {
-            if let Some(session) = seats.sessions.get(id) {
-                seats.evidence.finished(session, *ending, now);
-            }
-        }
+        SeatEvent::Finished { id, ending } => evidence::job_finished(seats, *id, *ending, now),
         SeatEvent::ReservationsNamed { seat_type, reservations } => {
             seats.evidence.reservations_named(seat_type, reservations);
             update_ready(seats, seat_type);

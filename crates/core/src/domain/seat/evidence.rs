@@ -1,32 +1,43 @@
 //! What is known about the seats of a bound type between two readings (since rules version 9).
 //!
-//! A session's seats are known to be free at its end if the server has listed it, and its holder has returned it. Otherwise
-//! the server may have refused the job, or the job may still be running, so the last reading is in doubt: the session's
-//! seats, and all others that only this reading calls free, are *withheld* until a reading that began later.
+//! A reading says how many seats are free, as [`assessment`](super::assessment) explains. Desktops can take those seats
+//! at any time, and the only sign of that before the next reading is a job that the server refuses. Clients cannot be
+//! relied on to report a refusal, so the cluster goes by what it can see:
+//!
+//! 1. A session is *confirmed* once a reading lists its program.
+//! 2. If a confirmed session is returned, its program has just freed its seats, and the next job gets them at once.
+//! 3. If a session ends in any other way, the server may have refused its job, or the job may still be running. The last
+//!    reading is then *in doubt*, and all seats that it calls free are *withheld* until a reading that began later.
+//!
+//! For example, a reading shows 10 issued seats, of which desktops hold 3 and job A holds 2. That confirms A, and leaves
+//! 5 free. Job B takes 1, and ends before the next reading, so all 5 are withheld. When A returns its seats, a waiting job
+//! can have those 2, but not the other 5.
+//!
+//! This module also keeps the *places* of jobs that have returned a seat in order to ask for it again. A place is the id
+//! of the old session, which orders the new request in the queue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::binding::{Count, VALID_INTERVALS, host_key};
-use super::event::SeatEvent;
 use super::rules::Principal;
 use super::state::Seats;
 use super::weight::Weight;
-use super::{MAX_SEATS_PER_TERM, Session, apply};
-use crate::domain::event::Event;
+use super::{Session, apply, legacy};
 use crate::domain::name::{Map, Name, Set};
-use crate::domain::source::survey::{Holding, Survey, holders_of};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// How long a peak, and the place of a refused job, are remembered.
+/// How long a peak and a place are remembered.
 const MEMORY_MS: u64 = 24 * 3_600_000;
 /// Maximum number of remembered places. A job normally takes its place again at once.
 const MAX_PLACES: usize = 100_000;
-/// How often a job gets its place back. Only its client says that it was refused, so it must not stay first forever.
+/// How often a refused job gets its place back. Only its client says that it was refused, so it must not stay first forever.
 const MAX_REQUEUES_IN_PLACE: u8 = 20;
+/// How long agents are asked for early readings after seats were withheld. An agent only hears of this with its next
+/// reading, so the period has to span the gaps in a series of short jobs.
+const EARLY_READINGS_MS: u64 = 5 * 60_000;
 
 /// How a job has ended, if its client knows. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +46,23 @@ pub enum Ending {
     Succeeded,
     /// The server had no seat for it, and it will ask again.
     Refused,
+    /// It has not started, because it must wait for another type, and will ask again. Since rules version 11.
+    Unused,
+}
+
+impl Ending {
+    /// Returns true if it matters that the job of this session has ended in this way.
+    pub(super) fn has_effect(self, state: &State, id: u64) -> bool {
+        match self {
+            Ending::Succeeded => legacy::trusts_exit_codes(state.rules),
+            Ending::Refused => true,
+            // A proof names its session by id, so an id that may be in one is never given out again.
+            Ending::Unused => {
+                let session = state.seats.sessions.get(&id);
+                session.is_some_and(|session| !session.borrowed) && !state.seats.covers.has_session(id)
+            }
+        }
+    }
 }
 
 /// The highest recent value of a number that may dip for a while.
@@ -57,7 +85,7 @@ impl Peak {
 pub struct TypeEvidence {
     /// The server's reservations that the type's jobs can use.
     pub usable: Vec<Name>,
-    /// The other idle reservations, which are part of [`Count::outside`].
+    /// The other idle reservations, which are part of [`Count::outside`](super::binding::Count::outside).
     pub reserved: u64,
     /// The requests of others in the server's queue, which are also part of it.
     pub queued: u64,
@@ -65,8 +93,9 @@ pub struct TypeEvidence {
     pub peak_reserved: Peak,
     /// The issued seats fall while one of several servers is down.
     pub peak_issued: Peak,
+    /// The seats that are not granted until a reading that began at or after `doubted`.
     pub withheld: u64,
-    /// The last time that seats were withheld.
+    /// The last time that a session has put a reading in doubt.
     doubted: Moment,
 }
 
@@ -76,31 +105,48 @@ pub struct SessionEvidence {
     pub weight: Weight,
     /// The reserved seats that it uses beyond its first, which is in [`Session::reservation`].
     pub reserved: Vec<(Principal, u64)>,
-    /// True if its job is known to have had its seats.
+    /// True if its seats can go to the next job as soon as it returns them.
     pub is_confirmed: bool,
 }
 
-/// What a reading says about a bound feature, beyond its [`Count`].
+/// What a reading says about a bound feature, beyond its [`Count`](super::binding::Count).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assessment {
+    /// The time at which the status program was started.
     pub began: Moment,
+    /// All seats that are checked out, by jobs and by others.
     pub checked_out: u64,
+    /// [`TypeEvidence::reserved`]
     pub reserved: u64,
+    /// [`TypeEvidence::queued`]
     pub queued: u64,
     /// The sessions that the server has listed for the first time.
     pub confirmed: Vec<u64>,
 }
 
-/// The seat type, user, client and session id of a refused job.
-type Place = (Name, Name, Name, u64);
+/// The place in a queue that a job has kept. The fields are stored and sorted in this order.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Place {
+    seat_type: Name,
+    user: Name,
+    client: Name,
+    id: u64,
+}
+
+impl Place {
+    fn new(seat_type: &Name, user: &Name, client: &Name, id: u64) -> Place {
+        Place { seat_type: seat_type.clone(), user: user.clone(), client: client.clone(), id }
+    }
+}
 
 /// Empty before rules version 9. From then on, it has every bound type, and their sessions that started since.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Evidence {
     pub types: Map<Name, TypeEvidence>,
     pub sessions: Map<u64, SessionEvidence>,
+    /// The places, with the times at which they were left. Since rules version 11, licensed types have them too.
     places: Map<Place, Moment>,
-    /// How often the place of each session id has been kept.
+    /// How often the place of each session id has been kept after a refusal.
     requeues: Map<u64, u8>,
     /// The sessions and queue entries whose clients have asked for short leases (since rules version 10).
     pub short_leases: Set<u64>,
@@ -118,8 +164,8 @@ pub enum Entry {
 
 impl Evidence {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
-        let types = self.types.iter().map(|(name, its)| Entry::Type(name.clone(), its.clone()));
-        let sessions = self.sessions.iter().map(|(id, its)| Entry::Session(*id, its.clone()));
+        let types = self.types.iter().map(|(name, evidence)| Entry::Type(name.clone(), evidence.clone()));
+        let sessions = self.sessions.iter().map(|(id, evidence)| Entry::Session(*id, evidence.clone()));
         let places = self.places.iter().map(|(place, at)| Entry::Place(place.clone(), *at));
         let requeues = self.requeues.iter().map(|(id, count)| Entry::Requeues(*id, *count));
         let short_leases = self.short_leases.iter().map(|id| Entry::ShortLease(*id));
@@ -128,8 +174,8 @@ impl Evidence {
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
         match entry {
-            Entry::Type(name, its) => _ = self.types.insert(name, its),
-            Entry::Session(id, its) => _ = self.sessions.insert(id, its),
+            Entry::Type(name, evidence) => _ = self.types.insert(name, evidence),
+            Entry::Session(id, evidence) => _ = self.sessions.insert(id, evidence),
             Entry::Place(place, at) => _ = self.places.insert(place, at),
             Entry::Requeues(id, count) => _ = self.requeues.insert(id, count),
             Entry::ShortLease(id) => _ = self.short_leases.insert(id),
@@ -146,34 +192,41 @@ impl Evidence {
         self.sessions.get(&id).map_or(Weight::ONE, |session| session.weight)
     }
 
-    /// Returns the id, and thereby the place in the queue, that this client had when its job was refused.
+    /// Returns the id, and thereby the place in the queue, that this client has kept.
     pub(super) fn place_of(&self, seat_type: &Name, user: &Name, client: &Name) -> Option<u64> {
-        if !self.types.contains_key(seat_type) {
+        if self.places.is_empty() {
             return None;
         }
-        let key = |id| (seat_type.clone(), user.clone(), client.clone(), id);
-        self.places.range(key(0)..=key(u64::MAX)).next().map(|((.., id), _)| *id)
+
+        let place = |id| Place::new(seat_type, user, client, id);
+        let mut ids = self.places.range(place(0)..=place(u64::MAX)).map(|(place, _)| place.id);
+        // A place that was kept after a refusal only counts while the type is bound.
+        ids.find(|id| self.types.contains_key(seat_type) || !self.requeues.contains_key(id))
     }
 
+    /// Forgets the place that this client has kept, because it has asked again.
     pub(super) fn use_place(&mut self, seat_type: &Name, user: &Name, client: &Name) {
         if let Some(id) = self.place_of(seat_type, user, client) {
-            self.places.remove(&(seat_type.clone(), user.clone(), client.clone(), id));
+            self.places.remove(&Place::new(seat_type, user, client, id));
         }
     }
 
-    pub(super) fn finished(&mut self, session: &Session, ending: Ending, now: Moment) {
-        let Some(evidence) = self.sessions.get_mut(&session.id) else { return };
-        evidence.is_confirmed = ending == Ending::Succeeded;
-        // Every place has a counter, so this limits both.
-        if ending != Ending::Refused || self.requeues.len() >= MAX_PLACES {
+    fn keep_place(&mut self, session: &Session, now: Moment) {
+        if self.places.len() < MAX_PLACES {
+            self.places.insert(Place::new(&session.seat_type, &session.user, &session.client, session.id), now);
+        }
+    }
+
+    /// Keeps the place of a refused job, unless it has used up its requeues.
+    fn requeue(&mut self, session: &Session, now: Moment) {
+        if !self.sessions.contains_key(&session.id) || self.requeues.len() >= MAX_PLACES {
             return;
         }
 
         let requeues = self.requeues.entry(session.id).or_default();
         if *requeues < MAX_REQUEUES_IN_PLACE {
             *requeues += 1;
-            let place = (session.seat_type.clone(), session.user.clone(), session.client.clone(), session.id);
-            self.places.insert(place, now);
+            self.keep_place(session, now);
         }
     }
 
@@ -185,6 +238,7 @@ impl Evidence {
         }
     }
 
+    /// Applies a reading.
     pub(super) fn assessed(&mut self, seat_type: &Name, issued: u64, assessment: &Assessment) {
         self.set_confirmed(&assessment.confirmed, true);
 
@@ -192,9 +246,12 @@ impl Evidence {
         evidence.reserved = assessment.reserved;
         evidence.queued = assessment.queued;
         evidence.peak_issued.update(issued, assessment.began);
+
         // No more reservations can be in use than there are seats checked out.
         evidence.peak_reserved.value = evidence.peak_reserved.value.min(assessment.reserved + assessment.checked_out);
         evidence.peak_reserved.update(assessment.reserved, assessment.began);
+
+        // A reading that began earlier may have missed whatever caused the doubt.
         if assessment.began >= evidence.doubted {
             evidence.withheld = 0;
         }
@@ -215,16 +272,17 @@ impl Evidence {
     }
 }
 
+/// Forgets the places that nobody has come back for, and the requeues of jobs that are gone.
 pub(super) fn forget_old_places(state: &mut State) {
-    for (place, at) in state.seats.evidence.places.clone() {
-        if at.0.abs_diff(state.now.0) >= MEMORY_MS {
+    for (place, left_at) in state.seats.evidence.places.clone() {
+        if left_at.0.abs_diff(state.now.0) >= MEMORY_MS {
             Arc::make_mut(&mut state.seats).evidence.places.remove(&place);
         }
     }
 
-    let kept: BTreeSet<u64> = state.seats.evidence.places.keys().map(|(.., id)| *id).collect();
+    let with_place: BTreeSet<u64> = state.seats.evidence.places.keys().map(|place| place.id).collect();
     for id in state.seats.evidence.requeues.clone().keys() {
-        if !kept.contains(id) && !state.seats.sessions.contains_key(id) && !state.seats.queue_entries.contains_key(id) {
+        if !with_place.contains(id) && state.seats.holder_of(*id).is_none() {
             Arc::make_mut(&mut state.seats).evidence.requeues.remove(id);
         }
     }
@@ -237,22 +295,50 @@ pub(super) fn session_starting(seats: &mut Seats, session: &Session, who: &[Prin
     }
 
     let weight = seats.evidence.weight_of_new(session);
-    let mut rest = weight.seats() - 1;
+    let mut uncharged = weight.seats() - 1;
     let mut reserved = Vec::new();
     for principal in who {
         let Some(reservation) = seats.reservations.get_mut(&(session.seat_type.clone(), principal.clone())) else {
             continue;
         };
-        let first = u64::from(session.reservation.as_ref() == Some(principal));
-        let count = rest.min(reservation.left().saturating_sub(first));
+
+        // The first seat has not been charged to its reservation yet.
+        let first_seat = u64::from(session.reservation.as_ref() == Some(principal));
+        let count = uncharged.min(reservation.left().saturating_sub(first_seat));
         if count > 0 {
             reservation.used += count;
             seats.tallies.entry(session.seat_type.clone()).or_default().held_back -= count;
             reserved.push((principal.clone(), count));
-            rest -= count;
+            uncharged -= count;
         }
     }
     seats.evidence.sessions.insert(session.id, SessionEvidence { weight, reserved, is_confirmed: false });
+}
+
+/// Notes what a client says about its job, just before its session ends.
+pub(super) fn job_finished(seats: &mut Seats, id: u64, ending: Ending, now: Moment) {
+    let Some(session) = seats.sessions.get(&id).cloned() else { return };
+
+    let is_confirmed = match ending {
+        Ending::Succeeded => true,
+        Ending::Refused => {
+            seats.evidence.requeue(&session, now);
+            false
+        }
+        // An unused seat casts no doubt on the reading, but only that reading says that it is free.
+        Ending::Unused => {
+            seats.evidence.keep_place(&session, now);
+            !is_in_doubt(seats, &session.seat_type)
+        }
+    };
+    seats.evidence.set_confirmed(&[id], is_confirmed);
+}
+
+/// Returns true if the last reading of a bound type is in doubt, even if it had no free seats to withhold.
+fn is_in_doubt(seats: &Seats, seat_type: &Name) -> bool {
+    let Some(evidence) = seats.evidence.types.get(seat_type) else { return false };
+    let count = seats.bindings.types.get(seat_type).and_then(|bound| bound.count);
+    evidence.withheld > 0 || count.is_some_and(|count| count.at <= evidence.doubted)
 }
 
 /// Withholds the free seats if a session has ended without confirmation. Its tally must already be updated.
@@ -283,82 +369,11 @@ pub(super) fn without_withheld(seats: &Seats, seat_type: &Name) -> Option<Seats>
     Some(copy)
 }
 
-/// Returns an event for each bound type that a survey has counted. Any other type keeps its last count.
-pub(in crate::domain) fn assess(
-    state: &State,
-    source: &Name,
-    values: &BTreeMap<Name, u64>,
-    survey: &Survey,
-) -> Vec<Event> {
-    let mut events = Vec::new();
-    for (seat_type, bound) in state.seats.bindings.of_source(source) {
-        let feature = &bound.binding.feature;
-        if let Some(issued) = survey.issued.get(feature)
-            && let Some(used) = values.get(feature)
-        {
-            let [issued, used] = [issued, used].map(|seats| MAX_SEATS_PER_TERM.min(*seats));
-            events.push(Event::Seat(assess_type(state, seat_type, feature, (issued, used), survey)));
-        }
-    }
-    events
-}
-
-fn assess_type(
-    state: &State,
-    seat_type: &Name,
-    feature: &Name,
-    (issued, used): (u64, u64),
-    survey: &Survey,
-) -> SeatEvent {
-    let seats = &*state.seats;
-    let began = state.now.minus_ms(survey.age_ms);
-    let usable = seats.evidence.types.get(seat_type).map_or(&[][..], |evidence| &evidence.usable);
-    let mut assessment = Assessment { began, checked_out: used, reserved: 0, queued: 0, confirmed: Vec::new() };
-
-    let mut for_jobs = 0;
-    let mut by_host: BTreeMap<Name, (u64, u64)> = BTreeMap::new();
-    for (holder, count) in holders_of(&survey.holders, feature) {
-        let count = count.min(MAX_SEATS_PER_TERM);
-        match holder.holding {
-            Holding::CheckedOut => by_host.entry(host_key(&holder.name)).or_default().0 += count,
-            // A request that can never be served must not stop the queue.
-            Holding::Queued if count > issued => {}
-            Holding::Queued => by_host.entry(host_key(&holder.name)).or_default().1 += count,
-            Holding::Reserved if usable.iter().any(|name| name.eq_ignore_ascii_case(&holder.name)) => for_jobs += count,
-            Holding::Reserved => assessment.reserved += count,
-        }
-    }
-
-    let mut matched = 0;
-    let mut of_others = 0;
-    for (host, (listed, queued)) in by_host {
-        let mut ours = 0;
-        for session in seats.sessions_on(seat_type, &host) {
-            // A session that started during the reading may be matched with the line of its predecessor.
-            let is_listed = ours < listed && session.since <= began;
-            if is_listed && seats.evidence.sessions.get(&session.id).is_some_and(|evidence| !evidence.is_confirmed) {
-                assessment.confirmed.push(session.id);
-            }
-            ours += session.workers;
-        }
-        matched += listed.min(ours);
-        of_others += listed.saturating_sub(ours);
-        assessment.queued += queued.saturating_sub(ours.saturating_sub(listed));
-    }
-
-    // Where processes share a seat, the lines add up to more than is in use. Ours must then not hide those of others.
-    let checked_out = used.saturating_sub(matched).max(of_others.min(used.saturating_sub(matched.min(1))));
-    // Those who wait at the server cannot get the seats that it keeps for our jobs.
-    if for_jobs > 0 {
-        assessment.queued = assessment.queued.min(issued.saturating_sub(checked_out + assessment.reserved + for_jobs));
-    }
-
-    let count = Count {
-        issued,
-        outside: checked_out + assessment.reserved + assessment.queued,
-        unmatched: seats.tally(seat_type).workers.saturating_sub(matched),
-        at: state.now,
-        until: state.now.plus_ms(VALID_INTERVALS * survey.interval_ms),
-    };
-    SeatEvent::Assessed { seat_type: seat_type.clone(), count, assessment: Box::new(assessment) }
+/// Returns true if seats of a type that is bound to this source were withheld recently, so that its agents should read
+/// it more often.
+#[must_use]
+pub fn wants_early_reading(state: &State, source: &str) -> bool {
+    let seats = &state.seats;
+    let mut types = seats.bindings.of_source(source).filter_map(|(seat_type, _)| seats.evidence.types.get(seat_type));
+    types.any(|evidence| state.now < evidence.doubted.plus_ms(EARLY_READINGS_MS))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::evidence::Ending;
 use super::{SeatCommand, Session, apply, lease};
 use crate::domain::license::validity::end_of;
 use crate::domain::refusal::Refusal;
@@ -21,6 +22,12 @@ pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), R
 
     if matches!(command, SeatCommand::Bind { .. } | SeatCommand::Unbind { .. }) && !rules.has_seat_bindings() {
         return Err(Refusal::RuleBroken { what: "seat bindings require rules version 8".into() });
+    }
+
+    if matches!(command, SeatCommand::Return { ending: Some(Ending::Unused), .. })
+        && !rules.keeps_places_of_unused_seats()
+    {
+        return Err(Refusal::RuleBroken { what: "returning an unused seat requires rules version 11".into() });
     }
 
     if matches!(command, SeatCommand::Checkout { short_lease: true, .. }) && !rules.has_short_leases() {

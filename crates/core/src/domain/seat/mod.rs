@@ -4,6 +4,7 @@
 //! may wait in a queue. No function here loops over all sessions, because every query uses an index.
 
 mod apply;
+pub mod assessment;
 pub mod binding;
 pub mod bound_queue;
 mod checkout;
@@ -106,7 +107,7 @@ pub enum SeatCommand {
     Return {
         /// [`Session::id`] or [`QueueEntry::id`]
         id: u64,
-        /// How the job has ended, for a seat of a bound type.
+        /// How the job has ended. Only [`evidence::Ending::Unused`] applies to a licensed type.
         ending: Option<evidence::Ending>,
     },
     /// Ends any user's session or queue entry ([`super::account::user::Right::ManageSeats`]).
@@ -235,7 +236,7 @@ pub(super) fn decide(
         SeatCommand::Return { id, ending } => {
             let ended = lease::return_seat(state, actor, *id)?;
             if let Some(ending) = *ending
-                && (ending == evidence::Ending::Refused || legacy::trusts_exit_codes(state.rules))
+                && ending.has_effect(state, *id)
             {
                 return Ok(vec![Event::Seat(event::SeatEvent::Finished { id: *id, ending }), Event::Seat(ended)]);
             }

@@ -12,8 +12,8 @@ use super::{Reading, SourceEvent, check_count};
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Name, check_range, check_text};
 use crate::domain::refusal::Refusal;
+use crate::domain::seat::assessment;
 use crate::domain::seat::binding::{MAX_INTERVAL_MS, MIN_INTERVAL_MS};
-use crate::domain::seat::evidence;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
@@ -121,7 +121,7 @@ pub(in crate::domain) fn decide(state: &State, source: &Name, reading: &Reading,
     let known = state.sources.get(source).cloned().unwrap_or_default();
     let began = state.now.minus_ms(survey.age_ms);
     let mut values: BTreeMap<Name, u64> = reading.values.iter().cloned().collect();
-    let counts = evidence::assess(state, source, &values, survey);
+    let counts = assessment::assess(state, source, &values, survey);
 
     // Only described features are stored, because the limits of a source apply to its description.
     let described: BTreeSet<&Name> = known.description.meters.iter().map(|meter| &meter.name).collect();

@@ -42,24 +42,41 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     let id = call.number()?;
     call.no_body().await?;
 
-    // This is a header, because older nodes must ignore it.
-    let ending = match call.head.header("quartermaster-job") {
-        None => None,
-        Some("succeeded") => Some(Ending::Succeeded),
-        Some("refused") => Some(Ending::Refused),
-        Some(_) => {
-            return Err(BadRequest::BadHeader {
-                name: "Quartermaster-Job",
-                what: "expected succeeded or refused".to_owned(),
-            }
-            .into());
-        }
-    };
+    let reported = reported_ending(&call.head)?;
+    let is_unused = says_unused(&call.head)?;
 
-    // Only the seats of bound types keep track of how their jobs end.
-    let is_tracked = call.view().state.seats.evidence.sessions.contains_key(&id);
-    let command = SeatCommand::Return { id, ending: if is_tracked { ending } else { None } };
-    end(call, id, command, b"").await
+    let state = &call.view().state;
+    let ending = if is_unused && state.rules.keeps_places_of_unused_seats() {
+        Some(Ending::Unused)
+    } else if state.seats.evidence.sessions.contains_key(&id) {
+        reported
+    } else {
+        // Only the seats of bound types keep track of how their jobs end.
+        None
+    };
+    end(call, id, SeatCommand::Return { id, ending }, b"").await
+}
+
+/// The job's result is a header, because older nodes must ignore it.
+fn reported_ending(head: &Head) -> Result<Option<Ending>> {
+    match head.header("quartermaster-job") {
+        None => Ok(None),
+        Some("succeeded") => Ok(Some(Ending::Succeeded)),
+        Some("refused") => Ok(Some(Ending::Refused)),
+        Some(_) => {
+            let what = "expected succeeded or refused".to_owned();
+            Err(BadRequest::BadHeader { name: "Quartermaster-Job", what }.into())
+        }
+    }
+}
+
+/// This has a header of its own, because older nodes reject a result that they do not know.
+fn says_unused(head: &Head) -> Result<bool> {
+    match head.header("quartermaster-seat") {
+        None => Ok(false),
+        Some("unused") => Ok(true),
+        Some(_) => Err(BadRequest::BadHeader { name: "Quartermaster-Seat", what: "expected unused".to_owned() }.into()),
+    }
 }
 
 /// Releases another user's seat.
@@ -97,6 +114,7 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             stale_source: None,
             bound: state.seats.bindings.types.contains_key(&session.seat_type),
             overcommitted: state.seats.is_overcommitted(&session.seat_type),
+            keeps_places: false,
         },
         SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
             seat: entry.id,
@@ -119,6 +137,7 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             stale_source: stale_source(state, &entry.seat_type),
             bound: false,
             overcommitted: false,
+            keeps_places: state.rules.keeps_places_of_unused_seats(),
         },
     }
 }

@@ -50,6 +50,11 @@ pub enum Entry {
 }
 
 impl Covers {
+    /// Returns true if a session is of a type whose licenses are assigned to sessions.
+    pub(super) fn has_session(&self, id: u64) -> bool {
+        self.stages.contains_key(&id)
+    }
+
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
         let stages = self.stages.iter().map(|(id, stages)| Entry::Stages(*id, stages.clone()));
         let active = self.holds.active.iter().map(|(key, hold)| Entry::Active(key.clone(), hold.clone()));

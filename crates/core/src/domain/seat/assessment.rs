@@ -1,0 +1,177 @@
+//! Compares a reading of a license server with the sessions of a bound type (since rules version 9).
+
+use std::collections::BTreeMap;
+
+use super::MAX_SEATS_PER_TERM;
+use super::binding::{Count, VALID_INTERVALS, host_key, usable_reservations};
+use super::event::SeatEvent;
+use super::evidence::Assessment;
+use super::state::Seats;
+use crate::domain::event::Event;
+use crate::domain::name::Name;
+use crate::domain::source::survey::{Holding, Survey, holders_of};
+use crate::domain::state::State;
+use crate::domain::time::Moment;
+
+/// What the server reports about one feature. All numbers are seats.
+#[derive(Default)]
+struct Listing {
+    issued: u64,
+    /// The total that is checked out, without the idle reservations.
+    used: u64,
+    hosts: BTreeMap<Name, HostListing>,
+    /// The idle reservations that the type's jobs can use.
+    reserved_for_jobs: u64,
+    reserved_for_others: u64,
+}
+
+/// The sums of the lines that name one host.
+#[derive(Default)]
+struct HostListing {
+    checked_out: u64,
+    queued: u64,
+}
+
+/// The lines of all hosts, divided between the sessions and everybody else.
+#[derive(Default)]
+struct Attribution {
+    /// The checked-out seats that sessions explain.
+    matched: u64,
+    checked_out_by_others: u64,
+    queued_by_others: u64,
+    /// The sessions that the server lists for the first time.
+    confirmed: Vec<u64>,
+}
+
+/// Returns an event for each bound type that a survey has counted. Any other type keeps its last count.
+pub(in crate::domain) fn assess(
+    state: &State,
+    source: &Name,
+    values: &BTreeMap<Name, u64>,
+    survey: &Survey,
+) -> Vec<Event> {
+    let mut events = Vec::new();
+    for (seat_type, bound) in state.seats.bindings.of_source(source) {
+        let usable = usable_reservations(state, seat_type);
+        if let Some(listing) = Listing::of_feature(&bound.binding.feature, values, survey, usable) {
+            events.push(Event::Seat(assess_type(state, seat_type, &listing, survey)));
+        }
+    }
+    events
+}
+
+/// Works out how many of the server's seats are *outside*, which means that no session has them and no job can get them.
+///
+/// The server does not know about sessions, so its lines are matched with them by host:
+///
+/// 1. On each host, the sessions explain as many checked-out seats as they have workers. Their remaining workers explain
+///    requests in the server's own queue. All other lines belong to others.
+/// 2. The seats that others have checked out are the server's total, minus the matched ones.
+/// 3. Those seats, the others' queued requests, and the idle reservations that jobs cannot use are outside.
+///
+/// For example, a server has issued 20 seats, reports 10 in use, and keeps 2 more for a group of desktops:
+///
+/// | host | checked out | queued | workers of sessions | matched | checked out by others | queued by others |
+/// |---|---|---|---|---|---|---|
+/// | node1 | 4 | 0 | 4 | 4 | 0 | 0 |
+/// | node2 | 3 | 0 | 1 | 1 | 2 | 0 |
+/// | node3 | 0 | 2 | 2 | 0 | 0 | 0 |
+/// | desk | 3 | 1 | 0 | 0 | 3 | 1 |
+/// | total | 10 | 3 | 7 | 5 | 5 | 1 |
+///
+/// Outside are (10 - 5) + 1 + 2 = 8 seats. The sessions hold 7, so 20 - 7 - 8 = 5 are free or spare. The sessions on node1
+/// and node2 are confirmed, and the 2 workers on node3 are unmatched.
+fn assess_type(state: &State, seat_type: &Name, listing: &Listing, survey: &Survey) -> SeatEvent {
+    let began = state.now.minus_ms(survey.age_ms);
+    let attribution = Attribution::by_host(&state.seats, seat_type, listing, began);
+
+    let checked_out = checked_out_outside(listing, &attribution);
+    let queued = queued_outside(listing, &attribution, checked_out);
+    let reserved = listing.reserved_for_others;
+
+    let count = Count {
+        issued: listing.issued,
+        outside: checked_out + queued + reserved,
+        unmatched: state.seats.tally(seat_type).workers.saturating_sub(attribution.matched),
+        at: state.now,
+        until: state.now.plus_ms(VALID_INTERVALS * survey.interval_ms),
+    };
+    let assessment =
+        Assessment { began, checked_out: listing.used, reserved, queued, confirmed: attribution.confirmed };
+    SeatEvent::Assessed { seat_type: seat_type.clone(), count, assessment: Box::new(assessment) }
+}
+
+/// Returns the seats that others have checked out.
+///
+/// Where the processes of a host share a seat, the lines add up to more than the total, and subtracting ours would hide
+/// those of others. So the others' own lines count too, as far as the total leaves one seat for our jobs. With 5 in use,
+/// 4 matched lines and 4 other lines, the result is 4 instead of 1.
+fn checked_out_outside(listing: &Listing, attribution: &Attribution) -> u64 {
+    let by_total = listing.used.saturating_sub(attribution.matched);
+
+    let if_jobs_share = listing.used.saturating_sub(attribution.matched.min(1));
+    let by_lines = attribution.checked_out_by_others.min(if_jobs_share);
+
+    by_total.max(by_lines)
+}
+
+/// Returns the seats that others will get from the server's queue before any job does.
+fn queued_outside(listing: &Listing, attribution: &Attribution, checked_out: u64) -> u64 {
+    if listing.reserved_for_jobs == 0 {
+        return attribution.queued_by_others;
+    }
+
+    // Those who wait at the server cannot get the seats that it keeps for our jobs.
+    let out_of_reach = checked_out + listing.reserved_for_others + listing.reserved_for_jobs;
+    attribution.queued_by_others.min(listing.issued.saturating_sub(out_of_reach))
+}
+
+impl Listing {
+    /// Sums up the lines of a feature, or returns `None` if the survey has not counted it. `usable` names the
+    /// reservations that jobs can use.
+    fn of_feature(feature: &Name, values: &BTreeMap<Name, u64>, survey: &Survey, usable: &[Name]) -> Option<Listing> {
+        let issued = MAX_SEATS_PER_TERM.min(*survey.issued.get(feature)?);
+        let used = MAX_SEATS_PER_TERM.min(*values.get(feature)?);
+        let mut listing = Listing { issued, used, ..Listing::default() };
+
+        for (holder, seats) in holders_of(&survey.holders, feature) {
+            let seats = seats.min(MAX_SEATS_PER_TERM);
+            match holder.holding {
+                Holding::CheckedOut => listing.hosts.entry(host_key(&holder.name)).or_default().checked_out += seats,
+                // A request that can never be served must not stop the queue.
+                Holding::Queued if seats > issued => {}
+                Holding::Queued => listing.hosts.entry(host_key(&holder.name)).or_default().queued += seats,
+                Holding::Reserved if usable.iter().any(|name| name.eq_ignore_ascii_case(&holder.name)) => {
+                    listing.reserved_for_jobs += seats;
+                }
+                Holding::Reserved => listing.reserved_for_others += seats,
+            }
+        }
+        Some(listing)
+    }
+}
+
+impl Attribution {
+    /// Matches the lines of each host with its sessions, oldest first. The reading was started at `began`.
+    fn by_host(seats: &Seats, seat_type: &Name, listing: &Listing, began: Moment) -> Attribution {
+        let mut attribution = Attribution::default();
+        for (host, lines) in &listing.hosts {
+            let mut workers = 0;
+            for session in seats.sessions_on(seat_type, host) {
+                // A session that started during the reading may be matched with the line of its predecessor.
+                let is_listed = workers < lines.checked_out && session.since <= began;
+                let evidence = seats.evidence.sessions.get(&session.id);
+                if is_listed && evidence.is_some_and(|evidence| !evidence.is_confirmed) {
+                    attribution.confirmed.push(session.id);
+                }
+                workers += session.workers;
+            }
+
+            let matched = lines.checked_out.min(workers);
+            attribution.matched += matched;
+            attribution.checked_out_by_others += lines.checked_out - matched;
+            attribution.queued_by_others += lines.queued.saturating_sub(workers - matched);
+        }
+        attribution
+    }
+}
