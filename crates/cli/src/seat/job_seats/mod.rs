@@ -4,6 +4,7 @@
 
 mod hold;
 mod take;
+mod waiting;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,13 +14,14 @@ use std::time::Duration;
 use clap::ValueEnum;
 use futures_util::future::{join, join_all, select_all};
 use quartermaster_client::supervised::{End, SupervisedSeat, Term};
-use quartermaster_client::{Client, SeatRequest};
+use quartermaster_client::{Client, JobEnd, SeatRequest};
 use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use self::take::Wait;
+use self::waiting::Returns;
 use super::run::{FAILED, NO_SEAT};
 use crate::Failure;
 
@@ -81,6 +83,8 @@ struct Slot {
     seat: Option<SupervisedSeat>,
     /// The seat that the running program was told about. A replacement must be as good.
     promised: Option<Term>,
+    /// How the job has returned its earlier seats while it waited for this one.
+    returns: Returns,
 }
 
 impl Slot {
@@ -143,7 +147,7 @@ impl Holder {
 /// The seats of one job, from its first wait to its end.
 pub struct JobSeats {
     holder: Holder,
-    /// Sorted by type. A job only waits for types that sort after those it holds, so no cycle of waiting jobs can form.
+    /// Sorted by type, which is the order in which they are [waited for](waiting).
     slots: Vec<Slot>,
     /// The sum of the waits before the program's starts.
     waited: Duration,
@@ -155,7 +159,8 @@ impl JobSeats {
     /// Prepares to take a seat for each request. They must all have the same `wait`.
     pub fn new(client: Client, requests: Vec<SeatRequest>, policy: Policy, print: impl Fn(&str) + 'static) -> JobSeats {
         let wait = requests.first().and_then(|request| request.wait);
-        let slot = |(position, request)| Slot { position, request, seat: None, promised: None };
+        let slot =
+            |(position, request)| Slot { position, request, seat: None, promised: None, returns: Returns::default() };
         let mut slots: Vec<Slot> = requests.into_iter().enumerate().map(slot).collect();
         slots.sort_by(|one, other| one.request.product.cmp(&other.request.product));
 
@@ -181,6 +186,7 @@ impl JobSeats {
         for slot in &mut self.slots {
             let term = slot.term().map(|term| term.clone());
             slot.promised = term;
+            slot.returns = Returns::default();
             if let (Some(requested), Some(Term { seat, .. })) = (slot.request.workers, &slot.promised)
                 && seat.workers < requested
             {
@@ -200,7 +206,7 @@ impl JobSeats {
             self.slots.iter_mut().filter_map(|slot| Some(slot.promised.take()?.seat.seat)).collect();
 
         let mut slots: Vec<&mut Slot> = self.slots.iter_mut().collect();
-        take::give_back(&mut slots, wait).await?;
+        take::give_back(&mut slots, JobEnd::Refused, wait).await?;
         self.holder.fill(&mut slots, wait, cancel).await?;
 
         // A cluster that waits for a new reading also keeps the job's id. With any other, all requeues would be used up

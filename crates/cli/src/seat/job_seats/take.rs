@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use quartermaster_client::supervised::{End, SupervisedSeat, Supervision, Term};
 use quartermaster_client::{JobEnd, LossReason, SeatError, SeatRequest, TIMEOUT};
-use quartermaster_types::api::Refusal;
+use quartermaster_types::api::{Refusal, Seat};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::waiting::{OtherSlots, Status};
 use super::{FAILED, Holder, NO_SEAT, OnLoss, RunError, Slot, any_change};
 use crate::seat::take::failure;
 
@@ -134,25 +136,42 @@ impl Holder {
             self.say(&format!("warning: {prefix}the seat is lost, because {cause}; starting over"));
         }
 
-        // Waiting for this type while holding later ones could deadlock.
+        // A seat that is lost or in use is replaced from scratch, so the job gives up the later ones before it asks.
         let (earlier, rest) = slots.split_at_mut(index);
-        give_back(rest, wait).await?;
+        let has_started = rest[0].promised.is_some();
+        if has_started || rest[0].seat.is_some() {
+            give_back(rest, if has_started { JobEnd::Refused } else { JobEnd::Unused }, wait).await?;
+        }
+        let (slot, later) = rest.split_first_mut().expect("the index is that of a slot");
 
-        let earlier_loss = async {
-            while earlier.iter().all(|slot| slot.end().is_none()) {
-                any_change(earlier).await;
-            }
+        let (statuses, status) = watch::channel(Status::Asking);
+        let progress = |text: &str, entry: Option<&Seat>| {
+            self.say(&format!("{prefix}{text}"));
+            statuses.send_replace(Status::waiting_as(entry));
         };
-        let give_up = async { _ = cancel.run_until_cancelled(earlier_loss).await };
-        let progress = |text: &str| self.say(&format!("{prefix}{text}"));
-        let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
 
-        let slot = &mut rest[0];
-        match SupervisedSeat::take(&self.client, slot.next_request(wait), supervision, give_up, progress).await {
+        let give_up = cancel.child_token();
+        let request = slot.next_request(wait);
+        let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
+        let take = async {
+            let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
+            statuses.send_replace(Status::Done);
+            taken
+        };
+        let tend_others = async {
+            let tended = self.tend(OtherSlots { earlier, later }, &mut slot.returns, status, wait).await;
+            give_up.cancel();
+            tended
+        };
+
+        let (taken, tended) = join(take, tend_others).await;
+        match taken {
             Ok(seat) => slot.seat = Some(seat),
-            Err(SeatError::Cancelled) => return Ok(()),
+            Err(SeatError::Cancelled) => return tended,
             Err(error) => return Err(run_error(error, &prefix)),
         }
+        tended?;
+
         if !slot.keeps_promise() {
             return Err(RunError::no_seat("the available seat lacks features that the program was started with"));
         }
@@ -160,11 +179,11 @@ impl Holder {
     }
 }
 
-/// Returns seats that the job is about to ask for again, so that it keeps its places in the queues of bound types. It
-/// insists, because the job would otherwise hold two seats.
-pub(super) async fn give_back(slots: &mut [&mut Slot], wait: Wait) -> Result<(), RunError> {
+/// Returns seats that the job is about to ask for again, so that it keeps its places in their queues. It insists, because
+/// the job would otherwise hold two seats.
+pub(super) async fn give_back(slots: &mut [&mut Slot], end: JobEnd, wait: Wait) -> Result<(), RunError> {
     let seats = slots.iter_mut().filter_map(|slot| slot.seat.take());
-    for result in join_all(seats.map(|seat| seat.release(Some(JobEnd::Refused), wait.left()))).await {
+    for result in join_all(seats.map(|seat| seat.release(Some(end), wait.left()))).await {
         result.map_err(|error| run_error(error.into(), ""))?;
     }
     Ok(())

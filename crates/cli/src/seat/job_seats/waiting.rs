@@ -1,0 +1,126 @@
+//! Decides which seats a job keeps while it waits for another one.
+//!
+//! - It returns its *later* seats, whose types sort after the one that it waits for. No cycle of waiting jobs can then form.
+//! - It returns its *earlier* seats too, so that they do not stand idle, unless it is first in the queue.
+//!
+//! It keeps its places, and asks for those seats again once it has the one that it waited for. For example, six jobs need
+//! `sim` and the only `vip`. One runs, the next holds a `sim` while it waits, and the other four hold nothing. When one of
+//! those gets `vip`, it takes a free `sim` and starts. If none is free, it returns `vip`, and waits for `sim` in its old place.
+//!
+//! A job could go back and forth forever between two busy queues. So it only returns its earlier seats again if it has come
+//! closer to the front since the last time.
+
+use quartermaster_client::JobEnd;
+use quartermaster_types::api::Seat;
+use tokio::sync::watch;
+
+use super::take::{Wait, give_back};
+use super::{Holder, RunError, Slot, any_change};
+
+/// Maximum number of times that a job returns its earlier seats for one type. The journal keeps every checkout.
+const MAX_RETURNS: u32 = 50;
+
+/// How far a request for a seat has got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    Asking,
+    /// It waits at this position, in a cluster that keeps the places of unused seats.
+    Queued(u64),
+    /// It waits in the queue of an older cluster, for a limit, or for the cluster itself.
+    Delayed,
+    /// It has succeeded or failed.
+    Done,
+}
+
+impl Status {
+    /// Returns the status of a request that has to wait, with or without a queue entry.
+    pub(super) fn waiting_as(entry: Option<&Seat>) -> Status {
+        match entry {
+            Some(Seat { position: Some(position), keeps_places: true, .. }) => Status::Queued(*position),
+            _ => Status::Delayed,
+        }
+    }
+}
+
+/// The times that a job has returned its earlier seats while it waited for one type.
+#[derive(Debug, Default)]
+pub(super) struct Returns {
+    count: u32,
+    last_position: Option<u64>,
+}
+
+impl Returns {
+    /// Returns true, and counts it, if a job at this position is to return its earlier seats.
+    fn admit(&mut self, position: u64) -> bool {
+        let has_advanced = self.last_position.is_none_or(|last| position < last);
+        if position <= 1 || !has_advanced || self.count >= MAX_RETURNS {
+            return false;
+        }
+
+        self.count += 1;
+        self.last_position = Some(position);
+        true
+    }
+}
+
+/// The slots on both sides of the one that is being filled.
+pub(super) struct OtherSlots<'a, 'slot> {
+    pub(super) earlier: &'a mut [&'slot mut Slot],
+    pub(super) later: &'a mut [&'slot mut Slot],
+}
+
+impl Holder {
+    /// Returns the seats that the job should not keep, until its request is done or an earlier seat is lost.
+    pub(super) async fn tend(
+        &self,
+        OtherSlots { earlier, later }: OtherSlots<'_, '_>,
+        returns: &mut Returns,
+        mut statuses: watch::Receiver<Status>,
+        wait: Wait,
+    ) -> Result<(), RunError> {
+        loop {
+            let status = *statuses.borrow_and_update();
+            if status == Status::Done || earlier.iter().any(|slot| slot.end().is_some()) {
+                return Ok(());
+            }
+
+            if status != Status::Asking {
+                give_back(later, JobEnd::Unused, wait).await?;
+            }
+
+            // A paused program may still be using its seats.
+            let has_unused = earlier.iter().any(|slot| slot.seat.is_some() && slot.promised.is_none());
+            if let Status::Queued(position) = status
+                && has_unused
+                && returns.admit(position)
+            {
+                self.say("returning the job's other seats until it is its turn");
+                give_back(earlier, JobEnd::Unused, wait).await?;
+            }
+
+            tokio::select! {
+                biased;
+                _ = statuses.changed() => {}
+                () = any_change(earlier) => {}
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn earlier_seats_are_returned_again_only_closer_to_the_front() {
+        let mut returns = Returns::default();
+        let admitted = [1, 9, 9, 12, 4, 2, 2, 1].map(|position| returns.admit(position));
+        assert_eq!(admitted, [false, true, false, false, true, true, false, false]);
+    }
+
+    #[test]
+    fn a_long_queue_causes_a_limited_number_of_returns() {
+        let mut returns = Returns::default();
+        assert_eq!((2..10_000).rev().filter(|position| returns.admit(*position)).count(), 50);
+    }
+}
