@@ -86,6 +86,7 @@ pub mod http;
 mod id_token;
 mod journal;
 mod names;
+mod next_reading;
 mod pace;
 mod past;
 mod proof;
@@ -123,6 +124,8 @@ pub use id_token::IdToken;
 pub use journal::{Journal, Newest};
 #[doc(hidden)]
 pub use names::{AddressTurn, CachingResolver};
+#[doc(hidden)]
+pub use next_reading::NextReading;
 pub use pace::Pace;
 pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};

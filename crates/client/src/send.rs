@@ -15,7 +15,7 @@ use super::http::read_body;
 use super::past::OUTDATED;
 use super::{
     ATTEMPT_TIMEOUT, AddressTurn, AnsweringCluster, Attempt, AttemptKind, CONNECT_TIMEOUT, Client, ClientError,
-    Credential, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
+    Credential, NextReading, Reply, Request, UNREACHABLE_TIMEOUT, display_url,
 };
 
 /// Maximum size of a response in bytes. This is the original name of [`crate::MAX_RESPONSE_BYTES`].
@@ -59,6 +59,8 @@ pub(crate) struct Delivered {
     /// The responding cluster, if it was requested and the node supports that.
     pub(crate) cluster: Option<AnsweringCluster>,
     pub(crate) warnings: Vec<String>,
+    /// For a source's reading, when the cluster wants the next one.
+    pub(crate) next_reading: NextReading,
 }
 
 /// The accumulated outcome of the failed attempts.
@@ -461,7 +463,7 @@ impl Client {
         {
             headers.insert("quartermaster-reason", reason.clone());
         }
-        if let Some((name, value)) = request.optional_header {
+        for &(name, value) in request.optional_headers {
             headers.insert(name, HeaderValue::from_static(value));
         }
         if request.asks_for_nodes || self.inner.discovery.is_some() {
@@ -548,6 +550,7 @@ impl From<Response> for Delivered {
             nodes: node_urls(&headers),
             cluster: AnsweringCluster::read(&headers),
             warnings: warnings.map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect(),
+            next_reading: NextReading::read(&headers),
         }
     }
 }

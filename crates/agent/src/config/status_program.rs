@@ -26,6 +26,8 @@ pub(crate) struct ProgramConfig {
     pub(crate) features: Vec<(String, Glob)>,
     pub(crate) sends_user_names: bool,
     pub(crate) interval: Duration,
+    /// True if the settings name the interval, which then always applies.
+    pub(crate) has_fixed_interval: bool,
     pub(crate) timeout: Duration,
 }
 
@@ -51,6 +53,7 @@ impl ProgramConfig {
             features: settings.features.iter().flatten().map(pattern).collect::<Result<_, String>>()?,
             sends_user_names: settings.user_names.unwrap_or(false),
             interval: time("interval_ms", settings.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS))?,
+            has_fixed_interval: settings.interval_ms.is_some(),
             timeout: time("timeout_ms", settings.timeout_ms.unwrap_or(DEFAULT_TIMEOUT_MS))?,
         })
     }

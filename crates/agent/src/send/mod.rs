@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quartermaster_client::{ApiError, Client, ClientError, Delivery, Fallback, LeftClusters, Reports, Request};
+use quartermaster_client::{
+    ApiError, Client, ClientError, Delivery, Fallback, LeftClusters, NextReading, Reports, Request,
+};
 use quartermaster_types::api::{AgentCheckIn, Headroom};
 use tokio::sync::Mutex;
 
@@ -34,19 +36,19 @@ pub(crate) struct Connection<C> {
     has_failed: bool,
 }
 
-/// Sends one request. Requests run concurrently only once the credential has been accepted, because a burst with a
+/// Sends a reading of a source. Requests run concurrently only once the credential has been accepted, because a burst with a
 /// wrong one would cause an immediate lockout.
 pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
     shared: &Mutex<Connection<C>>,
     request: Request,
-) -> Result<(), ClientError> {
+) -> Result<NextReading, ClientError> {
     let mut connection = shared.lock().await;
     connection.check_login()?;
     if connection.login.has_changed() {
         connection.client = None;
     }
     let nodes = connection.nodes()?;
-    let sending = Box::pin(nodes.write(request));
+    let sending = Box::pin(nodes.send_reading(request));
     let (sent, mut connection) = if connection.is_accepted {
         drop(connection);
         (sending.await, shared.lock().await)

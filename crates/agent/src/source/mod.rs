@@ -8,6 +8,7 @@ mod fetch;
 mod fields;
 mod found;
 mod redis;
+pub(crate) mod schedule;
 mod shape;
 mod splunk;
 pub(crate) mod status;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::{Client, ClientError, NextReading, Request};
 use quartermaster_types::api::{Refusal, SourceProblem, SourceReading};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
+use super::schedule::Schedule;
 use super::{Checked, MAX_CONCURRENT_READS, Method, Reader};
 use crate::error::AgentError;
 use crate::http::{Failed, hash};
@@ -25,6 +26,13 @@ const SPACING: Duration = Duration::from_millis(25);
 /// Timeout for sending a reading to the cluster. After that, the next reading supersedes it.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// A reading that the cluster has accepted.
+struct Round {
+    read: Checked,
+    /// The time at which the next reading is due, if that is before the usual interval has passed.
+    early_at: Option<Instant>,
+}
+
 /// Runs forever. Each source has its own pace, so that a slow one delays no other.
 pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     readers: &[Reader],
@@ -34,11 +42,20 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     let watch = async |(reader, place): (&Reader, u32)| {
         let mut login = reader.login(disk);
         let mut last_logged = String::new();
-        let mut rounds = interval_at(Instant::now() + SPACING * place, reader.interval());
+        let mut rounds = interval_at(Instant::now() + SPACING * place, reader.schedule().interval);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             rounds.tick().await;
-            let why = round(reader, &mut login, cluster).await.map_or_else(|error| error.to_string(), |read| read.why);
+            let why = match round(reader, &mut login, cluster).await {
+                Ok(Round { read, early_at }) => {
+                    if let Some(at) = early_at {
+                        rounds.reset_at(at);
+                    }
+                    read.why
+                }
+                Err(error) => error.to_string(),
+            };
+
             match why.as_str() {
                 same if same == last_logged => {}
                 "" => tracing::info!(source = reader.config.name, "monitoring of the source has resumed"),
@@ -61,8 +78,8 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
 ) -> Result<(), AgentError> {
     let rounds = stream::iter(readers).map(async |reader| round(reader, &mut reader.login(disk), cluster).await);
     let mut failed = 0;
-    for read in rounds.buffer_unordered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
-        let read = read?;
+    for round in rounds.buffer_unordered(MAX_CONCURRENT_READS).collect::<Vec<_>>().await {
+        let read = round?.read;
         if read.report.problem.is_some() {
             tracing::warn!(source = read.name, why = read.why, "cannot fully read the source");
             failed += 1;
@@ -79,13 +96,18 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
     reader: &Reader,
     login: &mut Login,
     cluster: &Mutex<Connection<C>>,
-) -> Result<Checked, AgentError> {
+) -> Result<Round, AgentError> {
+    let began = Instant::now();
     let read = reader.read_unless_refused(login).await;
+    let took = began.elapsed();
+
     let sent = timeout(REPORT_TIMEOUT, Box::pin(report(cluster, &read)))
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
-        Ok(()) => Ok(read),
+        Ok(wish) => {
+            Ok(Round { read, early_at: reader.schedule().early_interval(wish, took).map(|early| began + early) })
+        }
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
             "this user may not report on the source {}: it needs the reporter role, and must be either unrestricted \
              or bound to that source with --source",
@@ -99,7 +121,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
 async fn report<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
     read: &Checked,
-) -> Result<(), ClientError> {
+) -> Result<NextReading, ClientError> {
     let request = |reading: &SourceReading| Request::report_source(&read.name, reading);
     match send(cluster, request(&read.report)).await {
         Err(ClientError::Refused { status: 400 | 413, .. }) if read.report.survey.is_some() => {
@@ -113,10 +135,12 @@ async fn report<C: Fn() -> Result<Client, ClientError>>(
 }
 
 impl Reader {
-    fn interval(&self) -> Duration {
+    fn schedule(&self) -> Schedule {
         match &self.method {
-            Method::Http(_) => INTERVAL,
-            Method::Program(program) => program.config.interval,
+            Method::Http(_) => Schedule { interval: INTERVAL, is_fixed: true },
+            Method::Program(program) => {
+                Schedule { interval: program.config.interval, is_fixed: program.config.has_fixed_interval }
+            }
         }
     }
 
@@ -156,6 +180,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_configured_interval_is_fixed() {
+        for (settings, is_fixed) in [
+            ("kind = 'command'\nprogram = '/p'", false),
+            ("kind = 'command'\nprogram = '/p'\ninterval_ms = 30000", true),
+        ] {
+            let source = toml::from_str(&format!("name = 's'\n{settings}")).unwrap();
+            let readers = Reader::all(crate::config::source::decide(vec![source]).unwrap()).unwrap();
+            assert_eq!(readers[0].schedule().is_fixed, is_fixed, "{settings}");
+        }
+    }
 
     #[tokio::test]
     async fn verdict_is_dropped_only_if_the_node_rejects_the_body() {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::{BacklogReport, Client, ClientError, Delivery, LeftClusters, Report, Request, short_id};
+use crate::{BacklogReport, Client, ClientError, Delivery, LeftClusters, NextReading, Report, Request, short_id};
 
 /// The configured nodes, and the other members to try after them.
 #[derive(Debug)]
@@ -23,14 +23,14 @@ impl Fallback {
         Fallback { configured, others }
     }
 
-    /// Sends a write, with the same idempotency key to all nodes.
-    pub async fn write(&self, request: Request) -> Result<(), ClientError> {
+    /// Sends a source's reading, with the same idempotency key to all nodes.
+    pub async fn send_reading(&self, request: Request) -> Result<NextReading, ClientError> {
         let request = request.key(short_id::random());
-        let result = match (self.configured.send(request.clone()).await, &self.others) {
-            (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.send(request).await.or(Err(error)),
+        let result = match (self.configured.deliver(request.clone()).await, &self.others) {
+            (Err(error), Some(others)) if may_succeed_elsewhere(&error) => others.deliver(request).await.or(Err(error)),
             (result, _) => result,
         };
-        result.map(drop)
+        result.map(|delivered| delivered.next_reading)
     }
 
     /// Sends a request that is safe to repeat.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::UNIT;
+use quartermaster_core::domain::seat::evidence;
 use quartermaster_core::domain::source::amendment::Observed;
 use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, MAX_HOLDERS_PER_SOURCE, Survey};
 use quartermaster_core::domain::source::verdict::MAX_VERDICT_ITEMS;
@@ -62,15 +63,17 @@ pub(in crate::native) async fn submit(
         let command = Command::Source(SourceCommand::Amend { source: source.clone(), description: Arc::new(merged) });
         amended = crate::submit(&call.cx, &call.head, &call.caller().actor, None, &command).await.map(drop);
     }
+
     // Bound features are counted even if the description exceeds a limit of the cluster.
+    let mut response = done();
     if amended.is_ok() || !survey.issued.is_empty() {
-        call.submit(
-            Command::Source(SourceCommand::Survey { source, reading, verdict, survey: Box::new(survey) }),
-            body,
-        )
-        .await?;
+        let command = SourceCommand::Survey { source: source.clone(), reading, verdict, survey: Box::new(survey) };
+        let reply = call.submit(Command::Source(command), body).await?;
+        if evidence::wants_early_reading(&reply.view.state, &source) {
+            response = response.with("quartermaster-next-reading", "early");
+        }
     }
-    amended.map(|()| done())
+    amended.map(|()| response)
 }
 
 /// Version 0.4 sends only hosts. Its program is assumed to have taken a sixth of the interval, or 5 seconds by default.

@@ -1,0 +1,57 @@
+//! Decides when a source is read before its interval has passed.
+//!
+//! Jobs on bound seats may have to wait for the next reading, so the cluster asks for an early one while that happens.
+//! The agent still reports its usual interval, so that a reading never becomes stale sooner.
+
+use std::time::Duration;
+
+use quartermaster_client::NextReading;
+
+/// Minimum time from the start of one reading to the start of an early one.
+const MIN_EARLY_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause before an early reading is this many times as long as the last reading took, which spares a slow server.
+const MIN_PAUSE_FACTOR: u32 = 9;
+
+/// The pace at which a source is read.
+#[derive(Debug, Clone, Copy)]
+pub struct Schedule {
+    /// The usual time from the start of one reading to the start of the next.
+    pub interval: Duration,
+    /// True if the source is never read early.
+    pub is_fixed: bool,
+}
+
+impl Schedule {
+    /// Returns the time from the start of the last reading, which `took` this long, to the start of an early one. Returns
+    /// `None` if the usual interval applies.
+    #[must_use]
+    pub fn early_interval(self, wish: NextReading, took: Duration) -> Option<Duration> {
+        if self.is_fixed || wish == NextReading::Usual {
+            return None;
+        }
+
+        let early = MIN_EARLY_INTERVAL.max(took + MIN_PAUSE_FACTOR * took);
+        if early < self.interval { Some(early) } else { None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DEFAULT: Schedule = Schedule { interval: Duration::from_secs(30), is_fixed: false };
+
+    #[test]
+    fn a_slow_program_is_read_early_less_often() {
+        for (took_ms, expected_ms) in [(0, Some(5_000)), (500, Some(5_000)), (1_200, Some(12_000)), (3_000, None)] {
+            let early = DEFAULT.early_interval(NextReading::Early, Duration::from_millis(took_ms));
+            assert_eq!(early, expected_ms.map(Duration::from_millis), "{took_ms} ms");
+        }
+    }
+
+    #[test]
+    fn an_early_reading_needs_the_clusters_wish_and_the_default_interval() {
+        assert_eq!(DEFAULT.early_interval(NextReading::Usual, Duration::ZERO), None);
+        assert_eq!(Schedule { is_fixed: true, ..DEFAULT }.early_interval(NextReading::Early, Duration::ZERO), None);
+    }
+}
