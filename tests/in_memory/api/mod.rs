@@ -35,6 +35,7 @@ mod search;
 mod seat_availability;
 mod seat_bindings;
 mod seat_evidence;
+mod seat_warnings;
 mod secrets;
 mod signed;
 mod source_features;

@@ -426,7 +426,8 @@ const PEOPLE: &[Action] = &[
     Action {
         subject: USER,
         fields: &[PASSWORD],
-        effect: "This signs the user out everywhere and clears their lockouts. API tokens remain valid.",
+        effect: "This signs the user out everywhere, ends their seats and clears their lockouts. API tokens remain \
+            valid. If you set your own password, so do the seats that those tokens have taken.",
         then: Then::Page("user"),
         ..action("set-password", "Set password", "Set password", "setPassword")
     },

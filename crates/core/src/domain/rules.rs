@@ -209,5 +209,9 @@ predicates! {
         ignores_foreign_late_usage,
         /// A job that returns a seat unused keeps its place in the queue, and causes no seats to be withheld.
         keeps_places_of_unused_seats,
+        /// Users who change their own password keep the seats that they took with an API token that is still valid.
+        keeps_api_seats,
+        /// The record of a new password or a disabled user names the seats that end with it.
+        records_seats_of_ended_logins,
     }
 }

@@ -18,6 +18,7 @@ mod issues;
 mod job_arrays;
 mod late_usage;
 mod oidc;
+mod password_seats;
 mod projection;
 mod properties;
 mod refusal_records;

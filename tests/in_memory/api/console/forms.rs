@@ -254,6 +254,25 @@ async fn changing_your_own_password_requires_the_old_one() {
 }
 
 #[tokio::test]
+async fn a_reset_shows_how_many_seats_it_has_ended() {
+    let desk = Desk::new().await;
+    desk.api("DELETE", "sessions/1", json!({})).await;
+    for (user, typed) in [("u", NEW_PASSWORD), ("v", &[])] {
+        desk.api("POST", "users", json!({"name": user, "password": PASSWORD, "roles": ["seat_holder"]})).await;
+        assert_eq!(desk.cluster.ask_as(user, "POST", "/api/v1/sessions", r#"{"token": true}"#).await.0, 201);
+
+        // A generated password is shown on a page of its own, instead of after a redirect.
+        let mut page = desk.send(&desk.get(&format!("/ui/do/set-password?name={user}")).await, typed).await;
+        if !typed.is_empty() {
+            let location = page.headers["location"].to_str().expect("is text").to_owned();
+            assert!(!desk.get(&location.replace("ends", "forged")).await.text.contains("This change forged"));
+            page = desk.get(&location).await;
+        }
+        page.is(200, "This change ends 1 seat of the user.");
+    }
+}
+
+#[tokio::test]
 async fn two_edits_of_one_list_are_both_kept() {
     let desk = Desk::new().await;
     for user in ["u", "v", "w"] {

@@ -3,6 +3,9 @@
 //! A job's login that has asked for seats *lapses* when it expires: it can still wait for, keep, replace and return those
 //! seats. The token of a seat that a person, a job or a restricted token took lapses with the token that took it: it can
 //! still keep and return that seat.
+//!
+//! Since rules version 11, the source of a seat token is also remembered if it is an unrestricted API token. Such a seat
+//! token never lapses; its source only decides whether it survives a change of password.
 
 use std::collections::BTreeMap;
 
@@ -66,6 +69,8 @@ pub struct Derived {
     askers: Map<u64, (u64, Name)>,
     /// The token that each seat token came from, if the seat token lapses with it.
     sources: Map<u64, u64>,
+    /// The unrestricted API token that each seat token came from, if any.
+    api_sources: Map<u64, u64>,
 }
 
 /// A part of [`Derived`] in a checkpoint. New variants go at the end.
@@ -74,13 +79,17 @@ pub enum Entry {
     Login(u64, JobLogin),
     Asker(u64, (u64, Name)),
     Source(u64, u64),
+    /// Since rules version 11.
+    ApiSource(u64, u64),
 }
 
 impl Derived {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
         let logins = self.logins.iter().map(|(token, login)| Entry::Login(*token, login.clone()));
         let askers = self.askers.iter().map(|(seat, asker)| Entry::Asker(*seat, asker.clone()));
-        logins.chain(askers).chain(self.sources.iter().map(|(token, source)| Entry::Source(*token, *source)))
+        let sources = self.sources.iter().map(|(token, source)| Entry::Source(*token, *source));
+        let api_sources = self.api_sources.iter().map(|(token, source)| Entry::ApiSource(*token, *source));
+        logins.chain(askers).chain(sources).chain(api_sources)
     }
 
     pub(in crate::domain) fn load(&mut self, entry: Entry) {
@@ -88,6 +97,7 @@ impl Derived {
             Entry::Login(token, login) => _ = self.logins.insert(token, login),
             Entry::Asker(seat, asker) => _ = self.askers.insert(seat, asker),
             Entry::Source(token, source) => _ = self.sources.insert(token, source),
+            Entry::ApiSource(token, source) => _ = self.api_sources.insert(token, source),
         }
     }
 
@@ -129,7 +139,12 @@ impl Derived {
 
     pub(super) fn token_ended(&mut self, token: u64) {
         self.logins.remove(&token);
-        self.sources.remove(&token);
+        self.forget_source(token);
+    }
+
+    fn forget_source(&mut self, seat_token: u64) {
+        self.sources.remove(&seat_token);
+        self.api_sources.remove(&seat_token);
     }
 }
 
@@ -151,6 +166,15 @@ pub fn is_lapsed(state: &State, token: &Token) -> bool {
         },
         TokenKind::Session | TokenKind::Api | TokenKind::Restricted => false,
     }
+}
+
+/// Returns true if a seat token is known to come from an API token that has neither expired nor been revoked.
+pub(super) fn has_valid_api_source(state: &State, seat_token: &Token) -> bool {
+    let derived = &state.accounts.derived;
+    let Some(id) = derived.sources.get(&seat_token.id).or_else(|| derived.api_sources.get(&seat_token.id)) else {
+        return false;
+    };
+    state.accounts.tokens.get(*id).is_some_and(|source| source.kind.is_api() && source.expires > state.now)
 }
 
 fn token_of(state: &State, credential: Credential) -> Option<&Token> {
@@ -248,10 +272,16 @@ pub(in crate::domain) fn track(state: &mut State, record: &Record) {
     }
 
     let Some(seat_token) = seat_token else { return };
-    match source {
-        // A seat token that replaces itself keeps its source.
-        Some((_, TokenKind::Seat)) => {}
-        Some((source, kind)) if kind.is_restricted() || is_person => _ = derived.sources.insert(seat_token, source),
-        Some(_) | None => _ = derived.sources.remove(&seat_token),
+    // A seat token that replaces itself keeps its source.
+    if matches!(source, Some((_, TokenKind::Seat))) {
+        return;
+    }
+
+    derived.forget_source(seat_token);
+    let Some((source, kind)) = source else { return };
+    if kind.is_restricted() || is_person {
+        derived.sources.insert(seat_token, source);
+    } else if kind == TokenKind::Api && state.rules.keeps_api_seats() {
+        derived.api_sources.insert(seat_token, source);
     }
 }

@@ -238,7 +238,7 @@ fn edit_user(
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     if ends_logins {
-        events.extend(end_logins(state, name, None));
+        events.extend(end_logins(state, name, |_| false));
         if state.rules.tracks_access() {
             events.extend(end_waiting(state, name, |_| true));
         }
@@ -264,29 +264,50 @@ fn check_managed_after(state: &State, events: &[Event], culprit: &Name) -> Resul
     check_managed(&after, || culprit.clone())
 }
 
-/// Changes a password. This ends the user's logins, except the one that sent the command.
+/// Changes a password, and ends what the old one may have obtained: the user's logins, except the one that sent the
+/// command, and the tokens of their seats.
+///
+/// Users who change their own password keep a seat whose token came from an API token that is still valid. Ending it
+/// would protect nothing, because that API token could take another seat. A reset by somebody else ends it anyway.
 fn change_password(state: &State, intent: &Intent, name: &Name, password: &Name) -> Result<Vec<Event>, Refusal> {
     let before = find_user(state, name)?;
     check_password(password)?;
-    if *name != intent.actor.user {
+    let is_own = *name == intent.actor.user;
+    if !is_own {
         check_not_above(state, intent, name, before)?;
     }
     oidc::check_not_personal(state, name)?;
-    let user = User { password: password.clone(), password_version: before.password_version + 1, ..before.clone() };
-    let asking = match intent.actor.credential {
+
+    let sender = match intent.actor.credential {
         Credential::Token { id, .. } => Some(id),
         Credential::Password { .. } | Credential::System | Credential::IdToken => None,
     };
+    let keeps_api_seats = is_own && state.rules.keeps_api_seats();
+    let is_kept =
+        |token: &Token| Some(token.id) == sender || (keeps_api_seats && derived::has_valid_api_source(state, token));
+
+    let user = User { password: password.clone(), password_version: before.password_version + 1, ..before.clone() };
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
-    events.extend(end_logins(state, name, asking));
+    events.extend(end_logins(state, name, is_kept));
     Ok(events)
 }
 
-/// Revokes all of a user's tokens other than API tokens and `except`. Seats end with their tokens.
-fn end_logins(state: &State, name: &Name, except: Option<u64>) -> Option<Event> {
-    let logins = state.accounts.tokens.of_user(name).filter(|token| !token.kind.is_api() && Some(token.id) != except);
+/// Revokes all of a user's tokens other than API tokens and those that are kept. Seats end with their tokens.
+fn end_logins(state: &State, name: &Name, is_kept: impl Fn(&Token) -> bool) -> Vec<Event> {
+    let logins = state.accounts.tokens.of_user(name).filter(|token| !token.kind.is_api() && !is_kept(token));
     let ids: Vec<u64> = logins.map(|token| token.id).collect();
-    (!ids.is_empty()).then_some(Event::TokensEnded { ids })
+    if ids.is_empty() {
+        return Vec::new();
+    }
+
+    // `TokensEnded` alone ends these seats too, but a reader of the record could not tell which they were.
+    let seats: Vec<u64> = ids.iter().filter_map(|id| state.seats.tokens.get(id).copied()).collect();
+    let mut events = Vec::new();
+    if !seats.is_empty() && state.rules.records_seats_of_ended_logins() {
+        events.push(Event::Seat(SeatEvent::Ended { ids: seats, cause: EndCause::CredentialEnded }));
+    }
+    events.push(Event::TokensEnded { ids });
+    events
 }
 
 /// Ends the selected queue entries of a user, which would otherwise be granted seats that nobody can claim.

@@ -1,5 +1,6 @@
 //! Handlers for logins, users, roles and tokens.
 
+mod ended_seats;
 pub(crate) mod oidc;
 pub(super) mod token_attention;
 pub(crate) mod user_group;
@@ -237,7 +238,7 @@ pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
     let source = request.source.map(|source| source.map(Name::from));
     let command = UserCommand::EditUser { name: user, roles, disabled, slave, source };
     let reply = call.submit(Command::User(command), &body).await?;
-    one_user(&reply.view.state, &name, StatusCode::OK)
+    Ok(ended_seats::warn(one_user(&reply.view.state, &name, StatusCode::OK)?, &reply.outcome))
 }
 
 pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
@@ -247,7 +248,8 @@ pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
     check_password(&request.password.0)?;
     let password = call.cx.access.hash(request.password.0).await?;
     let command = UserCommand::ChangePassword { name: name.into(), password };
-    call.submit(Command::User(command), b"password").await.map(|_| done())
+    let reply = call.submit(Command::User(command), b"password").await?;
+    Ok(ended_seats::warn(done(), &reply.outcome))
 }
 
 pub(in crate::native) async fn unlock_user(call: &mut Call) -> Result {

@@ -1,0 +1,62 @@
+//! The warnings of requests that have consequences for seats.
+
+use hyper::HeaderMap;
+use quartermaster_testkit::world::seats;
+use quartermaster_types::api::WARNING_HEADER;
+use serde_json::{Value, json};
+
+use super::estate::Estate;
+use super::fixture::{PASSWORD, basic};
+
+/// Sends a request that must succeed, and returns its warnings. The administrator sends it, with this idempotency key.
+async fn warnings_with_key(estate: &Estate, key: Option<&str>, request: &str, body: Value) -> Vec<String> {
+    let mut headers = HeaderMap::new();
+    headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a header"));
+    if let Some(key) = key {
+        headers.insert("idempotency-key", key.parse().expect("a header"));
+    }
+
+    let (method, path) = request.split_once(' ').expect("a method and a path");
+    let (response, text) = estate.cluster.ask(method, &format!("/api/v1/{path}"), headers, &body.to_string()).await;
+    assert!(response.status.is_success(), "{request}: {text}");
+    let warnings = response.headers.iter().filter(|(name, _)| name == WARNING_HEADER);
+    warnings.map(|(_, value)| value.to_str().expect("text").to_owned()).collect()
+}
+
+async fn warnings(estate: &Estate, request: &str, body: Value) -> Vec<String> {
+    warnings_with_key(estate, None, request, body).await
+}
+
+/// Returns an estate in which `ann` holds both seats, and waits for a third.
+async fn with_jobs() -> Estate {
+    let estate = Estate::new();
+    estate.install(seats("seats", "review", 2, 0));
+    estate.ask(201, "POST users", json!({"name": "ann", "password": PASSWORD, "roles": ["seat_holder"]})).await;
+    for status in [201, 201, 202] {
+        estate.ask_as("ann", status, "POST sessions", json!({"token": true, "queue": true})).await;
+    }
+    estate
+}
+
+#[tokio::test]
+async fn a_reset_says_how_many_seats_it_ends_also_in_a_dry_run_and_when_it_is_repeated() {
+    let estate = with_jobs().await;
+    let password = json!({"password": "another password"});
+    let expected = ["this change ends 2 seats of the user"];
+
+    assert_eq!(warnings(&estate, "PUT users/ann/password?dry_run=true&changes=true", password.clone()).await, expected);
+    assert_eq!(estate.get("seats/review").await["used"], 2);
+    for _ in 0..2 {
+        assert_eq!(warnings_with_key(&estate, Some("k"), "PUT users/ann/password", password.clone()).await, expected);
+    }
+    assert!(warnings(&estate, "PUT users/ann/password", password).await.is_empty());
+}
+
+#[tokio::test]
+async fn disabling_a_user_counts_seats_and_queue_positions_apart() {
+    let estate = with_jobs().await;
+    let disabled = warnings(&estate, "PATCH users/ann", json!({"disabled": true})).await;
+    assert_eq!(disabled, ["this change ends 2 seats and 1 queue position of the user"]);
+    assert_eq!(estate.get("sessions").await["items"], json!([]));
+    assert!(warnings(&estate, "PATCH users/ann", json!({"disabled": false})).await.is_empty());
+}
