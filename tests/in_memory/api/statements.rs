@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, HOUR, REST, lines};
 use super::fixture::BEGIN;
+use super::seat_bindings::{self, bound, read};
 
 /// The time from the beginning to the first midnight.
 const MIDNIGHT: u64 = 14 * HOUR;
@@ -95,11 +96,11 @@ async fn a_cost_is_split_to_the_cent_and_names_stay_text_in_csv() {
     estate.run_until(9 * DAY);
     let expected = [
         "from,to,complete,kind,stack,type,name,used_bytes,seat_hours,share_percent,cost,peak_day,peak_bytes,days_over,\
-         final,provisional_days,unknown_days,owner,reported_bytes,worker_hours,day,index,adjustment_bytes,reason"
+         final,provisional_days,unknown_days,owner,reported_bytes,worker_hours,day,index,adjustment_bytes,reason,sessions"
             .into(),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1,true,,,,200,,,,,"#.into(),
-        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0,true,,,,200,,,,,"#),
-        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0,true,,,,200,,,,,"#.into(),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"'=web",200,,33.3334,33.34,2026-11-22,200,1,true,,,,200,,,,,,"#.into(),
+        format!(r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"{REST}",200,,33.3333,33.33,2026-11-22,100,0,true,,,,200,,,,,,"#),
+        r#"2026-11-22,2026-11-24,true,"pool","enterprise",,"db",200,,33.3333,33.33,2026-11-23,100,0,true,,,,200,,,,,,"#.into(),
     ];
     assert_eq!(csv(&estate, "statement?from=2026-11-22&to=2026-11-24&cost=100").await, expected);
 
@@ -186,4 +187,40 @@ async fn days_without_data_do_not_lower_an_average() {
         estate.report("s1", bytes).await;
     }
     assert_eq!(estate.get("usage/top").await["rows"][0]["average_bytes"], 40);
+}
+
+#[tokio::test]
+async fn a_statement_counts_the_expired_sessions_of_bound_types_even_after_they_are_unbound() {
+    let estate = bound(10, 0).await;
+    estate.install(seats("seats", "review", 1, 0));
+    let expired = async |day: &str| {
+        let statement = estate.get(&format!("statement?from={day}&to={day}")).await;
+        let has_note = statement["notes"].to_string().contains("2 sessions of a bound type expired");
+        (lines(&statement["seat_types"], &["type", "expired_sessions"]).join(", "), has_note)
+    };
+
+    // Only the first two count. The others are a returned session, a queue position and a licensed seat.
+    seat_bindings::take(&estate, 201, "suspended", 4).await;
+    seat_bindings::take(&estate, 201, "cut-off", 1).await;
+    let returned = seat_bindings::take(&estate, 201, "finished", 1).await;
+    estate.ask(204, &format!("DELETE sessions/{}", returned["seat"]), json!({})).await;
+    seat_bindings::take(&estate, 202, "waiting", 10).await;
+    estate.ask(201, "POST sessions", json!({"type": "review"})).await;
+    assert_eq!(expired("2026-11-22").await, ("review null, sim 0".to_owned(), false));
+
+    estate.at(HOUR);
+    assert_eq!(expired("2026-11-22").await, ("review null, sim 2".to_owned(), true));
+    estate.at(DAY);
+    read(&estate, 10, 0, json!({})).await;
+    assert_eq!(expired("2026-11-23").await, ("review null, sim 0".to_owned(), false));
+
+    estate.ask(204, "DELETE seats/sim/binding", json!({})).await;
+    estate.run_until(3 * DAY);
+    assert_eq!(expired("2026-11-22").await, ("review null, sim 2".to_owned(), true));
+
+    let rows = csv(&estate, "statement?from=2026-11-22&to=2026-11-22&type=sim").await;
+    let last_row: Vec<_> = rows[0].split(',').zip(rows[rows.len() - 1].split(',')).collect();
+    for cell in [("kind", r#""expired_sessions""#), ("type", r#""sim""#), ("seat_hours", ""), ("sessions", "2")] {
+        assert!(last_row.contains(&cell), "{cell:?} is not in {last_row:?}");
+    }
 }

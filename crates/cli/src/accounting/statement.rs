@@ -72,7 +72,7 @@ fn tables(statement: &Statement) -> Vec<String> {
     all.push(adjustments("ADJUSTMENT", &statement.adjustments));
     all.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
     for seats in &statement.seat_types {
-        let title = format!("Seat type {}: {} seat-hours\n", plain(&seats.product), hours_text(seats.held_ms));
+        let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());
         all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
         all.push(holders("USER", Statement::OTHER_USERS, &seats.users));
     }

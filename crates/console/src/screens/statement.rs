@@ -63,7 +63,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
             continue;
         }
         let mut groups = holders(&format!("Seats of {name} by group"), ("Group", Statement::NO_GROUP), &seats.groups);
-        groups.note = format!("{} seat-hours", hours_text(seats.held_ms));
+        groups.note = seats.summary();
         let users = holders(&format!("Seats of {name} by user"), ("User", Statement::OTHER_USERS), &seats.users);
         page = page.section(groups).section(users);
     }

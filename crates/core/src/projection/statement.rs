@@ -196,6 +196,28 @@ impl SeatDays {
         days.flat_map(|time| time.levels.iter().filter(|(held, _)| *held >= time.licensed)).map(|(_, ms)| ms).sum()
     }
 
+    /// Returns the number of sessions whose lease ended on the days on which a type was bound, or `None` if there were
+    /// no such days. Their jobs may have kept running, without being measured.
+    #[must_use]
+    pub fn expired_bound_sessions(&self, state: &State, seat_type: &Name) -> Option<u64> {
+        let is_bound_now = state.seats.bindings.is_external(seat_type);
+        let mut expired = None;
+        for entries in self.0.chunk_by(|one, other| one.0 == other.0) {
+            let day = entries[0].0;
+            let mut times = entries.iter().filter_map(|(_, time)| time.types.get(seat_type));
+            if times.any(|time| time.licensed > 0) {
+                continue;
+            }
+
+            // A binding may have been removed since. A closed day that had seats without a license still reveals it.
+            let statistics = state.seats.days.get(&(day, seat_type.clone())).copied().unwrap_or_default();
+            if is_bound_now || (day < state.calendar.today && statistics.count > 0) {
+                *expired.get_or_insert(0) += statistics.lease_ended;
+            }
+        }
+        expired
+    }
+
     /// Leaves out the days of which a part was lost. Their sessions seem to last all through the gap.
     #[must_use]
     pub fn without_lost(&self, state: &State) -> SeatDays {

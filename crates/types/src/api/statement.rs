@@ -174,6 +174,22 @@ pub struct StatementSeatType {
     pub users: Vec<StatementHolder>,
     /// The user groups, largest first. A user's time is divided equally among their groups.
     pub groups: Vec<StatementHolder>,
+    /// For a bound type, the number of sessions whose lease expired in the period. If their jobs kept running, the later
+    /// time is missing from `held_ms`. Absent for a licensed type, and before version 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_sessions: Option<u64>,
+}
+
+impl StatementSeatType {
+    /// Returns the seat-hours for display, with the number of expired sessions if there are any.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let hours = format!("{} seat-hours", hours_text(self.held_ms));
+        match self.expired_sessions {
+            None | Some(0) => hours,
+            Some(expired) => format!("{hours}, {}", crate::quantity::counted(expired, "expired session")),
+        }
+    }
 }
 
 /// The seat time of a user or a user group.

@@ -29,6 +29,7 @@ const COLUMNS: &[&str] = &[
     "index",
     "adjustment_bytes",
     "reason",
+    "sessions",
 ];
 
 pub(super) fn response(statement: &Statement) -> Response {
@@ -101,6 +102,11 @@ fn seat_rows(sheet: &mut Sheet, statement: &Statement) {
                 maybe("worker_hours", holder.worker_ms.map(hours_text)),
             ];
             sheet.row(&[&coverage[..], &charge, &details].concat());
+        }
+
+        if let Some(expired @ 1..) = seats.expired_sessions {
+            let details = [text("kind", "expired_sessions"), text("type", &seats.product), value("sessions", expired)];
+            sheet.row(&[&coverage[..], &details].concat());
         }
     }
 }

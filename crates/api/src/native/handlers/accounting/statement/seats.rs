@@ -7,6 +7,7 @@ use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::statement::SeatDays;
+use quartermaster_types::quantity::counted;
 
 use super::{Gaps, Query, Result, shares};
 use crate::native::handlers::missing;
@@ -38,12 +39,21 @@ pub(super) fn add(statement: &mut Statement, state: &State, query: &Query<'_>, g
             held_ms: seats.users.iter().map(|(_, ms)| *ms).fold(0, u64::saturating_add),
             users: rows(seats.users, users, cost),
             groups: rows(seats.groups, groups, cost),
+            expired_sessions: seat_time.expired_bound_sessions(state, name),
         });
     }
 
     if types.iter().any(|name| state.seats.bindings.is_external(name)) {
         let note = "Bound seat types show only the jobs of the queue, and not others who use the same license server.";
         statement.notes.push(note.to_owned());
+    }
+    let expired: u64 = statement.seat_types.iter().filter_map(|seats| seats.expired_sessions).sum();
+    if expired > 0 {
+        statement.notes.push(format!(
+            "{} of a bound type expired. A job that was suspended or cut off keeps running without its session, and its \
+             later hours are missing.",
+            counted(expired, "session")
+        ));
     }
     if cost.is_some() && statement.seat_types[0].users.iter().all(|user| user.cost_cents.is_none()) {
         let what = if unit == Unit::Workers { "worker" } else { "seat" };
