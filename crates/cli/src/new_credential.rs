@@ -1,15 +1,32 @@
-//! Ensures that a failed command leaves no token or ticket behind.
+//! Ensures that a failed command leaves no token, ticket or proof behind.
 
+use std::fs::OpenOptions;
 use std::path::Path;
 
 use quartermaster_client::{Client, Request};
 
 use super::{Failure, files, print};
 
+/// The size of a trial write. An empty file could be created even on a full disk, or beyond a quota.
+const TRIAL_BYTES: usize = 4 << 10;
+
 /// Checks that a new file can be written, before the credential for it is created.
 pub fn check_writable(path: &Path) -> Result<(), Failure> {
-    files::write_new(path, b"", true)?;
+    files::write_new(path, &[0; TRIAL_BYTES], true)?;
     std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
+}
+
+/// Like [`check_writable`], but also accepts an existing file, which it leaves unchanged.
+pub(super) fn check_overwritable(path: &Path) -> Result<(), Failure> {
+    if path.symlink_metadata().is_err() {
+        return check_writable(path);
+    }
+
+    // Pipes and devices are not tried, because the reader of a pipe would take the trial for an empty file.
+    if path.is_file() || path.is_dir() {
+        OpenOptions::new().write(true).open(path).map_err(|error| files::cannot_write(path, &error))?;
+    }
+    Ok(())
 }
 
 /// Removes the credential at `path` if printing its details failed. A closed pipe does not count as a failure, because

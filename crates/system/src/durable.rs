@@ -23,8 +23,12 @@ pub fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 
 fn write_new(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
-    file.write_all(bytes)?;
-    file.sync_all()
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    if written.is_err() {
+        // A partial file would be mistaken for a whole one, and keep the next attempt from creating it.
+        drop(fs::remove_file(path));
+    }
+    written
 }
 
 /// Atomically replaces a file by writing `NAME.new` and renaming it.

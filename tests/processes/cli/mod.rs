@@ -9,5 +9,6 @@ mod inputs;
 mod labels;
 mod offline;
 mod output;
+mod output_files;
 mod proxy;
 mod typos;

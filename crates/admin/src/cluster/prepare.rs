@@ -98,6 +98,9 @@ impl ServerCommand for Prepare {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let members = self.members()?;
         dirs::create(&self.out_dir).map_err(failure)?;
+        // The directory may have existed, and a node must not be removed if its new file cannot be written.
+        tempfile::tempfile_in(&self.out_dir).map_err(|error| files::cannot_write(&self.out_dir, &error))?;
+
         let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
             self.for_existing_cluster(context, members).await?
         } else {

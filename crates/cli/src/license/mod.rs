@@ -33,6 +33,7 @@ use serde_json::{Value, json};
 use summary::{say_other_terms, summary, table};
 
 use super::dry_run::replay::Replay;
+use super::new_credential::keep_if_shown;
 use super::print::{self, Field, Kind};
 use super::{Context, Exit, Failure, Response, files, labels, now, warnings};
 
@@ -308,15 +309,19 @@ fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf
     });
     let key = SigningKey::generate(algorithm)?;
     let public_key = key.public()?;
-    files::write_new(&public, public_key.to_pem().as_bytes(), false)?;
-    files::write_new(&out, key.to_pem()?.as_bytes(), true)?;
+    let private_pem = key.to_pem()?;
+
     let output = json!({ "id": public_key.id().as_str(), "private_key_file": out, "public_key_file": public });
     let fields: [Field; 3] = [
         ("Id", "/id", Kind::Plain),
         ("Private key", "/private_key_file", Kind::Plain),
         ("Public key", "/public_key_file", Kind::Plain),
     ];
-    context.out.one(&output, &fields)?;
+
+    // A failure leaves neither file. A stray public key could be taken for that of an older private key, and be trusted.
+    files::write_new(&public, public_key.to_pem().as_bytes(), false)?;
+    let written = files::write_new(&out, private_pem.as_bytes(), true);
+    keep_if_shown(&public, written.and_then(|()| keep_if_shown(&out, context.out.one(&output, &fields))))?;
     context.out.say("keep the private key offline; to trust the public key, run: quartermaster key trust FILE");
     Ok(())
 }

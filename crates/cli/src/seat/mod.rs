@@ -9,7 +9,7 @@ mod signals;
 mod take;
 mod vendor;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -21,7 +21,7 @@ use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::print::{Field, Kind};
-use super::{Context, Failure, Response, files, labels, print};
+use super::{Context, Failure, Response, files, labels, new_credential, print};
 use crate::accounting::period::PeriodOptions;
 use crate::warnings::{self, Object};
 
@@ -295,14 +295,7 @@ impl SeatCommand {
                 out.if_empty("no queue entries found").list(&queue, &QUEUE)
             }
             SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
-            SeatCommand::Borrow { id, span, out: file } => {
-                let (client, id) = session(context, id).await?;
-                let request = Request::borrow_session(id, &BorrowRequest::new(millis(span)));
-                match Response::to(request, &client).await {
-                    Ok(borrowed) => proof::save(context, borrowed, file.as_deref()),
-                    Err(error) => Err(borrow_failure(&client, error).await),
-                }
-            }
+            SeatCommand::Borrow { id, span, out: file } => borrow(context, id, span, file.as_deref()).await,
             SeatCommand::Proof { id, nonce, out: file } => {
                 let (client, id) = session(context, id).await?;
                 let request = Request::seat_proof(id).maybe("nonce", nonce);
@@ -360,6 +353,30 @@ async fn as_holder(context: &Context, client: &Client, request: Request) -> Resu
         }
         other => other.into(),
     })
+}
+
+/// Borrows a seat. That cannot be undone, because a proof cannot be revoked, so the file is checked first.
+async fn borrow(context: &Context, name: String, span: Duration, file: Option<&Path>) -> Result<(), Failure> {
+    let is_dry_run = context.client.is_dry_run();
+    if let Some(file) = file
+        && !is_dry_run
+    {
+        new_credential::check_overwritable(file)?;
+    }
+
+    let (client, id) = session(context, name).await?;
+    let request = Request::borrow_session(id, &BorrowRequest::new(millis(span)));
+    let borrowed = match Response::to(request, &client).await {
+        Ok(borrowed) => borrowed,
+        Err(error) => return Err(borrow_failure(&client, error).await),
+    };
+
+    match proof::save(context, borrowed, file) {
+        Err(failure) if !is_dry_run && failure != Failure::broken_pipe() => Err(failure.hint(format!(
+            "seat {id} is borrowed nevertheless; repeat the command to get its proof, or run: quartermaster seat return {id}"
+        ))),
+        result => result,
+    }
 }
 
 /// Explains why a seat token that is still valid cannot borrow. The node responds as it does to an invalid token.

@@ -115,7 +115,7 @@ pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Op
         return context.out.one(&response.json, &SESSION);
     };
     if response.proof.is_none() {
-        return Err(Failure::failed("the seat is borrowed, but the node that responded does not sign proofs"));
+        return Err(Failure::failed("the node that responded does not sign proofs"));
     }
     files::write(file, format!("{:#}\n", response.part(pointer!(BorrowAnswer.proof))).as_bytes())?;
     context.out.one(&response.without(name!(BorrowAnswer.proof)), &SESSION)

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::SESSION;
 use super::signals::{Signals, TERMINATING, die_of};
-use crate::new_credential::check_writable;
+use crate::new_credential::{check_writable, keep_if_shown};
 use crate::{Context, Failure, files, print, warnings};
 
 /// The options that `seat take` and `seat run` share.
@@ -103,12 +103,10 @@ impl Take {
 
     /// Saves the token if one was requested, and prints the session.
     fn write_output(&self, context: &Context, response: &SeatAnswer) -> Result<(), Failure> {
-        if let Some(path) = &self.token_out
-            && let Some(token) = &response.token
-        {
-            files::write_new(path, token.as_bytes(), true)?;
-        }
-        context.out.one(&json!(response.seat), &SESSION)
+        let show = || context.out.one(&json!(response.seat), &SESSION);
+        let (Some(path), Some(token)) = (&self.token_out, &response.token) else { return show() };
+        files::write_new(path, token.as_bytes(), true)?;
+        keep_if_shown(path, show())
     }
 }
 
