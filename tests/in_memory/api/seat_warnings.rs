@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::estate::Estate;
 use super::fixture::{PASSWORD, basic};
+use super::seat_bindings::{bound, take};
 
 /// Sends a request that must succeed, and returns its warnings. The administrator sends it, with this idempotency key.
 async fn warnings_with_key(estate: &Estate, key: Option<&str>, request: &str, body: Value) -> Vec<String> {
@@ -59,4 +60,40 @@ async fn disabling_a_user_counts_seats_and_queue_positions_apart() {
     assert_eq!(disabled, ["this change ends 2 seats and 1 queue position of the user"]);
     assert_eq!(estate.get("sessions").await["items"], json!([]));
     assert!(warnings(&estate, "PATCH users/ann", json!({"disabled": false})).await.is_empty());
+}
+
+#[tokio::test]
+async fn changes_of_a_binding_warn_of_lost_spare_seats_and_stranded_jobs() {
+    let estate = bound(3, 2).await;
+    let binding = json!({"source": "eda", "feature": "simulator"});
+    let rebound = warnings(&estate, "PUT seats/sim/binding", binding.clone()).await;
+    assert_eq!(rebound, ["this change removes 2 spare seats; to keep spare seats, give their number"]);
+    assert!(warnings(&estate, "PUT seats/sim/binding", binding).await.is_empty());
+
+    take(&estate, 201, "running", 3).await;
+    take(&estate, 202, "waiting", 1).await;
+    let unbound = warnings(&estate, "DELETE seats/sim/binding", json!({})).await;
+    assert_eq!(unbound, ["1 waiting job cannot start unless the type is bound again"]);
+}
+
+#[tokio::test]
+async fn the_end_of_a_borrowed_seat_warns_that_its_proof_stays_valid() {
+    let estate = Estate::new();
+    estate.install(seats("seats", "review", 2, 0));
+    estate.ask(200, "PATCH seats/review", json!({"borrow_seats": 1})).await;
+    for _ in 0..2 {
+        estate.ask(201, "POST sessions", json!({})).await;
+    }
+    estate.ask(200, "POST sessions/1/borrow", json!({"for_ms": 3_600_000})).await;
+
+    let borrowed = warnings(&estate, "DELETE sessions/1", json!({})).await.concat();
+    assert!(borrowed.contains("stays valid until 2026-11-22T11:00:00"), "{borrowed}");
+    assert!(warnings(&estate, "DELETE sessions/2", json!({})).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_checkout_without_a_type_is_told_to_name_a_bound_one() {
+    let refused = bound(3, 0).await.ask(404, "POST sessions", json!({})).await;
+    assert_eq!(refused["error"]["code"], "no_such_seat_type");
+    assert_eq!(refused["error"]["hint"], "name a seat type, because a bound type is never chosen by default");
 }

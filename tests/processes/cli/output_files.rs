@@ -19,7 +19,7 @@ fn with_one_seat() -> Cluster {
 #[test]
 fn a_seat_is_borrowed_only_if_its_proof_can_be_saved() {
     let cluster = with_one_seat();
-    cluster.run("seat take cad").succeeds();
+    cluster.run("seat take cad --workers 3").succeeds().prints_to_stderr("the seat has 2 workers instead of 3");
     let state = || cluster.get(0, "/api/v1/sessions/1")["state"].clone();
 
     // Borrowing is not allowed yet.

@@ -51,11 +51,13 @@ fn a_feature_counts_once_for_each_vendor_daemon() {
             let status = flexnet::parse(&parts.concat().repeat(times)).unwrap();
             assert_eq!(summary(&status), [r#"a Some(2) of Some(13) {"node7": 2}"#]);
             assert_eq!(format!("{:?}", status.features["a"].expiries), "{Some(2099-12-31): None}");
+            assert_eq!(Vec::from_iter(&status.summed), ["a"]);
         }
     }
 
     let one_daemon = flexnet::parse(&[server, first, first].concat()).unwrap();
     assert_eq!(summary(&one_daemon), ["a Some(0) of Some(5) {}"]);
+    assert!(one_daemon.summed.is_empty());
 }
 
 #[test]
@@ -242,6 +244,14 @@ async fn a_reading_has_meters_licenses_and_hosts_but_no_users() {
     let print = r#"echo "{\"features\": [{\"name\": \"$1\", \"issued\": 5, \"used\": 2, \"expires\": \"never\"}]}""#;
     let command = read("status", print, "kind = 'command'\nargs = ['cad']\ninterval_ms = 5000").await.report;
     assert_eq!((&*command.licenses.unwrap()[0].id, command.holders.unwrap().interval_ms), ("cad permanent", 5_000));
+}
+
+#[tokio::test]
+async fn a_reading_notes_features_that_several_servers_provide() {
+    let script = "for server in a b; do echo License server status: 1@$server; \
+                  echo 'Users of cad:  (Total of 5 licenses issued;  Total of 0 licenses in use)'; done";
+    let report = json!(read("lmstat", script, FLEXNET).await.report).to_string();
+    assert!(report.contains("added up across servers, such as cad"), "{report}");
 }
 
 #[tokio::test]

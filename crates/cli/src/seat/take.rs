@@ -4,8 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quartermaster_client::types::{Refusal, SeatAnswer};
+use quartermaster_client::types::{Refusal, SeatAnswer, SeatState};
 use quartermaster_client::{ClientError, SeatError, SeatRequest};
+use quartermaster_types::quantity::counted;
 use serde_json::json;
 
 use super::SESSION;
@@ -90,6 +91,14 @@ impl Take {
             (Err(_), Some(signal)) => return Err(ended_by(signal)),
             (Err(error), None) => return Err(failure(error)),
         };
+
+        if let Some(requested) = request.workers
+            && response.seat.state != SeatState::Waiting
+            && response.seat.workers < requested
+        {
+            let granted = counted(response.seat.workers, "worker");
+            warnings::warn(&format!("the seat has {granted} instead of {requested}; use --refuse to insist on all"));
+        }
 
         // If the command fails, its caller will not return the seat, which would stay taken until its lease ends.
         let result = self.write_output(context, &response);

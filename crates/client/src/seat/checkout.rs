@@ -200,7 +200,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         }
 
         let reason = match &seat.stale_source {
-            Some(source) => format!("; source {source} has no recent reading"),
+            Some(source) => format!("; source {source} has no recent reading of this feature"),
             None => String::new(),
         };
         (self.progress)(&format!("waiting in the queue at position {position}{reason}"), Some(seat));

@@ -372,6 +372,12 @@ pub fn describe(refusal: &Refusal) -> Description {
         .command("user create NAME --role admin"),
 
         // Seats
+        Refusal::NoSuchSeatType { name } if name.is_empty() => entry(
+            StatusCode::NOT_FOUND,
+            "no licensed seat type found",
+            "name a seat type, because a bound type is never chosen by default",
+        )
+        .command("seat list"),
         Refusal::NoSuchSeatType { name } => describe_not_found("seat type", name),
         Refusal::SeatTypeExpired { r#type, .. } => conflict(
             format!("no license for {type} is valid: each is expired, not yet valid, or signed with an untrusted key"),

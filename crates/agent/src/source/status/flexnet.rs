@@ -93,6 +93,12 @@ fn add_heading(status: &mut Status, name: &str, counts: &str, line: &str) -> boo
     if heading.is_none() {
         status.unclear.push(line.to_owned());
     }
+    let is_counted_again = matches!(heading, Some(Heading::Counted { issued: 1.., .. }))
+        && status.features.get(name).is_some_and(|feature| feature.issued > Some(0));
+    if is_counted_again {
+        status.summed.insert(name.to_owned());
+    }
+
     let added = match heading {
         _ if name.is_empty() => None,
         Some(Heading::Counted { issued, used }) => status.add(name, Some(issued), Some(used)),

@@ -63,7 +63,7 @@ impl StatusProgram {
     pub(super) async fn read(&self, zone: &TimeZone) -> Result<Found, Failed> {
         let mut found = Found::default();
         let began = Instant::now();
-        let Status { mut features, outage, unclear } = self.usage().await?;
+        let Status { mut features, outage, unclear, summed } = self.usage().await?;
         let patterns = &self.config.features;
         features.retain(|name, _| patterns.is_empty() || patterns.iter().any(|one| one.1.matches(name.as_bytes())));
         let missing = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
@@ -85,6 +85,11 @@ impl StatusProgram {
         }
         if !unclear.is_empty() {
             found.note("some lines are unclear; `source check` on the agent's machine shows them");
+        }
+        if let Some(name) = summed.iter().find(|name| features.contains_key(*name)) {
+            found.note(&format!(
+                "some features are added up across servers, such as {name}; jobs may not reach them all"
+            ));
         }
 
         let has_dates = self.add_dates(&mut features).await;

@@ -1,7 +1,7 @@
 //! What a status program reports about a license server, and the parsing that several formats share.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::civil::Date;
 use quartermaster_types::api::{FeatureHolder, Holding, SourceProblem};
@@ -15,6 +15,8 @@ pub struct Status {
     pub outage: Option<String>,
     /// The lines that were not fully understood. They may contain user names.
     pub unclear: Vec<String>,
+    /// The features whose seats are the sum of several servers or vendor daemons.
+    pub summed: BTreeSet<String>,
 }
 
 /// The reason why a status program's output has no counts.

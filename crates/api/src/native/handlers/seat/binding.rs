@@ -9,6 +9,7 @@ use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
+use quartermaster_types::quantity::counted;
 
 use crate::native::handlers::{Call, Result, done, seat};
 use crate::native::schema;
@@ -24,15 +25,35 @@ pub(in crate::native) async fn bind(call: &mut Call) -> Result {
     let binding = Binding { source: request.source.into(), feature: request.feature.into(), spare: request.spare };
     let seat_type = call.path_param(0).into();
     let reservations = request.reservations.map(|names| names.iter().map(|name| name.trim().into()).collect());
+    let previous = call.view().state.seats.bindings.types.get(call.path_param(0));
+    let previous_spare = previous.map_or(0, |bound| bound.binding.spare);
+
     let command = SeatCommand::Bind { seat_type, binding, reservations };
     let reply = call.submit(Command::Seat(command), &body).await?;
-    seat::one(&reply.view.state, call.path_param(0))
+    let response = seat::one(&reply.view.state, call.path_param(0))?;
+
+    // The default is 0, so a request that only changes something else removes the spare seats.
+    if request.spare == 0 && previous_spare > 0 {
+        let removed = counted(previous_spare, "spare seat");
+        return Ok(
+            response.with_warning(&format!("this change removes {removed}; to keep spare seats, give their number"))
+        );
+    }
+    Ok(response)
 }
 
 pub(in crate::native) async fn unbind(call: &mut Call) -> Result {
     call.no_body().await?;
-    let command = SeatCommand::Unbind { seat_type: call.path_param(0).into() };
-    call.submit(Command::Seat(command), b"").await.map(|_| done())
+    let seat_type = Name::from(call.path_param(0));
+    let command = SeatCommand::Unbind { seat_type: seat_type.clone() };
+    let reply = call.submit(Command::Seat(command), b"").await?;
+
+    let waiting = reply.view.state.seats.tally(&seat_type).waiting;
+    if waiting == 0 {
+        return Ok(done());
+    }
+    let jobs = counted(waiting, "waiting job");
+    Ok(done().with_warning(&format!("{jobs} cannot start unless the type is bound again")))
 }
 
 /// Converts a binding to its API form.

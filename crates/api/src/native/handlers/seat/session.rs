@@ -401,15 +401,20 @@ async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Res
     let held = call.view().state.seats.sessions.get(&id).cloned();
     let reply = call.submit(Command::Seat(command), body).await?;
 
-    if let Some(session) = held
-        && !reply.repeated
-        && !call.head.dry_run
-    {
+    let Some(session) = held else { return Ok(done()) };
+    if !reply.repeated && !call.head.dry_run {
         let seconds = reply.at.0.saturating_sub(session.since.0) / 1_000;
         histogram!(metrics::SESSION_DURATION, "product" => session.seat_type.to_string())
             .record(metrics::value(seconds));
     }
-    Ok(done())
+
+    if !session.borrowed {
+        return Ok(done());
+    }
+    let until = schema::Timestamp::from(session.ends);
+    Ok(done().with_warning(&format!(
+        "the proof of this borrowed seat stays valid until {until}, and counts against the borrow limit until then"
+    )))
 }
 
 fn count_checkout(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
