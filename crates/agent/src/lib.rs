@@ -42,6 +42,7 @@ pub use config::{AgentConfig, AgentSettings, Existing, Watch, WatchFormat, Watch
 pub use counter::check::{CheckedCounters, CheckedSeries, check_counters};
 pub use counter::{CounterStatus, exposition};
 pub use error::AgentError;
+pub use scan::missing::{MissingData, MissingKind};
 #[doc(hidden)]
 pub use source::schedule::Schedule;
 pub use source::status::{flexnet, output as status_output, rlm};

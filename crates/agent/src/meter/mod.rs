@@ -16,7 +16,7 @@ use crate::error::AgentError;
 use crate::meter::backlog::Backlog;
 use crate::meter::resending::Resending;
 use crate::meter::sending::MAX_REQUEST_BYTES;
-use crate::scan::history::ScanHistory;
+use crate::scan::missing::MissingData;
 use crate::scan::result::weight;
 use crate::scan::tailer::Tailer;
 use crate::scan::usage_log::UsageLogs;
@@ -83,7 +83,7 @@ impl Meter {
             resending: None,
             backlog: Backlog::open(spool.disk().clone()),
             is_slave: !files.is_empty(),
-            tailer: Tailer::new(files, logs.clone(), ScanHistory::open(&spool)),
+            tailer: Tailer::new(files, logs.clone(), &spool),
             spool,
             pool,
             spool_bytes,
@@ -99,6 +99,11 @@ impl Meter {
 
     pub(crate) const fn state(&self) -> &AgentState {
         self.spool.state()
+    }
+
+    /// Returns the unreadable paths that have grown, and the recent gaps in rotated logs.
+    pub(crate) fn missing_data(&self) -> Vec<MissingData> {
+        self.tailer.missing.all()
     }
 
     /// Returns the number of spool bytes that are known to be on disk.

@@ -6,6 +6,7 @@ mod growth;
 pub(crate) mod history;
 mod links;
 mod listings;
+pub(crate) mod missing;
 mod names;
 mod notices;
 mod observations;

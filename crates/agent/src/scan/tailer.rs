@@ -20,11 +20,13 @@ use crate::scan::growth::NewBytes;
 use crate::scan::history::ScanHistory;
 use crate::scan::links;
 use crate::scan::listings::Listings;
+use crate::scan::missing::MissingList;
 use crate::scan::names::rotated_log_path;
 use crate::scan::notices::Notices;
 use crate::scan::observations::Observations;
 use crate::scan::result::ScanResult;
 use crate::scan::walk::{FoundFile, Walk, walk};
+use crate::spool::Spool;
 use crate::spool::state::{AgentState, Label, Step, Tracked};
 
 /// After how many milliseconds without growth a deleted file is closed; until then a program may still write to it.
@@ -67,12 +69,13 @@ pub(crate) struct Tailer {
     syncs: Syncs,
     notices: Notices,
     pub(crate) history: ScanHistory,
+    pub(crate) missing: MissingList,
     /// True if a file that is to be skipped changed too fast to be read.
     restless: bool,
 }
 
 impl Tailer {
-    pub(crate) fn new(watches: Vec<Watch>, others: Vec<Watch>, history: ScanHistory) -> Tailer {
+    pub(crate) fn new(watches: Vec<Watch>, others: Vec<Watch>, spool: &Spool) -> Tailer {
         Tailer {
             watches,
             others,
@@ -80,7 +83,8 @@ impl Tailer {
             open_files: OpenFiles::default(),
             syncs: Syncs::default(),
             notices: Notices::default(),
-            history,
+            history: ScanHistory::open(spool),
+            missing: MissingList::open(spool.disk()),
             restless: false,
         }
     }

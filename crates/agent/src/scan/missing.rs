@@ -1,0 +1,145 @@
+//! Keeps the list of data that scans know to be missing. It has its own file, which older versions ignore.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::dating::DAY_MS;
+use crate::files::file::FileId;
+use crate::machine;
+use crate::spool::disk::Disk;
+
+/// The file in the state directory.
+const NAME: &str = "uncounted";
+/// Maximum number of gaps, and of unreadable paths, in the list.
+const MAX_ENTRIES: usize = 500;
+/// The time for which a gap stays in the list.
+const MAX_GAP_AGE_MS: u64 = 35 * DAY_MS;
+
+/// Bytes that were written to a watched path, but are not counted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MissingData {
+    /// The file that cannot be read, the directory that cannot be listed, or the log that has a gap.
+    pub path: String,
+    /// Whether the bytes can still be counted.
+    pub kind: MissingKind,
+    /// The earliest time at which the bytes were written, in Unix milliseconds.
+    pub from_ms: u64,
+    /// The latest such time that is known.
+    pub to_ms: u64,
+    /// Why the bytes are not counted.
+    pub reason: String,
+}
+
+/// Whether missing bytes can still be counted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MissingKind {
+    /// The bytes are counted as soon as the path can be read.
+    Unreadable,
+    /// The bytes were rotated away, and will not be counted.
+    Gap,
+}
+
+impl MissingData {
+    /// Returns what an operator can do.
+    pub const fn remedy(&self) -> &'static str {
+        match self.kind {
+            MissingKind::Unreadable => "let the agent's user read it, or add it to the watch's `exclude`",
+            MissingKind::Gap => {
+                "add the usage with `quartermaster usage adjust`, and keep rotated logs beside their log, plain or \
+                 gzipped, until the agent has run"
+            }
+        }
+    }
+}
+
+impl fmt::Display for MissingData {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}: {}; {}", self.path.escape_debug(), self.reason.escape_debug(), self.remedy())
+    }
+}
+
+/// A path that was written to, but cannot be read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct UnreadablePath {
+    pub(super) data: MissingData,
+    /// The file at this path, if its deletion would leave a gap.
+    pub(super) file: Option<FileId>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Gap {
+    data: MissingData,
+    found_ms: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Entries {
+    gaps: Vec<Gap>,
+    unreadable: Vec<UnreadablePath>,
+}
+
+/// The missing data of an agent's watches.
+#[derive(Debug)]
+pub(crate) struct MissingList {
+    disk: Disk,
+    entries: Entries,
+    /// The content of the file.
+    saved: Entries,
+}
+
+impl MissingList {
+    /// Reads the list, which is possible while an agent uses the directory.
+    pub(crate) fn open(disk: &Disk) -> MissingList {
+        let entries: Entries = disk.read_json(NAME).unwrap_or_default();
+        MissingList { disk: disk.clone(), saved: entries.clone(), entries }
+    }
+
+    /// Returns all entries, sorted by path.
+    pub(crate) fn all(&self) -> Vec<MissingData> {
+        let unreadable = self.entries.unreadable.iter().map(|entry| &entry.data);
+        let gaps = self.entries.gaps.iter().map(|gap| &gap.data);
+        let mut all: Vec<MissingData> = gaps.chain(unreadable).cloned().collect();
+        all.sort_by(|left, right| left.path.cmp(&right.path));
+        all
+    }
+
+    /// Adds a gap, unless an interrupted scan has already found it. A full list loses its oldest gap.
+    pub(super) fn add_gap(&mut self, log: &Path, from_ms: u64, to_ms: u64, reason: String) {
+        let path = log.to_string_lossy().into_owned();
+        let gaps = &mut self.entries.gaps;
+        if gaps.iter().any(|gap| gap.data.path == path && gap.data.from_ms == from_ms) {
+            return;
+        }
+
+        tracing::warn!(path, why = reason, "part of this log cannot be counted");
+        if gaps.len() >= MAX_ENTRIES {
+            gaps.remove(0);
+        }
+        let data = MissingData { path, kind: MissingKind::Gap, from_ms, to_ms: to_ms.max(from_ms), reason };
+        gaps.push(Gap { data, found_ms: machine::now_ms() });
+    }
+
+    /// Replaces the unreadable paths, and returns those of the previous scan.
+    pub(super) fn replace_unreadable(&mut self, mut paths: Vec<UnreadablePath>) -> Vec<UnreadablePath> {
+        paths.truncate(MAX_ENTRIES);
+        std::mem::replace(&mut self.entries.unreadable, paths)
+    }
+
+    /// Writes the list if it has changed. This precedes the write to the spool, after which a gap cannot be found again.
+    pub(super) fn save(&mut self) {
+        let now_ms = machine::now_ms();
+        self.entries.gaps.retain(|gap| now_ms.saturating_sub(gap.found_ms) < MAX_GAP_AGE_MS);
+        if self.entries == self.saved {
+            return;
+        }
+
+        match self.disk.replace(NAME, &serde_json::to_vec(&self.entries).unwrap_or_default()) {
+            Ok(_) => self.saved = self.entries.clone(),
+            Err(error) => tracing::warn!(%error, "cannot save the list of missing data; will retry"),
+        }
+    }
+}
