@@ -46,6 +46,10 @@ def main() -> None:
         output = run_recipe(node, login, work / "cocotb", 1, "make")
         expect(re.search(r"under seat \d", output) and "PASS=1" in output, "cocotb waits for a seat, and passes", show=True)
 
+        outer = [str(cluster.binary), "seat", "run", "sim", "--wait", "30m", "--"]
+        output = run_recipe(node, login, work / "outer/cocotb", 1, *outer, "make", "SIM_CMD_PREFIX=")
+        expect(re.search(r"under seat \d", output) and "PASS=1" in output, "cocotb passes under an outer seat", show=True)
+
         run_recipe(node, login, work / "snakemake", 2, "snakemake", "--cores", "3", "--resources", "sim_seats=2")
         seats = {int(file.read_text(encoding="utf-8").split()[-1]) for file in (work / "snakemake/results").iterdir()}
         expect_equal(len(seats), 3, "sessions of Snakemake's three jobs", show=True)

@@ -247,7 +247,7 @@ impl ClientOptions {
     }
 
     /// Returns true if requests are signed with the context's token.
-    fn uses_stored_token(&self) -> bool {
+    pub(super) fn uses_stored_token(&self) -> bool {
         let is_same_user = |stored: &Stored| self.user.as_ref().is_none_or(|user| *user == stored.user);
         !self.has_secret_file() && self.stored().is_some_and(is_same_user) && matches!(self.stored_token(), Ok(Some(_)))
     }

@@ -366,3 +366,19 @@ fn a_resumed_job_waits_while_paused_and_can_be_cancelled() {
     job.wait().exits(143);
     assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0);
 }
+
+#[test]
+fn an_inner_command_explains_that_it_has_neither_the_outer_credentials_nor_the_outer_seat() {
+    let cluster = with_seats(1, 1, 60_000);
+    let nested = |inner: &str| {
+        let script = format!("{inner} -- true");
+        cluster.with_token("token", Command::new(BINARY).args("seat run sim -- sh -c").arg(script)).run()
+    };
+    let removed = "an outer `seat run` has removed its credentials";
+
+    nested(&format!("{BINARY} seat run sim --wait 1h")).exits(125).prints(removed);
+    nested(&format!("{BINARY} seat run sim --token-file token")).exits(75).prints("already holds a seat of sim");
+
+    let with_login = format!("{BINARY} login --token-file token && {BINARY} seat run sim --wait 3s");
+    nested(&with_login).exits(75).prints("using the saved login").prints("waiting for another seat of sim");
+}

@@ -13,6 +13,7 @@
 mod input;
 mod job;
 mod messages;
+mod nested;
 mod platform;
 mod processes;
 mod relay;
@@ -67,9 +68,6 @@ const CANNOT_START: u8 = 126;
 const NOT_FOUND: u8 = 127;
 /// Contains the wrapper's process id. It is set only for the supervisor.
 const WRAPPER_VARIABLE: &str = "QUARTERMASTER_SEAT_WRAPPER";
-/// Variables that are removed from the job's environment, unless the program is another `seat run`.
-const CREDENTIAL_VARIABLES: [&str; 4] =
-    ["QUARTERMASTER_USER", "QUARTERMASTER_PASSWORD_FILE", "QUARTERMASTER_TOKEN_FILE", "QUARTERMASTER_ID_TOKEN_FILE"];
 /// Variables in which schedulers and CI systems pass a job's id.
 const JOB_ID_VARIABLES: [&str; 6] =
     ["SLURM_JOB_ID", "PBS_JOBID", "LSB_JOBID", "CI_JOB_ID", "GITHUB_RUN_ID", "BUILD_TAG"];
@@ -219,6 +217,7 @@ impl Run {
         let requests = self.requests(wrapper)?;
         let client = client.expecting_seats(&requests);
         messages::show_client_warnings();
+        nested::warn_of_saved_login(&context.client);
         let mut signals = handled_signals()?;
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
         let group = processes::group_of(process::getpid());
@@ -232,16 +231,21 @@ impl Run {
                 cancel.cancel();
                 std::future::pending().await
             };
+            let warn_of_own_seats = async {
+                nested::warn_of_own_seats(&requests).await;
+                std::future::pending().await
+            };
             let taken = tokio::select! {
                 biased;
                 never = watch_signals => never,
                 taken = self.take_seats(&mut seats, &client, &requests, &cancel) => taken,
+                never = warn_of_own_seats => never,
             };
             if let Some(signal) = cancelled_by {
                 let _timed_out = timeout(MAX_CLEANUP_TIME, seats.release()).await;
                 return Ok(Outcome::from_signal(signal));
             }
-            taken?;
+            taken.map_err(|error| nested::explain(error, &context.client, &requests))?;
 
             let input = self.mark_input();
             let job = match Job::start(|| self.spawn(context, &seats.promised()), signals, wrapper) {
@@ -282,11 +286,7 @@ impl Run {
     fn spawn(&self, context: &Context, seats: &[&Term]) -> io::Result<Pid> {
         let spawn = |command: &mut Command| {
             command.env_remove(WRAPPER_VARIABLE);
-            if !is_seat_run(&self.program) {
-                for name in CREDENTIAL_VARIABLES {
-                    command.env_remove(name);
-                }
-            }
+            nested::prepare_environment(command, &self.program, seats);
             command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
             platform::spawn_program(command.envs(variables(seats)))
         };
@@ -353,22 +353,6 @@ fn type_and_amount(text: &str) -> (&str, Option<u64>) {
         Some((name, Ok(amount))) => (name, Some(amount)),
         Some((_, Err(_))) | None => (text, None),
     }
-}
-
-/// Returns true if a command line starts `seat run` of this very executable.
-fn is_seat_run(command: &[OsString]) -> bool {
-    let [program, first, second, ..] = command else { return false };
-    if first != "seat" || second != "run" {
-        return false;
-    }
-
-    let path = if program.as_encoded_bytes().contains(&b'/') {
-        ".".into()
-    } else {
-        std::env::var_os("PATH").unwrap_or_default()
-    };
-    let found = std::env::split_paths(&path).find_map(|folder| folder.join(program).canonicalize().ok());
-    found.is_some() && found == std::env::current_exe().and_then(|own| own.canonicalize()).ok()
 }
 
 fn handled_signals() -> Result<Signals, Failure> {
