@@ -286,6 +286,11 @@ def let_child_finish(session: Session) -> None:
     session.proceed()
 
 
+def let_work_finish(session: Session) -> None:
+    session.running()
+    session.proceed()
+
+
 def stop_and_continue(session: Session) -> None:
     session.running()
     session.type("\x1a")
@@ -375,6 +380,11 @@ def scenarios() -> Iterator[Scenario]:
         "suspended: Ctrl-Z and fg", 'set -m; $RUN work; echo "stopped $?"; read; fg >/dev/null', stop_and_continue, terminal
     )
     yield Scenario("suspended: Ctrl-Z without a shell", """exec $RUN sh -c 'echo "# job $$"; head -1'""", ignore_ctrl_z, terminal)
+    # The subshell exits, so no shell can bring its job to the foreground. A bare program would get an error from `read`.
+    script = """set -m; ( ($RUN sh -c 'work; read line </dev/tty'; echo "status $?"; echo >end) & )
+        until [ -e end ]; do sleep 0.1; done"""
+    stopped = ["finished", "status 143", "exit 0"]
+    yield Scenario("suspended: terminal input without a shell", script, let_work_finish, terminal, expected=stopped)
     yield Scenario("suspended: TERM and CONT", "exec $RUN probe", terminate_stopped_job)
 
     for phase, seats, gate in (("queued", "full --wait 1h", b""), ("starting", "sim", b"GET /api/v1/whoami")):
@@ -426,8 +436,6 @@ def scenarios() -> Iterator[Scenario]:
 
     yield Scenario("cleaning up: last output", '$RUN spawner | cat; echo "status ${PIPESTATUS[0]}"', let_child_finish)
     yield Scenario("cleaning up: Ctrl-C", loop.format("spawner"), signal_while_waiting(SIGINT), bare_prefix="idle-after")
-    script = "qm seat run sim --linger 100ms -- sh -c 'sleep 600 & exit 3' 2>&1 | grep -c 'outlived the program'"
-    yield Scenario("cleaning up: child never exits", script, terminals=pipe, expected=["1", "exit 0"])
 
     # The subshell shows when the signal has been sent.
     script = (
@@ -457,12 +465,16 @@ def compare(cluster: Cluster[Member], scenario: Scenario, on_terminal: bool) -> 
     return None if actual == expected else f"{name}: expected {expected}, got {actual}"
 
 
-def main(binary: Path, names: list[str]) -> None:
-    # The scenarios would inherit signals that are ignored, as in a background job.
+def reset_signals() -> None:
+    """Keeps child processes from inheriting signals that are ignored, as in a background job."""
     for number in (SIGHUP, SIGINT, SIGQUIT, SIGTERM):
         signal.signal(number, exit_on_signal)
     for number in (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU):
         signal.signal(number, signal.SIG_DFL)
+
+
+def main(binary: Path, names: list[str]) -> None:
+    reset_signals()
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     selected = [scenario for scenario in scenarios() if not names or any(name in scenario.name for name in names)]
     cases = [(scenario, on_terminal) for scenario in selected for on_terminal in scenario.terminals]

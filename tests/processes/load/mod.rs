@@ -3,4 +3,5 @@
 mod logins;
 mod overload;
 mod seat_differential;
+mod seat_jobs;
 mod splunk;

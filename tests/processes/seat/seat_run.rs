@@ -49,9 +49,6 @@ fn is_alive(pid: &str) -> bool {
     fs::read_to_string(Path::new("/proc").join(pid).join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }
 
-/// A job whose child ignores SIGTERM. It writes the child's id to a file.
-const STUBBORN: &str = "trap '' TERM; sleep 600 & echo $! >pid$QUARTERMASTER_SEAT; wait";
-
 #[test]
 fn the_job_gets_signals_and_its_seat_id_and_determines_the_exit_code() {
     let cluster = with_seats(1, 1, 60_000);
@@ -116,26 +113,6 @@ fn the_holder_of_one_seat_can_return_it_by_its_type() {
     assert_eq!((as_other("take sim"), as_other("return sim")), (Some(0), Some(0)));
     cluster.run("seat return sim").prints_to_stderr("use one of these IDs: 1, 2");
     assert!(sessions(&cluster, 2).iter().all(|seat| seat["user"] == "admin"));
-}
-
-#[test]
-fn a_job_stops_when_its_wrapper_seat_or_cluster_is_lost() {
-    let mut cluster = with_seats(1, 3, 10_000);
-    let [killed, mut released, mut cut_off] = ["pid1", "pid2", "pid3"].map(|file| {
-        let job = spawn_seat(&cluster, "run sim", STUBBORN);
-        let pid = wait_for_line(&cluster, file);
-        (job, pid)
-    });
-    // This replaces the seat's token, like a claim that a node applies late.
-    cluster.write("POST", "/api/v1/sessions/3/claim", &json!({}));
-    killed.0.signal(Signal::KILL);
-    cluster.write("POST", "/api/v1/sessions/2/release", &json!({}));
-    released.0.wait().exits(75);
-    sessions(&cluster, 1);
-    assert!(!is_alive(&killed.1) && !is_alive(&released.1) && is_alive(&cut_off.1));
-    cluster.nodes[0].kill();
-    cut_off.0.wait().exits(75);
-    assert!(!is_alive(&cut_off.1));
 }
 
 #[test]
@@ -339,29 +316,20 @@ fn a_waiting_job_outlives_its_token_and_is_told_about_missing_workers() {
 #[test]
 fn a_resumed_job_waits_while_paused_and_can_be_cancelled() {
     let cluster = with_seats(1, 1, 10_000);
-    // The first suspension comes as early as it can, when the supervisor is not watching the lease yet.
+    // The suspension comes as early as it can, when the supervisor is not watching the lease yet.
     let script = "kill -STOP $PPID; echo $$ >job; echo $PPID >supervisor; exec sleep 600";
     let mut job = spawn_seat(&cluster, "run sim --wait 1h", script);
     let supervisor = rustix::process::Pid::from_raw(wait_for_line(&cluster, "supervisor").parse().unwrap()).unwrap();
     let program = wait_for_line(&cluster, "job");
     let status = || fs::read_to_string(format!("/proc/{program}/status")).unwrap();
 
-    let lose_seat = || {
-        rustix::process::kill_process(supervisor, Signal::STOP).unwrap();
-        sessions(&cluster, 0);
-        let rival = spawn_seat(&cluster, "run sim", "exec sleep 600");
-        sessions(&cluster, 1);
-        rustix::process::kill_process(supervisor, Signal::CONT).unwrap();
-        assert_eq!(sessions(&cluster, 2)[1]["state"], "waiting");
-        wait_for_text("(stopped)", status);
-        rival
-    };
+    sessions(&cluster, 0);
+    let _rival = spawn_seat(&cluster, "run sim", "exec sleep 600");
+    sessions(&cluster, 1);
+    rustix::process::kill_process(supervisor, Signal::CONT).unwrap();
+    assert_eq!(sessions(&cluster, 2)[1]["state"], "waiting");
+    wait_for_text("(stopped)", status);
 
-    let rival = lose_seat();
-    rival.signal(Signal::TERM);
-    wait_for_text("(sleeping)", status);
-
-    let _rival = lose_seat();
     job.signal(Signal::TERM);
     job.wait().exits(143);
     assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0);

@@ -1,6 +1,7 @@
 //! Signal handling for commands that hold a seat and must return it before they exit.
 
 use std::future::poll_fn;
+use std::process::{Command, Stdio};
 use std::task::Poll;
 
 use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
@@ -13,12 +14,24 @@ pub(super) const TERMINATING: [i32; 5] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGA
 
 /// Returns those of `signals` that this process does not ignore.
 ///
-/// Installing a handler would undo `nohup` or `trap ''`, also for child processes. Without `/proc`, ignored signals
-/// cannot be detected.
+/// Installing a handler would undo `nohup` or `trap ''`, also for child processes.
 pub(super) fn not_ignored(signals: &[i32]) -> Vec<i32> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    signals.iter().copied().filter(|signal| mask.unwrap_or(0) & (1 << (signal - 1)) == 0).collect()
+    match mask {
+        Some(mask) => signals.iter().copied().filter(|signal| mask & (1 << (signal - 1)) == 0).collect(),
+        None => trapped_by_shell(signals).unwrap_or_else(|| signals.to_vec()),
+    }
+}
+
+/// Returns those of `signals` that a child shell can trap, which POSIX forbids for the ones that it inherits as ignored.
+/// Without `/proc`, safe Rust has no other way to find out.
+fn trapped_by_shell(signals: &[i32]) -> Option<Vec<i32>> {
+    let script = r#"for number; do trap "echo $number" "$number"; kill -"$number" $$; done"#;
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", script, "sh"]).args(signals.iter().map(i32::to_string)).stdin(Stdio::null());
+    let output = shell.output().ok().filter(|output| output.status.success())?;
+    String::from_utf8_lossy(&output.stdout).lines().map(|line| line.parse().ok()).collect()
 }
 
 /// Terminates this process with `signal`. Returns only in PID 1, which the kernel protects from its own signals.

@@ -1,44 +1,85 @@
-//! A job is the program and all processes that it starts. The supervisor signals, pauses and stops these processes.
+//! Signals, pauses and stops the processes of a job. [`members`](super::members) decides which processes those are.
+//!
+//! The supervisor sleeps until a signal arrives, the seats change, or a scan of the processes is due. After each scan, it
+//! sends the signals that the job's state calls for.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
 use rustix::process::{self, Pid, Signal};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGINT, SIGKILL, SIGTERM};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::sleep_until;
 
+use super::job_control::{JobControl, Remedy};
+use super::members::{Members, Phase};
 use super::messages::say;
-use super::processes::{self, POLL_INTERVAL, Process};
-use super::relay::{Received, Relay};
-use super::{FAILED, Outcome, platform};
+use super::processes::{self, POLL_INTERVAL, ProcessTable};
+use super::relay::{Event, Received, Relay};
+use super::{FAILED, Linger, Outcome, platform};
 use crate::seat::job_seats::{Control, MAX_NOTICE};
 use crate::seat::signals::{Signals, TERMINATING, not_ignored};
 
 /// A paused program cannot handle a terminating signal, so it is killed if it is still paused after this time.
 const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
-/// The interval between scans while all processes are paused, which can last for hours.
-const PAUSED_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The time after an exit in which the remaining processes may still be about to end, or to become daemons.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
+/// Limits of the interval between scans while the program runs undisturbed. A signal to the whole group kills parents
+/// without notice, so only an earlier scan can tell their children from daemons.
+const MIN_SAMPLING_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_SAMPLING_INTERVAL: Duration = Duration::from_secs(10);
+/// Maximum interval between scans while the job is paused or being stopped.
+const MAX_ENFORCING_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum interval between scans while waiting for the exit of a process that is not our child.
+const MAX_WAITING_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How and when the program exited.
+#[derive(Clone, Copy)]
+struct ProgramExit {
+    outcome: Outcome,
+    at: Instant,
+}
+
+/// A terminating signal that was sent to `seat run`.
+#[derive(Clone, Copy)]
+struct Cancellation {
+    signal: i32,
+    at: Instant,
+}
 
 pub(super) struct Job {
     program: Pid,
     wrapper: Pid,
-    /// The wrapper's process group, in which the program starts. It may have no id.
+    /// The wrapper's process group, in which the program normally starts. It may have no id.
     group: Option<Pid>,
-    relay: Relay,
+    /// The group that the program was started in instead; see [`platform::needs_own_group`].
+    own_group: Option<Pid>,
+    linger: Linger,
     /// The terminating signals that were not ignored when `seat run` started.
     terminating: Vec<i32>,
-    /// How and when the program exited.
-    exit: Option<(Outcome, Instant)>,
+    relay: Relay,
+    members: Members,
+    job_control: JobControl,
+    /// The latest instructions from the seats.
+    control: Control,
+
+    started_at: Instant,
+    /// The time of the last event that called for a scan. Scans become rarer as it recedes.
+    changed_at: Instant,
+    next_scan: Option<Instant>,
+
+    exit: Option<ProgramExit>,
+    has_announced_linger: bool,
     /// A terminating signal that came too late for the program, and so applies to `seat run` itself.
     late_signal: Option<i32>,
-    /// The last terminating signal, and its time.
-    cancelled: Option<(i32, Instant)>,
+    last_cancellation: Option<Cancellation>,
     /// The signal that the program has died of in effect, because it was paused and had to be killed instead.
     unhandled_signal: Option<i32>,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
+    stopping_since: Option<Instant>,
+    paused_since: Option<Instant>,
     /// The processes that we have sent SIGSTOP.
     paused: BTreeSet<i32>,
 }
@@ -46,107 +87,107 @@ pub(super) struct Job {
 impl Job {
     /// Starts the program with `spawn`, then moves this process out of the wrapper's process group. From there it keeps
     /// renewing the seats during Ctrl-Z, and can return them after the group has been killed.
-    pub(super) fn start(spawn: impl FnOnce() -> io::Result<Pid>, signals: Signals, wrapper: Pid) -> io::Result<Job> {
+    pub(super) fn start(
+        spawn: impl FnOnce() -> io::Result<Pid>,
+        signals: Signals,
+        wrapper: Pid,
+        linger: Linger,
+    ) -> io::Result<Job> {
         let group = processes::group_of(process::getpid());
         let terminating = not_ignored(&TERMINATING);
         if let Err(error) = platform::adopt_orphans() {
             say(&format!("warning: cannot adopt orphans: {error}; background processes may outlive the seat"));
         }
+        let mut members = members_before_start(wrapper, group);
+
         let program = spawn()?;
         let relay = Relay::start(signals, group);
         if let Err(error) = process::setpgid(None, None) {
             say(&format!("warning: cannot leave the job's process group: {error}"));
         }
+
+        let own_group = platform::needs_own_group().then_some(program);
+        members.program = Some(program.as_raw_pid());
+        members.orphan_group = own_group.map(|group| group.as_raw_pid()).or(members.orphan_group);
+        let now = Instant::now();
         Ok(Job {
             program,
             wrapper,
             group,
-            relay,
+            own_group,
+            linger,
             terminating,
+            relay,
+            members,
+            job_control: JobControl::default(),
+            control: Control::default(),
+            started_at: now,
+            changed_at: now,
+            next_scan: Some(now + MIN_SAMPLING_INTERVAL),
             exit: None,
+            has_announced_linger: false,
             late_signal: None,
-            cancelled: None,
+            last_cancellation: None,
             unhandled_signal: None,
             group_terminated: None,
+            stopping_since: None,
+            paused_since: None,
             paused: BTreeSet::new(),
         })
     }
 
     /// Forwards signals until every process of the job has exited.
     ///
-    /// The job is stopped when a seat is lost, when the wrapper dies, or when processes outlive the program by `linger`.
+    /// The job is stopped when a seat is lost, when the wrapper dies, or when processes outlive the program for too long.
     /// It gets SIGTERM first, and SIGKILL after `notice` or at [`Control::stop_by`], whichever comes first.
-    pub(super) async fn wait(&mut self, mut control: watch::Receiver<Control>, linger: Duration, notice: Duration) {
-        let mut stopping_since = None;
-        let mut paused_since = None;
+    pub(super) async fn wait(&mut self, mut control: watch::Receiver<Control>, notice: Duration) {
         loop {
-            let outcome = processes::reap(self.program, |pid, signal| self.relay.child_exited(pid, signal));
-            self.exit = self.exit.or(outcome.map(|outcome| (outcome, Instant::now())));
-            let Control { stop_by, is_paused } = *control.borrow_and_update();
-            let must_stop = stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper);
-            let must_poll = must_stop || self.exit.is_some() || is_paused;
-            let running = if must_poll { self.processes() } else { BTreeMap::new() };
-            // A scan can miss a process whose parent exits meanwhile, so confirm the result with a second one.
-            if self.exit.is_some() && running.is_empty() && self.processes().is_empty() {
-                return platform::signal_program_group(self.program, Signal::KILL);
-            }
-            let has_lingered = self.exit.is_some_and(|(_, at)| at.elapsed() >= linger);
-            if stopping_since.is_none() && (must_stop || has_lingered) {
-                if self.exit.is_some() {
-                    say(&leftover_warning(&running, has_lingered));
-                }
-                self.terminate(&running);
-                stopping_since = Some(Instant::now());
-            }
-            let is_due = stop_by.is_some_and(|stop_by| Instant::now() + POLL_INTERVAL >= stop_by);
-            paused_since = is_paused.then(|| paused_since.unwrap_or_else(Instant::now));
-            self.unhandled_signal = self.unhandled_signal.or_else(|| self.overdue_signal(paused_since?));
-            let is_stuck = (is_paused && must_stop) || self.unhandled_signal.is_some();
-            if is_due || is_stuck || stopping_since.is_some_and(|since| since.elapsed() >= notice) {
-                running.keys().for_each(|pid| processes::signal(*pid, Signal::KILL));
-                platform::signal_program_group(self.program, Signal::KILL);
-            } else if is_paused {
-                self.pause(&running);
-            } else {
-                self.resume();
+            self.reap();
+            let previous = std::mem::replace(&mut self.control, *control.borrow_and_update());
+            if self.control != previous || (self.must_stop() && self.stopping_since.is_none()) {
+                self.scan_soon();
             }
 
-            let is_idle = is_paused && running.values().all(|process| process.is_stopped);
-            let interval = if is_idle { PAUSED_POLL_INTERVAL } else { POLL_INTERVAL };
+            if self.next_scan.is_some_and(|at| at <= Instant::now()) {
+                let table = self.scan();
+                if self.has_ended() {
+                    return self.clean_up();
+                }
+                if let Some(table) = table {
+                    self.apply_job_control(&table);
+                }
+
+                let now = Instant::now();
+                self.steer(now, notice);
+                self.next_scan = self.plan_scan(now, notice);
+            }
+
+            let next_scan = self.next_scan;
             tokio::select! {
-                received = self.relay.next() => received.into_iter().for_each(|received| self.handle(&received)),
+                event = self.relay.next() => self.handle_event(event),
                 Ok(()) = control.changed() => {}
-                () = sleep(interval), if must_poll => {}
+                () = sleep_until(next_scan.unwrap_or_else(Instant::now).into()), if next_scan.is_some() => {}
             }
         }
-    }
-
-    /// Returns the terminating signal that has waited too long for the end of a pause. Schedulers send CONT and TERM
-    /// together, so a signal just before the pause counts too.
-    fn overdue_signal(&self, paused_since: Instant) -> Option<i32> {
-        let (signal, at) = self.cancelled?;
-        let is_recent = at + MAX_PAUSE_AFTER_SIGNAL >= paused_since;
-        (is_recent && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL).then_some(signal)
     }
 
     /// Waits for a terminating signal after the job has ended.
     pub(super) async fn wait_for_late_signal(&mut self) {
         while self.late_signal.is_none() {
-            if let Some(received) = self.relay.next().await {
-                self.handle(&received);
-            }
+            let event = self.relay.next().await;
+            self.handle_event(event);
         }
     }
 
     pub(super) fn handle_pending_signals(&mut self) {
         for received in self.relay.drain() {
-            self.handle(&received);
+            self.handle_signal(&received);
         }
     }
 
     /// Returns the program's exit code, unless somebody has asked the job to stop.
     pub(super) fn own_exit_code(&self) -> Option<u8> {
-        self.exit.filter(|_| self.cancelled.is_none()).map(|(outcome, _)| outcome.code())
+        self.exit.filter(|_| self.last_cancellation.is_none()).map(|exit| exit.outcome.code())
     }
 
     /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
@@ -154,76 +195,313 @@ impl Job {
         if self.late_signal == Some(SIGINT) {
             return Outcome::Interrupted;
         }
-        let own = self.unhandled_signal.map(Outcome::from_signal).or(self.exit.map(|(outcome, _)| outcome));
-        failure.or(own).unwrap_or(Outcome::Exited(FAILED))
+
+        // A launcher's success says nothing about the work that a signal has cut short.
+        let late_signal = self.late_signal.filter(|_| self.linger == Linger::Forever);
+        let by_signal = self.unhandled_signal.or(late_signal).map(Outcome::from_signal);
+        failure.or(by_signal).or(self.exit.map(|exit| exit.outcome)).unwrap_or(Outcome::Exited(FAILED))
     }
 
-    fn handle(&mut self, received: &Received) {
+    fn reap(&mut self) {
+        let mut has_reaped = false;
+        let outcome = processes::reap(self.program, |pid, signal| {
+            has_reaped = true;
+            self.relay.child_exited(pid, signal);
+        });
+        if let Some(outcome) = outcome {
+            self.exit.get_or_insert(ProgramExit { outcome, at: Instant::now() });
+            self.members.program = None;
+        }
+
+        // The last process of a job is always our child if we adopt orphans, so its exit needs no polling.
+        if has_reaped && self.exit.is_some() {
+            self.scan_soon();
+        }
+    }
+
+    fn scan_soon(&mut self) {
+        self.changed_at = Instant::now();
+        self.next_scan = Some(self.changed_at);
+    }
+
+    /// Updates the members. Returns all processes except the supervisor's helpers, if they can be listed.
+    fn scan(&mut self) -> Option<ProcessTable> {
+        let supervisor = process::getpid().as_raw_pid();
+        let witness = self.relay.witness_pid();
+        let mut table = processes::list();
+        if let Some(table) = &mut table {
+            table.retain(|pid, _| Some(*pid) != witness);
+            table.retain(|_, process| process.parent != supervisor || process.group != supervisor);
+        }
+
+        // If the table shows the effects of a signal to the group, the witness has got that signal by now.
+        self.relay.check_witness();
+        let phase = if self.stopping_since.is_some() {
+            Phase::Stopping
+        } else if self.paused_since.is_some() || self.was_interrupted() {
+            Phase::Interrupted
+        } else {
+            Phase::Running
+        };
+        self.members.update(table.as_ref(), phase);
+        table
+    }
+
+    /// Returns true if the job got a terminating signal recently, or since shortly before the program's exit.
+    fn was_interrupted(&self) -> bool {
+        let witnessed = self.terminating.iter().chain(&[SIGKILL]).filter_map(|signal| self.relay.witnessed_at(*signal));
+        let latest = witnessed.chain(self.last_cancellation.map(|cancellation| cancellation.at)).max();
+        let end = self.exit.map_or_else(Instant::now, |exit| exit.at);
+        latest.is_some_and(|at| at + MAX_NOTICE >= end)
+    }
+
+    fn has_ended(&mut self) -> bool {
+        if self.exit.is_none() || !self.members.running().is_empty() {
+            return false;
+        }
+
+        // A scan can miss a process whose parent exits meanwhile, so confirm the result with a second one.
+        self.scan();
+        self.members.running().is_empty()
+    }
+
+    fn clean_up(&self) {
+        // The group can only have processes left if they could not be listed.
+        self.signal_own_group(Signal::KILL);
+
+        let daemons = self.members.daemons();
+        if !daemons.is_empty() {
+            say(&format!("warning: daemons that the program started keep running without a seat ({})", names(daemons)));
+        }
+    }
+
+    fn apply_job_control(&mut self, table: &ProcessTable) {
+        let Some(group) = self.group else { return };
+        let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), &self.paused) else { return };
+        match remedy {
+            Remedy::HangUp => processes::signal_group(group, Signal::HUP),
+            Remedy::Continue => {}
+            // It has been continued once, to handle SIGTERM.
+            Remedy::Stop if self.stopping_since.is_some() => return,
+            Remedy::Stop => {
+                say("error: the program needs the terminal, but no shell can bring it to the foreground; stopping it");
+                self.terminate(Instant::now());
+            }
+        }
+        processes::signal_group(group, Signal::CONT);
+    }
+
+    /// Stops, kills, pauses or resumes the members.
+    fn steer(&mut self, now: Instant, notice: Duration) {
+        let must_stop = self.must_stop();
+        let has_lingered = self.linger_deadline().is_some_and(|at| at <= now);
+        if self.stopping_since.is_none() {
+            self.report_leftovers(now, must_stop, has_lingered);
+            if must_stop || has_lingered {
+                self.terminate(now);
+            }
+        }
+
+        let is_paused = self.control.is_paused;
+        self.paused_since = is_paused.then(|| self.paused_since.unwrap_or(now));
+        self.unhandled_signal = self.unhandled_signal.or_else(|| self.overdue_signal());
+        let cannot_react = (is_paused && must_stop) || self.unhandled_signal.is_some();
+        if cannot_react || self.kill_deadline(notice).is_some_and(|at| at <= now) {
+            self.kill();
+        } else if is_paused {
+            self.pause();
+        } else {
+            self.resume();
+        }
+    }
+
+    fn must_stop(&self) -> bool {
+        self.control.stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper)
+    }
+
+    /// Returns the time at which the processes that have outlived the program are stopped.
+    fn linger_deadline(&self) -> Option<Instant> {
+        let limit = match self.linger {
+            Linger::For(limit) => limit,
+            // Somebody has cancelled the job, and not just its launcher.
+            Linger::Forever if self.was_interrupted() => SETTLING_TIME,
+            Linger::Forever => return None,
+        };
+        self.exit?.at.checked_add(limit)
+    }
+
+    fn kill_deadline(&self, notice: Duration) -> Option<Instant> {
+        let before_loss = self.control.stop_by.map(|at| at.checked_sub(POLL_INTERVAL).unwrap_or(at));
+        let after_notice = self.stopping_since.map(|since| since + notice);
+        before_loss.into_iter().chain(after_notice).min()
+    }
+
+    /// Returns the terminating signal that has waited too long for the end of a pause. Schedulers send CONT and TERM
+    /// together, so a signal just before the pause counts too.
+    fn overdue_signal(&self) -> Option<i32> {
+        let paused_since = self.paused_since?;
+        let Cancellation { signal, at } = self.last_cancellation?;
+        let is_recent = at + MAX_PAUSE_AFTER_SIGNAL >= paused_since;
+        (is_recent && at.max(paused_since).elapsed() >= MAX_PAUSE_AFTER_SIGNAL).then_some(signal)
+    }
+
+    /// Says what happens to the processes that have outlived the program.
+    fn report_leftovers(&mut self, now: Instant, must_stop: bool, has_lingered: bool) {
+        let Some(exit) = self.exit else { return };
+        let names = names(&self.members.running());
+        if must_stop || has_lingered {
+            let is_cancelled = must_stop || self.was_interrupted();
+            let hint = if is_cancelled { "" } else { "; use --linger forever to hold the seat until they end" };
+            say(&format!("warning: stopping processes that outlived the program ({names}){hint}"));
+        } else if self.linger == Linger::Forever && !self.has_announced_linger && exit.at + SETTLING_TIME <= now {
+            self.has_announced_linger = true;
+            say(&format!("the program has exited; holding the seat until its other processes end ({names})"));
+        }
+    }
+
+    /// Returns the time of the next scan, or `None` if only an event can change anything.
+    fn plan_scan(&self, now: Instant, notice: Duration) -> Option<Instant> {
+        let since_change = now.saturating_duration_since(self.changed_at);
+        let interval = if self.stopping_since.is_some() || self.paused_since.is_some() {
+            Some((since_change / 2).clamp(POLL_INTERVAL, MAX_ENFORCING_INTERVAL))
+        } else if self.job_control.waits_for_shell() {
+            Some((since_change / 2).clamp(MIN_SAMPLING_INTERVAL, MAX_WAITING_INTERVAL))
+        } else if self.exit.is_none() {
+            Some((self.started_at.elapsed() / 2).clamp(MIN_SAMPLING_INTERVAL, MAX_SAMPLING_INTERVAL))
+        } else if since_change < SETTLING_TIME || !platform::adopts_orphans() {
+            Some((since_change / 2).clamp(POLL_INTERVAL, MAX_WAITING_INTERVAL))
+        } else {
+            None
+        };
+
+        let times = [interval.map(|interval| now + interval), self.linger_deadline(), self.kill_deadline(notice)];
+        times.into_iter().flatten().filter(|at| *at > now).min()
+    }
+
+    fn handle_event(&mut self, event: Event) {
+        match event {
+            Event::Signal(received) => self.handle_signal(&received),
+            Event::Children { job_control_signals } => {
+                for signal in job_control_signals {
+                    self.job_control.observe(signal);
+                    self.scan_soon();
+                }
+            }
+        }
+    }
+
+    fn handle_signal(&mut self, received: &Received) {
         let Received { signal, reached_group } = *received;
-        if self.terminating.contains(&signal) {
-            self.cancelled = Some((signal, Instant::now()));
+        let is_terminating = self.terminating.contains(&signal);
+        if is_terminating {
+            // The signal that is about to be forwarded may turn the program's children into orphans.
+            if reached_group.is_none() && self.exit.is_none() {
+                self.scan();
+            }
+            self.last_cancellation = Some(Cancellation { signal, at: Instant::now() });
         }
         if signal == SIGTERM {
             self.group_terminated = reached_group.or(self.group_terminated);
         }
-        if let Some((_, exited)) = self.exit {
-            let is_late = reached_group.is_none_or(|at| at > exited);
-            if is_late && self.terminating.contains(&signal) && self.late_signal != Some(SIGINT) {
+
+        if let Some(exit) = self.exit {
+            let is_late = reached_group.is_none_or(|at| at > exit.at);
+            if is_late && is_terminating && self.late_signal != Some(SIGINT) {
                 self.late_signal = Some(signal);
             }
             return;
         }
+
         let Some(signal) = Signal::from_named_raw(signal) else { return };
         if reached_group.is_none() {
             processes::signal(self.program.as_raw_pid(), signal);
-        } else if processes::group_of(self.program) == Some(self.program) {
-            // The program has started its own group, as `timeout` does. Run directly from a shell, it would have been
-            // the leader of the group that got the signal.
+        } else if self.own_group.or_else(|| processes::group_of(self.program)) == Some(self.program) {
+            // The program has its own group, as `timeout` does. Run directly from a shell, it would have been the leader
+            // of the group that got the signal.
             processes::signal_group(self.program, signal);
         }
     }
 
-    /// Returns the job's live processes. The witness and the supervisor's other helpers are not among them.
-    fn processes(&self) -> BTreeMap<i32, Process> {
-        let mut all = processes::descendants(&self.relay.witness_pid().into_iter().collect());
-        let supervisor = process::getpid().as_raw_pid();
-        all.retain(|_, process| process.group != supervisor);
-        if self.exit.is_none() {
-            // The scan skips the program if it has started its own session, or if there is no `/proc`.
-            all.entry(self.program.as_raw_pid()).or_default();
-        }
-        all
-    }
-
     /// Sends SIGTERM, except to processes that have just received one: many programs abort their cleanup at the second.
-    fn terminate(&mut self, running: &BTreeMap<i32, Process>) {
-        let spare_group = self.group_terminated.is_some_and(|at| at.elapsed() < MAX_NOTICE);
-        for (pid, process) in running {
-            if !(spare_group && process.group == Pid::as_raw(self.group)) {
-                processes::signal(*pid, Signal::TERM);
+    fn terminate(&mut self, now: Instant) {
+        self.stopping_since = Some(now);
+        self.changed_at = now;
+
+        let is_group_terminated = self.group_terminated.is_some_and(|at| at.elapsed() < MAX_NOTICE);
+        let spared_group = self.own_group.or(self.group.filter(|_| is_group_terminated));
+        // Signals are forwarded to the program's own group only while the program lives.
+        if !is_group_terminated || self.late_signal.is_some() {
+            self.signal_own_group(Signal::TERM);
+        }
+        for (pid, process) in self.members.running() {
+            if spared_group.is_none_or(|group| group.as_raw_pid() != process.group) {
+                processes::signal(pid, Signal::TERM);
+            }
+            // After Ctrl-Z, it could not handle the signal. A paused job must not run without its seat.
+            if process.is_stopped && !self.control.is_paused {
+                processes::signal(pid, Signal::CONT);
             }
         }
-        platform::signal_program_group(self.program, Signal::TERM);
+    }
+
+    fn kill(&self) {
+        for pid in self.members.running().into_keys() {
+            processes::signal(pid, Signal::KILL);
+        }
+        self.signal_own_group(Signal::KILL);
     }
 
     /// Processes that somebody else has stopped are left alone, so that [`Job::resume`] does not undo a Ctrl-Z.
-    fn pause(&mut self, running: &BTreeMap<i32, Process>) {
-        for (pid, _) in running.iter().filter(|(_, process)| !process.is_stopped) {
-            processes::signal(*pid, Signal::STOP);
-            self.paused.insert(*pid);
+    fn pause(&mut self) {
+        for (pid, process) in self.members.running() {
+            if !process.is_stopped {
+                processes::signal(pid, Signal::STOP);
+                self.paused.insert(pid);
+            }
         }
+        self.signal_own_group(Signal::STOP);
     }
 
     fn resume(&mut self) {
+        if self.paused.is_empty() {
+            return;
+        }
+
         for pid in std::mem::take(&mut self.paused) {
             processes::signal(pid, Signal::CONT);
+        }
+        self.signal_own_group(Signal::CONT);
+    }
+
+    fn signal_own_group(&self, signal: Signal) {
+        if let Some(group) = self.own_group {
+            processes::signal_group(group, signal);
         }
     }
 }
 
-fn leftover_warning(running: &BTreeMap<i32, Process>, has_lingered: bool) -> String {
-    let names: BTreeSet<&str> = running.values().map(|process| process.name.as_str()).collect();
-    let names = Vec::from_iter(names).join(", ");
-    let hint = if has_lingered { "; use --linger to give them more time" } else { "" };
-    format!("warning: stopping processes that outlived the program ({names}){hint}")
+/// Prepares to find the processes of a job that is about to start in the wrapper's `group`.
+fn members_before_start(wrapper: Pid, group: Option<Pid>) -> Members {
+    let supervisor = process::getpid();
+    // QEMU makes up the entry in `/proc` that a process reads about itself.
+    let session = Pid::as_raw(processes::session_of(wrapper).or_else(|| processes::session_of(supervisor)));
+
+    // A shell has created the group for this command line, so the orphans that appear in it are the job's. A group that
+    // a script leads can also have the orphans of its other commands.
+    let needs_wrappers_group = !platform::adopts_orphans() && !platform::needs_own_group();
+    if needs_wrappers_group
+        && group == Some(wrapper)
+        && let Some(outsiders) = processes::list()
+    {
+        let mut members = Members::new(supervisor.as_raw_pid(), session, outsiders);
+        members.orphan_group = Some(wrapper.as_raw_pid());
+        return members;
+    }
+    Members::new(supervisor.as_raw_pid(), session, ProcessTable::new())
+}
+
+/// Returns the distinct names of the processes, for a message.
+fn names(processes: &ProcessTable) -> String {
+    let names: BTreeSet<&str> = processes.values().map(|process| process.name.as_str()).collect();
+    Vec::from_iter(names).join(", ")
 }

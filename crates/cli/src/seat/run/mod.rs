@@ -12,6 +12,8 @@
 
 mod input;
 mod job;
+mod job_control;
+mod members;
 mod messages;
 mod nested;
 mod platform;
@@ -52,6 +54,7 @@ Examples:
   quartermaster seat run sim --wait 2h -- ./solve input
   quartermaster seat run base hpc=28 --wait 2h --requeue-on 3 -- ./optimize design
   quartermaster seat run sim --wait 2h --workers 4 --grace 1h -- make test
+  quartermaster seat run sim --wait 2h --linger forever -- ./start-in-background.sh
   quartermaster seat run sim --issuer vendor.pem.pub --released 2027-03-01 -- ./solve input
 
 Exit codes: the program's own, or 128 plus the number of the signal that killed it. Otherwise:
@@ -87,9 +90,10 @@ pub(crate) struct Run {
     /// What to do when a seat is lost [default: stop, but for a bound type only if an operator releases the seat]
     #[arg(long, value_enum, conflicts_with = "issuer")]
     on_loss: Option<OnLoss>,
-    /// How long child processes may keep running after the program exits, before they get SIGTERM
-    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "5s")]
-    linger: Duration,
+    /// How long child processes may keep running after the program exits, before they get SIGTERM; `forever` holds the
+    /// seat until the last one ends
+    #[arg(long, value_name = "TIME", value_parser = Linger::parse, default_value = "5s")]
+    linger: Linger,
     /// Exit codes with which the program says that it got no license; the job then returns to its place in the queue
     #[arg(long, value_name = "CODE", value_delimiter = ',', requires = "wait", value_parser = clap::value_parser!(u8).range(1..))]
     requeue_on: Vec<u8>,
@@ -101,6 +105,22 @@ pub(crate) struct Run {
     /// The program and its arguments, which are not interpreted by a shell
     #[arg(last = true, required = true, value_name = "PROGRAM")]
     program: Vec<OsString>,
+}
+
+/// How long the other processes of a job may outlive its program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Linger {
+    For(Duration),
+    Forever,
+}
+
+impl Linger {
+    fn parse(text: &str) -> Result<Linger, String> {
+        if text == "forever" {
+            return Ok(Linger::Forever);
+        }
+        warnings::parse_duration(text).map(Linger::For).map_err(|error| format!("{error}; `forever` is also valid"))
+    }
 }
 
 /// The way a process ended, or is about to end.
@@ -248,7 +268,7 @@ impl Run {
             taken.map_err(|error| nested::explain(error, &context.client, &requests))?;
 
             let input = self.mark_input();
-            let job = match Job::start(|| self.spawn(context, &seats.promised()), signals, wrapper) {
+            let job = match Job::start(|| self.spawn(context, &seats.promised()), signals, wrapper, self.linger) {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;
@@ -303,7 +323,7 @@ impl Run {
     async fn run_job(&self, mut job: Job, seats: &mut JobSeats, input: Option<Input>) -> ControlFlow<Outcome, Signals> {
         let notice = seats.promised().iter().map(|term| term.length / 2).fold(MAX_NOTICE, Duration::min);
         let control = watch::Sender::new(Control::default());
-        seats.hold(&control, job.wait(control.subscribe(), self.linger, notice)).await;
+        seats.hold(&control, job.wait(control.subscribe(), notice)).await;
 
         // Listen before looking at the pending signals, so that none falls in between.
         if let Some(input) = input

@@ -1,11 +1,13 @@
-//! The parts of `seat run` that depend on the operating system. Only Linux lets it track a job's orphans; other systems,
-//! and emulators such as QEMU, fall back to a process group.
+//! The parts of `seat run` that depend on the operating system. Only Linux lets it adopt a job's orphans; other systems,
+//! and emulators such as QEMU, fall back to a process group and to polling.
 
 use std::fs::File;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{self, Pid, Signal};
@@ -20,6 +22,10 @@ pub(super) fn adopt_orphans() -> io::Result<()> {
     become_subreaper()?;
     ADOPTS_ORPHANS.store(true, Ordering::Relaxed);
     Ok(())
+}
+
+pub(super) fn adopts_orphans() -> bool {
+    ADOPTS_ORPHANS.load(Ordering::Relaxed)
 }
 
 #[cfg(target_os = "linux")]
@@ -47,20 +53,50 @@ pub(super) fn notify_when_orphaned(parent: Pid) -> io::Result<()> {
     std::thread::Builder::new().spawn(watch).map(drop)
 }
 
-/// Starts the program. Orphans that are not adopted can only be found through a process group, so in that case it
-/// gets its own, unless it may need to read from a terminal.
+/// Returns true if the program gets its own process group, through which orphans that are not adopted can be found. It
+/// could not read from a terminal there.
+pub(super) fn needs_own_group() -> bool {
+    // The terminal can go away at any time, and all callers must get the same result.
+    static HAS_TERMINAL: LazyLock<bool> = LazyLock::new(|| File::open("/dev/tty").is_ok());
+    !adopts_orphans() && !*HAS_TERMINAL
+}
+
 pub(super) fn spawn_program(command: &mut Command) -> io::Result<Pid> {
-    if !ADOPTS_ORPHANS.load(Ordering::Relaxed) && File::open("/dev/tty").is_err() {
+    if needs_own_group() {
         command.process_group(0);
     }
     command.spawn().map(|child| Pid::from_child(&child))
 }
 
-/// Signals the group that [`spawn_program`] has created, if any.
-pub(super) fn signal_program_group(program: Pid, signal: Signal) {
-    if !ADOPTS_ORPHANS.load(Ordering::Relaxed) {
-        processes::signal_group(program, signal);
+/// Starts to record reads and writes of the pipe on standard input, without taking anything from it. The result becomes
+/// readable at the first one. Only Linux can do that, and only for the pipe's owner.
+#[cfg(target_os = "linux")]
+pub(super) fn watch_input_pipe() -> Option<OwnedFd> {
+    use std::io::{Read as _, Write as _};
+    use std::os::fd::AsRawFd as _;
+
+    use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+
+    let watch = |descriptor: i32| {
+        let events = inotify::init(CreateFlags::CLOEXEC).ok()?;
+        let flags = WatchFlags::ACCESS | WatchFlags::MODIFY;
+        inotify::add_watch(&events, format!("/proc/self/fd/{descriptor}"), flags).ok()?;
+        Some(events)
+    };
+
+    // A sandbox may accept the watch and never report anything, so try it on a pipe of our own.
+    let (mut reader, mut writer) = io::pipe().ok()?;
+    let trial = watch(reader.as_raw_fd())?;
+    writer.write_all(b"x").and_then(|()| reader.read_exact(&mut [0])).ok()?;
+    if rustix::io::ioctl_fionread(&trial).ok()? == 0 {
+        return None;
     }
+    watch(io::stdin().as_raw_fd())
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(super) fn watch_input_pipe() -> Option<OwnedFd> {
+    None
 }
 
 /// Keeps SIGQUIT from making a helper process overwrite the program's core file.

@@ -1,92 +1,140 @@
-//! Finds, signals and reaps the descendants of this process.
+//! Lists, signals and reaps processes. [`members`](super::members) decides which of them belong to a job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{self, Pid, Signal, WaitOptions};
+use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 
 use super::Outcome;
 
-/// The interval at which processes are checked while they are being stopped.
+/// The shortest interval between two looks at the processes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The columns that `ps` prints for [`Process::from_ps`]. They have the same names on macOS and Linux.
+const PS_COLUMNS: [&str; 7] = ["pid=", "ppid=", "pgid=", "sess=", "state=", "lstart=", "ucomm="];
 
-/// The fields of `/proc/PID/stat` that we need.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// Live processes by id.
+pub(super) type ProcessTable = BTreeMap<i32, Process>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Process {
     pub(super) name: String,
     pub(super) is_stopped: bool,
-    parent: i32,
+    pub(super) parent: i32,
     pub(super) group: i32,
-    session: i32,
+    pub(super) session: i32,
+    /// The start time, in any format. It tells apart two processes that have had the same id.
+    pub(super) started: String,
 }
 
 impl Process {
-    /// Returns `None` for a zombie. The name is in parentheses, and may contain any byte.
-    fn parse(stat: &[u8]) -> Option<Process> {
+    fn read(pid: i32) -> Option<Process> {
+        Process::from_stat(&fs::read(format!("/proc/{pid}/stat")).ok()?)
+    }
+
+    /// Parses `/proc/PID/stat`. Returns `None` for a zombie. The name is in parentheses, and may contain any byte.
+    fn from_stat(stat: &[u8]) -> Option<Process> {
         let stat = String::from_utf8_lossy(stat);
         let (name, fields) = stat.split_once('(')?.1.rsplit_once(')')?;
         let mut fields = fields.split_ascii_whitespace();
         let state = fields.next().filter(|state| *state != "Z")?;
-        let mut number = || fields.next()?.parse().ok();
         Some(Process {
             name: name.to_owned(),
             is_stopped: state == "T",
-            parent: number()?,
-            group: number()?,
-            session: number()?,
+            parent: fields.next()?.parse().ok()?,
+            group: fields.next()?.parse().ok()?,
+            session: fields.next()?.parse().ok()?,
+            started: fields.nth(15)?.to_owned(),
         })
     }
 
-    fn read(pid: i32) -> Option<Process> {
-        Process::parse(&fs::read(format!("/proc/{pid}/stat")).ok()?)
+    /// Parses a line of `ps` into an id and its process. Returns `None` for a zombie.
+    fn from_ps(line: &str) -> Option<(i32, Process)> {
+        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+        let ([pid, parent, group, session, state, started @ ..], name) = fields.split_at_checked(10)? else {
+            return None;
+        };
+        if state.starts_with('Z') {
+            return None;
+        }
+
+        // The `ps` of macOS prints 0 for every session.
+        let pid = pid.parse().ok()?;
+        let session = if cfg!(target_os = "linux") {
+            session.parse().ok()?
+        } else {
+            Pid::as_raw(session_of(Pid::from_raw(pid)?))
+        };
+        let process = Process {
+            name: name.join(" "),
+            is_stopped: state.starts_with('T'),
+            parent: parent.parse().ok()?,
+            group: group.parse().ok()?,
+            session,
+            started: started.join(" "),
+        };
+        Some((pid, process))
     }
+}
+
+/// Returns all processes, or `None` if they cannot be listed.
+pub(super) fn list() -> Option<ProcessTable> {
+    if !has_proc() {
+        return list_with_ps();
+    }
+
+    let entries = fs::read_dir("/proc").ok()?.flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    Some(pids.filter_map(|pid| Some((pid, Process::read(pid)?))).collect())
+}
+
+fn has_proc() -> bool {
+    Path::new("/proc/self/stat").exists()
+}
+
+fn list_with_ps() -> Option<ProcessTable> {
+    let mut command = Command::new("ps");
+    command.arg("-A").args(PS_COLUMNS.iter().flat_map(|column| ["-o", *column]));
+    // The start time must always have the same five words, and no width may cut off the name.
+    command.env("LC_ALL", "C").env("TZ", "UTC").env_remove("COLUMNS");
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
+    let ps_pid = Pid::from_child(&child).as_raw_pid();
+    let output = child.wait_with_output().ok().filter(|output| output.status.success())?;
+
+    let mut table: ProcessTable =
+        String::from_utf8_lossy(&output.stdout).lines().filter_map(Process::from_ps).collect();
+    table.remove(&ps_pid);
+    Some(table)
+}
+
+/// Returns the processes in `roots`, and all of their descendants.
+pub(super) fn subtrees(table: &ProcessTable, roots: &[i32]) -> ProcessTable {
+    let mut found = ProcessTable::new();
+    let mut generation: BTreeSet<i32> = roots.iter().copied().collect();
+    while !generation.is_empty() {
+        found.extend(generation.iter().filter_map(|pid| Some((*pid, table.get(pid)?.clone()))));
+        let children = table.iter().filter(|(_, process)| generation.contains(&process.parent));
+        generation = children.map(|(pid, _)| *pid).filter(|pid| !found.contains_key(pid)).collect();
+    }
+    found
+}
+
+fn find(pid: Pid) -> Option<Process> {
+    if has_proc() { Process::read(pid.as_raw_pid()) } else { list_with_ps()?.remove(&pid.as_raw_pid()) }
 }
 
 /// Returns the process group of `pid`, or `None` if its id is 0. That happens if the group was created outside this PID
 /// namespace, or if init has never created one.
 pub(super) fn group_of(pid: Pid) -> Option<Pid> {
     // rustix assumes that the id is never 0, which holds only on other systems.
-    if cfg!(target_os = "linux") {
-        Pid::from_raw(Process::read(pid.as_raw_pid())?.group)
-    } else {
-        process::getpgid(Some(pid)).ok()
-    }
+    if cfg!(target_os = "linux") { Pid::from_raw(find(pid)?.group) } else { process::getpgid(Some(pid)).ok() }
 }
 
 /// Returns the session of `pid`. As with [`group_of`], it may have no id.
 pub(super) fn session_of(pid: Pid) -> Option<Pid> {
-    if cfg!(target_os = "linux") {
-        Pid::from_raw(Process::read(pid.as_raw_pid())?.session)
-    } else {
-        process::getsid(Some(pid)).ok()
-    }
-}
-
-/// Returns the live descendants of this process by id, without the subtrees of `except`. In a subreaper, that includes
-/// orphans. Daemons, which start their own session, and processes that this user may not signal are left out.
-pub(super) fn descendants(except: &BTreeSet<i32>) -> BTreeMap<i32, Process> {
-    let mut children: BTreeMap<i32, Vec<(i32, Process)>> = BTreeMap::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
-        if let Some(process) = Process::read(pid).filter(|_| !except.contains(&pid)) {
-            children.entry(process.parent).or_default().push((pid, process));
-        }
-    }
-    let own_pid = process::getpid().as_raw_pid();
-    let own_session = Process::read(own_pid).map(|process| process.session);
-    let mut found = BTreeMap::new();
-    let mut parents = vec![own_pid];
-    while let Some(parent) = parents.pop() {
-        for (pid, process) in children.remove(&parent).unwrap_or_default() {
-            let may_signal = Pid::from_raw(pid).is_some_and(|pid| process::test_kill_process(pid).is_ok());
-            if may_signal && Some(process.session) == own_session {
-                found.insert(pid, process);
-            }
-            parents.push(pid);
-        }
-    }
-    found
+    if cfg!(target_os = "linux") { Pid::from_raw(find(pid)?.session) } else { process::getsid(Some(pid)).ok() }
 }
 
 /// Reaps all children that have exited. Returns the outcome of `child` if it is one of them.
@@ -102,12 +150,16 @@ pub(super) fn reap(child: Pid, mut observe: impl FnMut(Pid, Option<i32>)) -> Opt
     }
 }
 
-/// Kills all descendants, and waits until they are gone.
-pub(super) fn kill_descendants(except: &BTreeSet<i32>) {
-    while let Some(running) = Some(descendants(except)).filter(|running| !running.is_empty()) {
-        running.keys().for_each(|pid| signal(*pid, Signal::KILL));
-        std::thread::sleep(POLL_INTERVAL);
-    }
+/// Returns the signals that have stopped or continued children since the last call.
+pub(super) fn job_control_signals() -> Vec<i32> {
+    let options = WaitIdOptions::STOPPED | WaitIdOptions::CONTINUED | WaitIdOptions::NOHANG;
+    let changes = std::iter::from_fn(|| process::waitid(WaitId::All, options).ok().flatten());
+    changes.map(|status| status.stopping_signal().unwrap_or(Signal::CONT.as_raw())).collect()
+}
+
+/// Returns true if the process exists, and this user may signal it.
+pub(super) fn may_signal(pid: i32) -> bool {
+    Pid::from_raw(pid).is_some_and(|pid| process::test_kill_process(pid).is_ok())
 }
 
 pub(super) fn signal(pid: i32, signal: Signal) {
@@ -117,11 +169,14 @@ pub(super) fn signal(pid: i32, signal: Signal) {
 }
 
 pub(super) fn signal_group(group: Pid, signal: Signal) {
-    if group_of(process::getpid()) == Some(group) {
-        // In a container the group can be 1, and `kill(-1)` would signal every process.
+    // In a container the group can be 1, and `kill(-1)` would signal every process.
+    if !group.is_init() {
+        ignore_error(process::kill_process_group(group, signal));
+    } else if group_of(process::getpid()) == Some(group) {
         ignore_error(process::kill_current_process_group(signal));
     } else {
-        ignore_error(process::kill_process_group(group, signal));
+        let members = list().into_iter().flatten().filter(|(_, process)| process.group == 1);
+        members.for_each(|(pid, _)| self::signal(pid, signal));
     }
 }
 
@@ -132,11 +187,23 @@ pub(super) fn ignore_error<T>(_: rustix::io::Result<T>) {}
 mod tests {
     use super::*;
 
+    fn stopped(name: &str, started: &str) -> Process {
+        Process { name: name.into(), is_stopped: true, parent: 7, group: 8, session: 9, started: started.into() }
+    }
+
     #[test]
     fn stat_is_parsed_whatever_the_process_name_contains() {
-        let name = "a) Z 1 \u{fffd}".to_owned();
-        let expected = Process { name, is_stopped: true, parent: 7, group: 8, session: 9 };
-        assert_eq!(Process::parse(b"41 (a) Z 1 \xff) T 7 8 9 0 -1"), Some(expected));
-        assert_eq!(Process::parse(b"41 (sleep) Z 7 8 9 0 -1"), None);
+        let stat = b"41 (a) Z 1 \xff) T 7 8 9 0 -1 4194304 80 0 0 0 0 0 0 0 20 0 1 0 5150 2990080";
+        assert_eq!(Process::from_stat(stat), Some(stopped("a) Z 1 \u{fffd}", "5150")));
+        assert_eq!(Process::from_stat(b"41 (sleep) Z 7 8 9 0 -1"), None);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_line_of_ps_is_parsed_with_spaces_in_the_name() {
+        let line = "   41     7     8     9 T+   Mon Mar  1 09:30:00 2027 My Solver   ";
+        assert_eq!(Process::from_ps(line), Some((41, stopped("My Solver", "Mon Mar 1 09:30:00 2027"))));
+        assert_eq!(Process::from_ps(&line.replace("T+", "Z+")), None);
+        assert_eq!(Process::from_ps("41 7"), None);
     }
 }

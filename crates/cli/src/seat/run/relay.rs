@@ -37,6 +37,14 @@ pub(super) struct Received {
     pub(super) reached_group: Option<Instant>,
 }
 
+pub(super) enum Event {
+    Signal(Received),
+    /// Children have exited, or have been stopped or continued by these signals.
+    Children {
+        job_control_signals: Vec<i32>,
+    },
+}
+
 pub(super) struct Relay {
     signals: Signals,
     /// The wrapper's process group. It may have no id.
@@ -63,8 +71,13 @@ impl Relay {
         self.witness.as_ref().map(|witness| Pid::from_child(&witness.child).as_raw_pid())
     }
 
-    /// Waits for the next signal. Returns `None` for SIGCHLD. This function is cancel safe.
-    pub(super) async fn next(&mut self) -> Option<Received> {
+    /// Returns the time at which `signal` was seen to reach the group, until [`Relay::next`] has returned that signal.
+    pub(super) fn witnessed_at(&self, signal: i32) -> Option<Instant> {
+        self.witnessed.get(&signal).copied()
+    }
+
+    /// Waits for the next signal. This function is cancel safe.
+    pub(super) async fn next(&mut self) -> Event {
         loop {
             let oldest = self.pending.front().copied();
             let due = oldest.map_or_else(Instant::now, |(_, arrived)| arrived + MERGE_WINDOW);
@@ -72,8 +85,10 @@ impl Relay {
                 biased;
                 signal = self.signals.next() => {
                     if signal == SIGCHLD {
+                        // The check continues a stopped witness, which erases the signal that has stopped it.
+                        let job_control_signals = processes::job_control_signals();
                         self.check_witness();
-                        return None;
+                        return Event::Children { job_control_signals };
                     }
                     if self.pending.iter().all(|(pending, _)| *pending != signal) {
                         self.pending.push_back((signal, Instant::now()));
@@ -81,7 +96,9 @@ impl Relay {
                 }
                 () = sleep_until(due.into()), if oldest.is_some() => {
                     self.check_witness();
-                    return self.pop_pending();
+                    if let Some(received) = self.pop_pending() {
+                        return Event::Signal(received);
+                    }
                 }
             }
         }
@@ -113,7 +130,8 @@ impl Relay {
         }
     }
 
-    fn check_witness(&mut self) {
+    /// Replaces the witness if a signal has killed it.
+    pub(super) fn check_witness(&mut self) {
         if let Some(mut dead) = self.witness.take_if(|witness| !witness.is_alive()) {
             self.replace_witness(dead.child.wait().ok().and_then(|status| status.signal()));
         }

@@ -1,7 +1,6 @@
 //! The wrapper is the process that the user started. It forwards signals to the supervisor and exits with the
 //! supervisor's exit status.
 
-use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
@@ -10,6 +9,8 @@ use signal_hook::consts::{SIGCHLD, SIGINT, SIGTSTP, SIGWINCH};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
+use super::members::{Members, Phase};
+use super::processes::POLL_INTERVAL;
 use super::relay::FORWARDED;
 use super::{FAILED, Outcome, WRAPPER_VARIABLE, cannot_supervise, platform, processes};
 use crate::Failure;
@@ -22,10 +23,7 @@ const SI_KERNEL: i32 = 0x80;
 pub(super) fn run() -> Result<Outcome, Failure> {
     let mut signals = SignalsInfo::<WithRawSiginfo>::new(not_ignored(&FORWARDED)).map_err(cannot_handle)?;
     signals.add_signal(SIGCHLD).map_err(cannot_handle)?;
-    // If this fails, it also fails in the supervisor, which prints the warning.
-    drop(platform::adopt_orphans());
-    // After a shell's `exec`, its children are ours, such as the `tee` that writes a log. They are not part of the job.
-    let inherited: BTreeSet<i32> = processes::descendants(&BTreeSet::new()).into_keys().collect();
+    let mut orphans = adopt_orphans();
     let mut command = Command::new(platform::own_program().map_err(cannot_supervise)?);
     // Under another name, the supervisor survives `pkill -9 quartermaster` and can stop the job.
     command.arg0("seat-supervisor").args(std::env::args_os().skip(1));
@@ -48,7 +46,9 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     while let Some(info) = signals.forever().next() {
         got_sigint |= info.si_signo == SIGINT;
         if let Some(outcome) = processes::reap(supervisor, |_, _| {}) {
-            processes::kill_descendants(&inherited);
+            if let Some(orphans) = &mut orphans {
+                kill(orphans);
+            }
             got_sigint |= signals.pending().any(|info| info.si_signo == SIGINT);
             // A SIGINT that only the program received is reported like any other signal.
             return Ok(if got_sigint { outcome } else { Outcome::Exited(outcome.code()) });
@@ -66,4 +66,28 @@ pub(super) fn run() -> Result<Outcome, Failure> {
         }
     }
     Ok(Outcome::Exited(FAILED))
+}
+
+/// Prepares to inherit the job if the supervisor is killed. If that is impossible, the supervisor prints the warning.
+fn adopt_orphans() -> Option<Members> {
+    platform::adopt_orphans().ok()?;
+
+    // After a shell's `exec`, its children are ours, such as the `tee` that writes a log. They are not part of the job.
+    let wrapper = process::getpid().as_raw_pid();
+    let inherited = processes::subtrees(&processes::list()?, &[wrapper]);
+    Some(Members::new(wrapper, inherited.get(&wrapper)?.session, inherited))
+}
+
+/// Kills what the supervisor has left of the job, and waits until it is gone.
+fn kill(members: &mut Members) {
+    members.update(processes::list().as_ref(), Phase::Running);
+    while !members.running().is_empty() {
+        for pid in members.running().into_keys() {
+            processes::signal(pid, Signal::KILL);
+        }
+        std::thread::sleep(POLL_INTERVAL);
+
+        let Some(table) = processes::list() else { return };
+        members.update(Some(&table), Phase::Stopping);
+    }
 }
