@@ -74,6 +74,9 @@ fn a_requeued_job_gets_the_same_input_or_is_not_requeued() {
         ("{ read skipped; job; } <deck", "two\nend\ntwo\nend\n"),
         ("true | { cat; job; }", "end\nend\n"),
         ("cat deck | job", "one\ntwo\nend\n"),
+        // The pipe stays open. Nothing passes through it, or something does after the program has started.
+        ("mkfifo idle; job /dev/null <>idle", "end\nend\n"),
+        ("mkfifo late; job 'deck >late; head -n 2' <>late", "one\ntwo\nend\n"),
         ("job <(cat deck)", "one\ntwo\nend\n"),
         ("job '<&7' 7< <(cat deck)", "one\ntwo\nend\n"),
         ("job '<&7' 7<deck", "one\ntwo\nend\n"),

@@ -4,18 +4,22 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{IsTerminal as _, stdin};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileTypeExt as _;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fs::{Mode, OFlags, SeekFrom, open, seek, tell};
+use rustix::fs::{FileType, Mode, OFlags, SeekFrom, fstat, open, seek, tell};
 use rustix::io::{Errno, ioctl_fionread};
+
+use super::platform;
 
 const PIPE: &str = "its standard input is a pipe, which cannot be read twice; redirect it from a file or /dev/null";
 
 /// The state of a program's input before it starts.
 pub(super) struct Input {
     standard: Position,
+    /// Records the traffic on standard input, if that is an open pipe and can be watched.
+    traffic: Option<OwnedFd>,
     /// An argument that names a pipe, as `<(command)` does.
     piped_argument: Option<String>,
     others: BTreeMap<u32, Position>,
@@ -46,16 +50,28 @@ impl Input {
         };
         let mut paths = arguments.iter().filter_map(|argument| argument.to_str()?.rsplit('=').next());
         let piped_argument = paths.find(|path| is_pipe(path)).map(str::to_owned);
-        Input { standard: Position::of_standard_input(), piped_argument, others: other_positions() }
+
+        // A socket cannot be watched, because `recv` leaves no trace.
+        let standard = Position::of_standard_input();
+        let is_fifo = fstat(stdin()).is_ok_and(|file| FileType::from_raw_mode(file.st_mode) == FileType::Fifo);
+        let is_empty_pipe = is_fifo && standard == Position::OpenPipe { bytes: 0 };
+        let traffic = if is_empty_pipe { platform::watch_input_pipe() } else { None };
+        Input { standard, traffic, piped_argument, others: other_positions() }
     }
 
-    /// Fails with the reason if the input can never be restored.
+    /// Fails with the reason if it is already clear that the input cannot be restored.
     pub(super) fn check(&self) -> Result<(), String> {
         match (&self.standard, &self.piped_argument) {
-            (Position::OpenPipe { .. }, _) => Err(PIPE.to_owned()),
+            (Position::OpenPipe { .. }, _) if !self.is_unused_pipe() => Err(PIPE.to_owned()),
             (_, Some(path)) => Err(format!("its argument {path} is a pipe, which cannot be read twice; use a file")),
             (_, None) => Ok(()),
         }
+    }
+
+    /// Returns true if standard input is a pipe that is known to have carried no byte since the mark.
+    fn is_unused_pipe(&self) -> bool {
+        let Some(traffic) = &self.traffic else { return false };
+        ioctl_fionread(stdin()) == Ok(0) && ioctl_fionread(traffic) == Ok(0)
     }
 
     /// Restores the input, or fails with the reason why some of it may be lost.
