@@ -1,7 +1,7 @@
 //! Tries likely mistakes on every command: signed numbers, missing units and verbs that do not exist.
 
 use clap::error::{ContextKind, ContextValue};
-use clap::{Arg, Command, CommandFactory as _};
+use clap::{Arg, ArgAction, Command, CommandFactory as _};
 use quartermaster_cli::{tips, warnings};
 
 use crate::Cli;
@@ -10,6 +10,42 @@ use crate::tests::subcommands;
 /// Numeric arguments that replace no stored amount, so `+2` cannot be mistaken for an increment.
 const MAY_HAVE_A_SIGN: &str = "after api_port before cost limit lines max_requeues node peer_port probe_port \
     replay requeue_on scan_interval_ms seq sequence spool_bytes top within workers";
+
+/// Repeatable arguments that replace no stored list. They select, create an object, or change only the entries they name.
+const REPLACE_NO_LIST: &[&str] = &[
+    "agent watch",
+    "cluster cert hosts",
+    "cluster cert removed_hosts",
+    "cluster init hosts",
+    "cluster prepare hosts",
+    "cluster prepare nodes",
+    "cluster prepare removed_hosts",
+    "cluster rescue gone",
+    "cluster restore hosts",
+    "cluster ticket hosts",
+    "config apply prune",
+    "license add files",
+    "license add instead_of",
+    "license inspect key",
+    "license issue seats",
+    "pool create slaves",
+    "report make person",
+    "report verify checkpoint",
+    "seat run issuer",
+    "seat run name",
+    "seat run program",
+    "seat run requeue_on",
+    "seat verify issuer",
+    "settings set policies",
+    "slave move slaves",
+    "statement group",
+    "usage headroom slaves",
+    "user create roles",
+    "user trust claims",
+    "user untrust claims",
+    "user-group edit add",
+    "user-group edit remove",
+];
 
 const LIKELY_VERBS: &str = "add change copy deploy describe detail disable display edit enable extend find format get \
     info install logs modify move new read refresh register reload rename renew replace reset resize restart resume \
@@ -89,6 +125,43 @@ fn a_missing_unit_is_refused_or_warned_about() {
 
     for name in ["license issue quota", "pool edit quota", "seat rules lease", "settings set retention_bytes"] {
         assert!(checked.contains(&format!("quartermaster {name}")), "{name} was not checked");
+    }
+}
+
+/// The process tests try every option of the group `lists` against a node.
+#[test]
+fn every_option_that_replaces_a_list_can_add_and_remove_entries() {
+    let mut root = Cli::command();
+    root.build();
+
+    let mut unguarded = Vec::new();
+    for (name, argument) in arguments() {
+        let name = name.trim_start_matches("quartermaster ");
+        let is_repeatable = matches!(argument.get_action(), ArgAction::Append);
+        if !is_repeatable || argument.is_global_set() {
+            continue;
+        }
+
+        let command = name.split(' ').fold(&root, |parent, word| parent.find_subcommand(word).unwrap_or(parent));
+        let lists = command.get_groups().find(|group| group.get_id() == "lists");
+        let is_guarded = lists.is_some_and(|group| group.get_args().any(|id| id == argument.get_id()));
+        if !is_guarded && !REPLACE_NO_LIST.contains(&name) {
+            unguarded.push(name.to_owned());
+        }
+    }
+    assert!(unguarded.is_empty(), "use `list_edit` for these, or add them to REPLACE_NO_LIST: {unguarded:#?}");
+}
+
+#[test]
+fn guessed_flags_for_lists_lead_to_the_real_ones() {
+    for (line, tip) in [
+        ("user edit ann --add-role viewer", "'--role viewer --append'"),
+        ("user edit ann --remove-roles=viewer", "'--role viewer --remove'"),
+        ("pool edit web --add web-3", "'--slave web-3 --append'"),
+        ("seat rules sim --add-deny user:bob", "'--deny user:bob --append'"),
+    ] {
+        let text = error_of(&format!("quartermaster {line}")).expect(line).to_string();
+        assert!(text.contains(tip), "{line}: {text}");
     }
 }
 

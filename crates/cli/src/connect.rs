@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use quartermaster_agent::AgentSettings;
 use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Secret};
+use quartermaster_presentation::health::option;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
 use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored, Switch};
@@ -354,6 +355,34 @@ impl ClientOptions {
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
         let is_stored = self.stored.is_some() && self.user.is_none() && !self.has_secret_file();
         self.confirm(question, yes || !is_stored || !prompt::is_terminal())
+    }
+
+    /// Returns the options on the command line that select the cluster and the user, quoted for a shell. The proxy is
+    /// omitted, because its URL may contain a password.
+    pub(super) fn given_options(&self) -> Vec<String> {
+        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        let values = [
+            ("context", self.context.clone()),
+            ("addr", Some(self.addr.join(","))),
+            ("ca", path(&self.ca)),
+            ("tls-server-name", self.tls_server_name.clone()),
+            ("user", self.user.clone()),
+            ("password-file", path(&self.password_file)),
+            ("token-file", path(&self.token_file)),
+            ("id-token-file", path(&self.id_token_file)),
+        ];
+
+        let mut options = Vec::new();
+        for (name, value) in values {
+            let variable = format!("QUARTERMASTER_{}", name.replace('-', "_").to_uppercase());
+            if let Some(value) = value
+                && !value.is_empty()
+                && std::env::var(variable).ok().as_ref() != Some(&value)
+            {
+                options.push(option(&format!("--{name}"), &value));
+            }
+        }
+        options
     }
 
     /// Returns the total timeout of a request.

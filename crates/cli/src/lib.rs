@@ -25,6 +25,7 @@ mod labels;
 mod layout;
 mod license;
 mod list;
+mod list_edit;
 mod man;
 pub mod new_credential;
 mod pool;

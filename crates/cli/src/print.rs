@@ -187,6 +187,11 @@ pub fn say(message: &str) {
     drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
 }
 
+/// Like [`say`], for a line that people copy, in which a name that looks like a time must stay as it is.
+pub(super) fn say_verbatim(line: &str) {
+    drop(writeln!(std::io::stderr().lock(), "{}", plain(line)));
+}
+
 /// Formats `items` as a borderless table.
 pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
     let rows = items.iter().map(|item| columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect());

@@ -7,6 +7,7 @@ mod contexts;
 mod discovery;
 mod inputs;
 mod labels;
+mod lists;
 mod offline;
 mod output;
 mod output_files;

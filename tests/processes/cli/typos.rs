@@ -55,10 +55,10 @@ fn unknown_names_get_a_warning() {
     let (user, group) = ("user `nobdy` does not exist", "user group `nogroup` does not exist");
     for (line, expected) in [
         ("user-group put lab --member admin", &[][..]),
-        ("seat rules cad --allow user:admin,group:lab", &[]),
-        ("seat rules cad --allow user:nobdy --priority user:nobdy=3", &[user]),
+        ("seat rules cad --allow user:admin,group:lab", &["removes the access of everyone who is not listed"]),
+        ("seat rules cad --allow user:nobdy --priority user:nobdy=3 --append", &[user]),
         ("seat rules cad --deny group:nogroup", &[group]),
-        ("seat rules cad --priority group:nogroup=3", &[group]),
+        ("seat rules cad --priority group:nogroup=3 --append", &[group]),
         ("seat reserve cad user:nobdy 1", &["nobdy"]),
         ("user-group edit lab --remove nobdy,admin", &[user]),
         ("seat sessions --type cad --of admin", &[]),
@@ -82,9 +82,9 @@ fn names_that_look_like_patterns_or_lists_get_a_warning() {
     let pattern = "`web-*` looks like a pattern";
     for (line, expected) in [
         ("pool create web --quota 1GB --slave web-*", &[][..]),
-        ("pool edit web --slave web-?", &["`web-?` contains a wildcard"]),
-        ("pool edit web --slave db-1\\,db-2", &["`db-1,db-2` looks like a list"]),
-        ("pool edit web --slave db-1,db-2", &[]),
+        ("pool edit web --slave web-? --append", &["`web-?` contains a wildcard"]),
+        ("pool edit web --slave db-1\\,db-2 --append", &["`db-1,db-2` looks like a list"]),
+        ("pool edit web --slave db-1,db-2 --append", &[]),
         ("pool edit auto_generated_pool_enterprise --slave *", &[]),
         ("user create a --no-password --slave web-*", &[]),
         ("user edit a --slave *-web-*", &["`*-web-*` contains a wildcard"]),

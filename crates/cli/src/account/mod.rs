@@ -2,7 +2,6 @@
 
 pub(super) mod login;
 pub(super) mod oidc;
-mod replacement;
 pub(super) mod role;
 pub(super) mod token;
 pub(super) mod user;

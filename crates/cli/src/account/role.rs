@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 use quartermaster_client::Request;
-use quartermaster_client::types::RoleRights;
+use quartermaster_client::types::{Role, RoleRights};
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::pointer;
 
-use super::replacement;
+use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
 use crate::print::{Field, Kind};
 use crate::{Context, Failure};
 
@@ -15,7 +15,10 @@ Examples:
   quartermaster role list
   quartermaster role show operator
   quartermaster role put pool-admin --right view,edit_pools
+  quartermaster role put pool-admin --right read_journal --append
   quartermaster role delete pool-admin";
+
+const RIGHTS: List = List { option: "--right", noun: "permissions", syntax: Syntax::Name };
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
@@ -28,14 +31,16 @@ pub(crate) enum RoleCommand {
         /// Role name
         name: String,
     },
-    /// Create or replace a role
+    /// Create or replace a role, or add or remove permissions
     #[command(visible_alias = "create")]
     Put {
         /// Role name
         name: String,
         /// Permission to grant (repeatable); `user rights` lists them all
-        #[arg(long = "right", value_name = "RIGHT", required = true, value_delimiter = ',', value_parser = right)]
+        #[arg(long = "right", value_name = "RIGHT", required = true, value_delimiter = ',', value_parser = right, group = LISTS)]
         rights: Vec<String>,
+        #[command(flatten)]
+        mode: ListMode,
         /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
@@ -65,10 +70,20 @@ impl RoleCommand {
                 context.out.list(&client.send(Request::roles().query("all", true)).await?.json()?, &COLUMNS)
             }
             RoleCommand::Show { name } => context.out.one(&client.send(Request::role(&name)).await?.json()?, &COLUMNS),
-            RoleCommand::Put { name, rights, yes } => {
-                replacement::confirm_role(context, &client, &name, &rights, yes).await?;
-                let request = Request::put_role(&name, &RoleRights { rights });
-                context.out.one(&client.send(request).await?.json()?, &COLUMNS)
+            RoleCommand::Put { name, rights, mode, yes } => {
+                let target = Target { kind: "role", name: &name, command: "role put" };
+                let mut editor = Editor::new(context, &client, target, mode);
+                loop {
+                    // The cluster refuses to change a built-in role, so it loses nothing.
+                    let role: Option<Role> = editor.read(Request::role(&name)).await?;
+                    let current = role.filter(|role| !role.builtin).map(|role| role.rights).unwrap_or_default();
+                    let new = RoleRights { rights: editor.apply(&RIGHTS, &current, &rights) };
+
+                    editor.confirm(yes)?;
+                    if let Some(reply) = editor.write(Request::put_role(&name, &new)).await? {
+                        return context.out.one(&reply.json()?, &COLUMNS);
+                    }
+                }
             }
             RoleCommand::Delete { name, yes } => {
                 context.client.confirm_if_signed_in(&format!("delete role {name}?"), yes)?;

@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use quartermaster_client::types::{KnownRight, LockOut, NewPassword, NewUser, Page, Rights, User, UserChanges};
-use quartermaster_client::{Client, Request, Secret};
+use quartermaster_client::{Client, Reply, Request, Secret};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::vendors;
 
 use super::oidc;
 use crate::account::oidc::TrustChange;
 use crate::list::Names;
+use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
 use crate::print::{Field, Kind, Output, format_cell, grid, lines};
 use crate::search::Search;
 use crate::{Context, Failure, Response, labels, list, prompt, warnings};
@@ -29,9 +30,12 @@ Examples:
   quartermaster user attach jane --provider corp --subject 248289761001
   quartermaster user password jane
   quartermaster user unlock jane
+  quartermaster user edit jane --role seat_holder --append
   quartermaster user edit jane --disable
   quartermaster user delete jane
   quartermaster user rights jane";
+
+pub(super) const ROLES: List = List { option: "--role", noun: "roles", syntax: Syntax::Name };
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
@@ -73,8 +77,10 @@ pub(crate) enum UserCommand {
         /// User name
         name: String,
         /// Role to assign, replacing the current roles (repeatable)
-        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
+        #[arg(long = "role", value_name = "ROLE", value_parser = list::names, group = LISTS)]
         roles: Vec<Names>,
+        #[command(flatten)]
+        mode: ListMode,
         /// Disable the user and their tokens
         #[arg(long, conflicts_with = "enable")]
         disable: bool,
@@ -179,7 +185,7 @@ impl UserCommand {
                 let user = NewUser { roles: list::all(roles), slave, source, ..NewUser::new(name, password.expose()) };
                 out.one(&client.send(Request::create_user(&user)).await?.json()?, &COLUMNS)
             }
-            UserCommand::Edit { name, roles, disable, enable, slave, any_slave, source, no_source } => {
+            UserCommand::Edit { name, roles, mode, disable, enable, slave, any_slave, source, no_source } => {
                 let slave = slave_id(&client, slave).await?;
                 warnings::slave_names(&client, slave.as_slice()).await;
                 warnings::literal_names("source", &source);
@@ -192,7 +198,7 @@ impl UserCommand {
                 if changes == UserChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster user edit --help"));
                 }
-                out.one(&client.send(Request::edit_user(&name, &changes)).await?.json()?, &COLUMNS)
+                out.one(&edit(context, &client, &name, changes, mode).await?.json()?, &COLUMNS)
             }
             UserCommand::Password { name, new_password_file } => {
                 let password =
@@ -213,6 +219,26 @@ impl UserCommand {
             UserCommand::Delete { name, yes } => delete(context, &client, &name, yes).await,
             UserCommand::Rights { name } => show_rights(out, &client, name).await,
             UserCommand::Whoami => out.one(&client.send(Request::whoami()).await?.json()?, &WHOAMI),
+        }
+    }
+}
+
+async fn edit(
+    context: &Context,
+    client: &Client,
+    name: &str,
+    mut changes: UserChanges,
+    mode: ListMode,
+) -> Result<Reply, Failure> {
+    let Some(given) = changes.roles.take() else { return Ok(client.send(Request::edit_user(name, &changes)).await?) };
+
+    let mut editor = Editor::new(context, client, Target { kind: "user", name, command: "user edit" }, mode);
+    loop {
+        let user: Option<User> = editor.read(Request::user(name)).await?;
+        let current = user.map(|user| user.roles).unwrap_or_default();
+        changes.roles = Some(editor.apply(&ROLES, &current, &given));
+        if let Some(reply) = editor.write(Request::edit_user(name, &changes)).await? {
+            return Ok(reply);
         }
     }
 }

@@ -1,12 +1,14 @@
 //! `user-group`: manages groups of users. For license groups, see `group`.
 
-use clap::Subcommand;
-use quartermaster_client::Request;
+use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
+use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 
-use super::{oidc, replacement};
+use super::oidc;
+use super::user::ROLES;
 use crate::list::Names;
+use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
 use crate::print::{Field, Kind, lines};
 use crate::warnings::{self, Object};
 use crate::{Context, Failure, Response, list};
@@ -16,10 +18,13 @@ Examples:
   quartermaster user-group list
   quartermaster user-group show reviewers
   quartermaster user-group put reviewers --role viewer --member ann,bob
+  quartermaster user-group put reviewers --role seat_holder --append
   quartermaster user-group edit reviewers --add cid --remove ann
   quartermaster user-group link reviewers --provider corp --group license-reviewers
   quartermaster user-group unlink reviewers --provider corp --group license-reviewers
   quartermaster user-group delete reviewers";
+
+const MEMBERS: List = List { option: "--member", noun: "members", syntax: Syntax::Name };
 
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
@@ -34,19 +39,7 @@ pub(crate) enum UserGroupCommand {
     },
     /// Create or replace a user group; the people whom its links admit stay members
     #[command(visible_alias = "create")]
-    Put {
-        /// Group name
-        name: String,
-        /// Role that the members get in addition to their own (repeatable)
-        #[arg(long = "role", value_name = "ROLE", value_parser = list::names)]
-        roles: Vec<Names>,
-        /// User who belongs to the group (repeatable)
-        #[arg(long = "member", value_name = "USER", value_parser = list::names)]
-        members: Vec<Names>,
-        /// Skip the confirmation prompt
-        #[arg(short, long)]
-        yes: bool,
-    },
+    Put(Put),
     /// Add or remove members
     Edit {
         /// Group name
@@ -71,6 +64,23 @@ pub(crate) enum UserGroupCommand {
         #[arg(short, long)]
         yes: bool,
     },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Put {
+    /// Group name
+    name: String,
+    /// Role that the members get in addition to their own (repeatable)
+    #[arg(long = "role", value_name = "ROLE", value_parser = list::names, group = LISTS)]
+    roles: Vec<Names>,
+    /// User who belongs to the group (repeatable)
+    #[arg(long = "member", value_name = "USER", value_parser = list::names, group = LISTS)]
+    members: Vec<Names>,
+    #[command(flatten)]
+    mode: ListMode,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
 }
 
 const COLUMNS: [Field; 3] = [
@@ -103,12 +113,7 @@ impl UserGroupCommand {
             }
             UserGroupCommand::Link(link) => link.run(context, &client, true).await,
             UserGroupCommand::Unlink(link) => link.run(context, &client, false).await,
-            UserGroupCommand::Put { name, roles, members, yes } => {
-                let group = NewUserGroup { roles: list::all(roles), members: list::all(members) };
-                replacement::confirm_group(context, &client, &name, &group, yes).await?;
-                let request = Request::put_user_group(&name, &group);
-                out.one(&client.send(request).await?.json()?, &FIELDS)
-            }
+            UserGroupCommand::Put(put) => put.run(context, &client).await,
             UserGroupCommand::Edit { name, add, remove } => {
                 let changes = UserGroupChanges { add: list::all(add), remove: list::all(remove) };
                 // The cluster rejects adding an unknown user, but removing one silently changes nothing.
@@ -123,6 +128,36 @@ impl UserGroupCommand {
                 client.delete_user_group(&name).await?;
                 out.say(&format!("deleted user group {name}"));
                 Ok(())
+            }
+        }
+    }
+}
+
+impl Put {
+    async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        let name = self.name.as_str();
+        let given = NewUserGroup { roles: list::all(self.roles), members: list::all(self.members) };
+        let target = Target { kind: "user group", name, command: "user-group put" };
+        let mut editor = Editor::new(context, client, target, self.mode);
+
+        loop {
+            let mut new = given.clone();
+            if let Some(old) = editor.read::<UserGroup>(Request::user_group(name)).await? {
+                let old_members = old.members.unwrap_or_default();
+                new.roles = editor.apply(&ROLES, &old.roles, &given.roles);
+                if self.mode.replaces() && !old.links.is_empty() {
+                    // The people whom a link admits stay members, and only the cluster knows who they are.
+                    let preview = client.clone().with_dry_run().send(Request::put_user_group(name, &new)).await?;
+                    let members = preview.read::<UserGroup>()?.members.unwrap_or_default();
+                    editor.note_change(&MEMBERS, &old_members, &members);
+                } else {
+                    new.members = editor.apply(&MEMBERS, &old_members, &given.members);
+                }
+            }
+
+            editor.confirm(self.yes)?;
+            if let Some(reply) = editor.write(Request::put_user_group(name, &new)).await? {
+                return context.out.one(&reply.json()?, &FIELDS);
             }
         }
     }

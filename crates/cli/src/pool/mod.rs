@@ -1,5 +1,7 @@
 //! `pool`: manages pools, which divide a stack's daily quota among slaves.
 
+mod slaves;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -8,6 +10,7 @@ use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, S
 use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::option;
+use slaves::SlavesEdit;
 
 use super::dry_run::replay::Replay;
 use super::gate::{GateArgs, Open};
@@ -15,6 +18,7 @@ use super::list::{self, Names};
 use super::print::{self, Field, Kind, format_cell};
 use super::search::Search;
 use super::{Context, Failure, Response, labels};
+use crate::list_edit::{LISTS, ListMode};
 use crate::warnings::{self, Object};
 
 const EXAMPLES: &str = "\
@@ -24,6 +28,7 @@ Examples:
   quartermaster pool create shop --quota 40GB --slave 'shop-*' --owner shop-team
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
   quartermaster pool edit web --quota 600GB
+  quartermaster pool edit web --slave web-3 --append
   quartermaster pool edit web --quota 400GB --replay 30d
   quartermaster pool edit web --close-at 95% --warn-only
   quartermaster pool open web --until 2h
@@ -80,13 +85,12 @@ pub(super) enum PoolCommand {
         #[arg(long, value_parser = quota)]
         quota: Option<QuotaWord>,
         /// Slave GUID or label, a pattern such as web-*, or *; replaces the current list of slaves (repeatable)
-        #[arg(long = "slave", value_name = "GUID", value_parser = list::names)]
+        #[arg(long = "slave", value_name = "GUID", value_parser = list::names, group = LISTS)]
         slaves: Vec<Names>,
-        /// Add the slaves instead of replacing the current ones
-        #[arg(long, requires = "slaves")]
-        append: bool,
+        #[command(flatten)]
+        mode: ListMode,
         /// Remove all slaves
-        #[arg(long, conflicts_with = "slaves")]
+        #[arg(long, conflicts_with_all = ["slaves", "remove"], group = LISTS)]
         no_slaves: bool,
         /// Description of the pool
         #[arg(long)]
@@ -198,24 +202,13 @@ impl PoolCommand {
                 });
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
-            PoolCommand::Edit {
-                name,
-                quota,
-                slaves,
-                append,
-                no_slaves,
-                description,
-                owner,
-                no_owner,
-                gate,
-                replay,
-            } => {
+            PoolCommand::Edit { name, quota, slaves, mode, no_slaves, description, owner, no_owner, gate, replay } => {
                 let (near_at, close_at, warn_only) = gate.into_fields(&client).await;
                 let owner = (no_owner || owner.is_some()).then_some(owner);
                 let mut changes = PoolChanges {
                     quota,
                     slaves: None,
-                    append_slaves: append,
+                    append_slaves: mode.append,
                     description,
                     owner,
                     near_at,
@@ -227,6 +220,10 @@ impl PoolCommand {
                 }
                 if changes == PoolChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
+                }
+                // The cluster appends by itself, which needs no permission to read the pool.
+                if changes.slaves.is_some() && !mode.append {
+                    return SlavesEdit { pool: &name, changes, mode, replay }.run(context, &client).await;
                 }
                 let request = Request::edit_pool(&name, &changes);
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await

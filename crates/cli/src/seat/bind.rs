@@ -1,14 +1,16 @@
 //! `seat bind` and `seat unbind`: tie a seat type to a feature of another license server.
 
 use clap::Args;
-use quartermaster_client::types::{Holding, NewSeatBinding, Page, Source, SourceHolder};
-use quartermaster_client::{Client, ClientError, Request};
+use quartermaster_client::types::{Holding, NewSeatBinding, Page, SeatType, Source, SourceHolder};
+use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_core::domain::seat::binding::UNIT;
 use quartermaster_presentation::fields::pointer;
+use quartermaster_presentation::health::option;
 use quartermaster_types::quantity;
 use serde_json::Value;
 
 use super::{TYPE, TYPES};
+use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target};
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure};
 
@@ -17,6 +19,8 @@ Examples:
   quartermaster seat bind sim --source eda --feature simulator --spare 1
   quartermaster seat run sim --wait 2h -- make test
   quartermaster seat run sim --workers 12 --wait 2h -- ./solve input";
+
+const RESERVATIONS: List = List { option: "--reservation", noun: "reservations", syntax: Syntax::ForeignName };
 
 const AVAILABLE: &str = pointer!(SeatType.available);
 
@@ -51,26 +55,61 @@ pub(crate) struct Bind {
     /// Feature, as `source show` lists it
     #[arg(long, value_name = "NAME")]
     feature: String,
-    /// Number of seats to leave free for users who check out between two readings
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = quantity::count::<u64>)]
-    spare: u64,
+    /// Number of seats to leave free for users who check out between two readings; --append and --remove keep the
+    /// current number [default: 0]
+    #[arg(long, value_name = "N", value_parser = quantity::count::<u64>)]
+    spare: Option<u64>,
     /// Reservation of the server that all jobs can use, as `source holders` lists it (repeatable); '' removes them
-    #[arg(long = "reservation", value_name = "NAME")]
+    #[arg(long = "reservation", value_name = "NAME", group = LISTS)]
     reservations: Option<Vec<String>>,
+    #[command(flatten)]
+    mode: ListMode,
 }
 
 impl Bind {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let Bind { name, source, feature, spare, mut reservations } = self;
-        reservations.iter_mut().for_each(|names| names.retain(|name| !name.is_empty()));
-        let binding = NewSeatBinding { source, feature, spare, reservations };
         let client = context.client.connect()?;
-        let seat_type = client.send(Request::bind_seats(&name, &binding)).await?.json()?;
+        let mut binding = NewSeatBinding::new(&self.source, &self.feature);
+        binding.spare = self.spare.unwrap_or(0);
+
+        let reply = match &self.reservations {
+            Some(names) => self.send_with_reservations(context, &client, &mut binding, names).await?,
+            None => client.send(Request::bind_seats(&self.name, &binding)).await?,
+        };
+
         if let Some(why) = obstacle(&client, &binding).await {
             print::say(&format!("warning: no seats can be granted yet: {why}"));
         }
         warn_of_unknown_reservations(&client, &binding).await;
-        show(context, &seat_type)
+        show(context, &reply.json()?)
+    }
+
+    /// Completes `binding` from the current one, and sends it.
+    async fn send_with_reservations(
+        &self,
+        context: &Context,
+        client: &Client,
+        binding: &mut NewSeatBinding,
+        names: &[String],
+    ) -> Result<Reply, Failure> {
+        let given: Vec<String> = names.iter().filter(|name| !name.is_empty()).cloned().collect();
+        let target = Target { kind: "seat type", name: &self.name, command: "seat bind" };
+        let mut editor = Editor::new(context, client, target, self.mode);
+        editor.require_options(format!("{} {}", option("--source", &self.source), option("--feature", &self.feature)));
+
+        loop {
+            let seat_type: Option<SeatType> = editor.read(Request::seat_type(&self.name)).await?;
+            let current = seat_type.and_then(|seat_type| seat_type.binding);
+            if let Some(current) = current.as_ref().filter(|_| !self.mode.replaces()) {
+                binding.spare = self.spare.unwrap_or(current.spare);
+            }
+
+            let reservations = current.map(|current| current.reservations).unwrap_or_default();
+            binding.reservations = Some(editor.apply(&RESERVATIONS, &reservations, &given));
+            if let Some(reply) = editor.write(Request::bind_seats(&self.name, binding)).await? {
+                return Ok(reply);
+            }
+        }
     }
 }
 

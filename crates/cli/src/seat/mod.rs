@@ -4,6 +4,7 @@ pub(super) mod bind;
 mod change;
 pub mod job_seats;
 mod proof;
+mod rule_lists;
 pub(super) mod run;
 mod signals;
 mod take;
@@ -39,6 +40,7 @@ Examples:
   quartermaster seat queue review
   quartermaster seat reserve review group:lab 5
   quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
+  quartermaster seat rules review --deny user:bob --append
   quartermaster seat bind sim --source eda --feature simulator --spare 1
   quartermaster seat unbind sim
   quartermaster seat borrow 17 --for 48h --out laptop.proof

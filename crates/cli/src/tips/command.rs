@@ -139,7 +139,7 @@ fn missing_command(noun: &str, verb: &str) -> Option<&'static str> {
             "to add members, use 'user-group edit NAME --add USER'; for a new group, use 'user-group create'"
         }
         ("role", "add" | "grant" | "edit" | "update") => {
-            "'role put' creates a role, or replaces all of its permissions; see them with 'role show'"
+            "'role put' creates a role or replaces its permissions; with '--append', it adds to them"
         }
         ("user", "disable" | "enable") => "use 'user edit' to disable or enable a user",
         ("user", "passwd") => "to change a password, use 'user password'",

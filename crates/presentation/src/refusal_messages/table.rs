@@ -267,7 +267,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("pool {pool} already accepts all slaves (*)"),
             "list the slaves by name, or remove `*` from that pool first",
         )
-        .command("pool edit NAME --no-slaves"),
+        .command("pool edit NAME --slave '*' --remove"),
         Refusal::SlaveInOtherPool { slave, pool } => {
             conflict(format!("slave {slave} already belongs to pool {pool}"), "remove it from that pool first")
                 .cli("move it instead", "slave move SLAVE --to POOL")
@@ -289,7 +289,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("{user} is the last enabled user with the `manage_users` permission"),
             "grant that permission to another user first",
         )
-        .command("user edit NAME --role admin"),
+        .command("user edit NAME --role admin --append"),
         Refusal::NoSuchRole { name } => describe_not_found("role", name),
         Refusal::RoleIsBuiltin { role } => {
             conflict(format!("role {role} is built in and cannot be changed"), "create a role with another name")

@@ -1,0 +1,170 @@
+//! The options of `seat rules` that set lists: who is allowed, who is denied, and who has priority.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::Args;
+use quartermaster_client::types::{SeatRules, SeatRulesChanges, SeatType};
+use quartermaster_client::{Client, Reply, Request};
+use quartermaster_types::quantity;
+
+use crate::list::{Names, all, names};
+use crate::list_edit::{Editor, LISTS, List, ListMode, Syntax, Target, summarize};
+use crate::{Context, Failure, warnings};
+
+const ALLOWED: List = List { option: "--allow", noun: "allowed users and groups", syntax: Syntax::Name };
+const DENIED: List = List { option: "--deny", noun: "denied users and groups", syntax: Syntax::Name };
+const PRIORITIES: List = List { option: "--priority", noun: "priorities", syntax: Syntax::NameWithNumber };
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct RuleLists {
+    /// Allow only these users and groups (user:NAME or group:NAME), replacing the allow list; can be repeated
+    #[arg(long, value_name = "FOR", value_parser = names, group = LISTS)]
+    allow: Vec<Names>,
+    /// Allow everyone who has permission to take seats
+    #[arg(long, conflicts_with = "allow")]
+    allow_all: bool,
+    /// Deny these users and groups, even if they are allowed, replacing the deny list; can be repeated
+    #[arg(long, value_name = "FOR", value_parser = names, group = LISTS)]
+    deny: Vec<Names>,
+    /// Clear the deny list
+    #[arg(long, conflicts_with = "deny")]
+    deny_nobody: bool,
+    /// Queue priority from 1 to 255, such as user:ann=9, replacing all priorities; can be repeated
+    #[arg(long = "priority", value_name = "FOR=N", value_parser = names, group = LISTS)]
+    priorities: Vec<Names>,
+    #[command(flatten)]
+    mode: ListMode,
+}
+
+impl RuleLists {
+    /// Returns true if no list is to be changed.
+    pub(super) fn is_empty(&self) -> bool {
+        self.allow.is_empty()
+            && self.deny.is_empty()
+            && self.priorities.is_empty()
+            && !self.allow_all
+            && !self.deny_nobody
+    }
+
+    /// Checks the syntax of the priorities, which depends on `--remove`.
+    pub(super) fn check(&self) -> Result<(), Failure> {
+        self.given_priorities().map(drop)
+    }
+
+    /// Sends `changes` together with the new lists.
+    pub(super) async fn send(
+        &self,
+        context: &Context,
+        client: &Client,
+        name: &str,
+        mut changes: SeatRulesChanges,
+    ) -> Result<Reply, Failure> {
+        let target = Target { kind: "seat type", name, command: "seat rules" };
+        let mut editor = Editor::new(context, client, target, self.mode);
+
+        loop {
+            let seat_type: Option<SeatType> = editor.read(Request::seat_type(name)).await?;
+            let rules = seat_type.and_then(|seat_type| seat_type.rules);
+            changes.allow = self.new_allow_list(&mut editor, rules.as_ref())?;
+            changes.deny = self.new_deny_list(&mut editor, rules.as_ref());
+            changes.priorities = self.new_priorities(&mut editor, rules.as_ref())?;
+
+            if let Some(reply) = editor.write(Request::set_seat_rules(name, &changes)).await? {
+                warnings::unknown_principals(client, self.added_principals()?).await;
+                return Ok(reply);
+            }
+        }
+    }
+
+    /// Returns the value of [`SeatRulesChanges::allow`]. Having no list allows everyone, and an empty one nobody.
+    fn new_allow_list(
+        &self,
+        editor: &mut Editor<'_>,
+        rules: Option<&SeatRules>,
+    ) -> Result<Option<Option<Vec<String>>>, Failure> {
+        let current = rules.and_then(|rules| rules.allow.as_deref());
+        if self.allow_all {
+            if let Some(current) = current.filter(|current| !current.is_empty()) {
+                editor.note_loss(format!("the allow list: {}", summarize(current)), ALLOWED.as_options(current));
+            }
+            return Ok(Some(None));
+        }
+        if self.allow.is_empty() {
+            return Ok(None);
+        }
+
+        if current.is_none() && !self.mode.replaces() {
+            return Err(Failure::refused("this seat type has no allow list, so everyone is allowed").hint(
+                "to shut someone out, use --deny FOR --append; to allow only certain users, use --allow on its own",
+            ));
+        }
+        if current.is_none() && rules.is_some() {
+            editor.note_loss("the access of everyone who is not listed".to_owned(), "--allow-all".to_owned());
+        }
+
+        let allowed = editor.apply(&ALLOWED, current.unwrap_or_default(), &all(self.allow.clone()));
+        if allowed.is_empty() {
+            editor.remark("the allow list is empty, so nobody may take a seat; --allow-all removes it".to_owned());
+        }
+        Ok(Some(Some(allowed)))
+    }
+
+    fn new_deny_list(&self, editor: &mut Editor<'_>, rules: Option<&SeatRules>) -> Option<Vec<String>> {
+        let current = rules.map_or(&[][..], |rules| &rules.deny);
+        if self.deny_nobody {
+            editor.note_change(&DENIED, current, &[]);
+            return Some(Vec::new());
+        }
+        if self.deny.is_empty() {
+            return None;
+        }
+        Some(editor.apply(&DENIED, current, &all(self.deny.clone())))
+    }
+
+    fn new_priorities(
+        &self,
+        editor: &mut Editor<'_>,
+        rules: Option<&SeatRules>,
+    ) -> Result<Option<BTreeMap<String, u8>>, Failure> {
+        if self.priorities.is_empty() {
+            return Ok(None);
+        }
+
+        let current = rules.map(|rules| format_priorities(&rules.priorities)).unwrap_or_default();
+        let new = editor.apply(&PRIORITIES, &current, &self.given_priorities()?);
+        parse_priorities(&new).map(Some)
+    }
+
+    /// Returns the values of `--priority`, in the same form as the current ones.
+    fn given_priorities(&self) -> Result<Vec<String>, Failure> {
+        let given = all(self.priorities.clone());
+        if self.mode.remove { Ok(given) } else { Ok(format_priorities(&parse_priorities(&given)?)) }
+    }
+
+    /// Returns the users and groups that the options put on a list.
+    fn added_principals(&self) -> Result<BTreeSet<String>, Failure> {
+        if self.mode.remove {
+            return Ok(BTreeSet::new());
+        }
+
+        let prioritized = parse_priorities(&all(self.priorities.clone()))?.into_keys();
+        Ok(all([self.allow.clone(), self.deny.clone()].concat()).into_iter().chain(prioritized).collect())
+    }
+}
+
+fn format_priorities(priorities: &BTreeMap<String, u8>) -> Vec<String> {
+    priorities.iter().map(|(principal, priority)| format!("{principal}={priority}")).collect()
+}
+
+fn parse_priorities(entries: &[String]) -> Result<BTreeMap<String, u8>, Failure> {
+    let mut priorities = BTreeMap::new();
+    for entry in entries {
+        let invalid = |reason: &str| Failure::usage(format!("invalid value '{entry}' for --priority: {reason}"));
+        let (principal, number) =
+            entry.rsplit_once('=').ok_or_else(|| invalid("expected FOR=N, such as user:ann=9"))?;
+        let priority = quantity::count::<u8>(number)
+            .map_err(|_no_number| invalid("the priority must be between 1 and 255, without a sign"))?;
+        priorities.insert(principal.to_owned(), priority);
+    }
+    Ok(priorities)
+}
