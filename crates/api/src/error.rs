@@ -28,11 +28,13 @@ pub enum BadRequest {
     BadQuery { name: &'static str, what: String },
     /// A header is invalid.
     BadHeader { name: &'static str, what: String },
-    /// The body is invalid.
+    /// The body cannot be parsed.
     BadBody {
         /// The problem and its position in the body.
         what: String,
     },
+    /// The body has the right structure, but one of its values is invalid.
+    BadValue { what: String },
     /// The body is nested too deeply.
     TooDeep { limit: usize },
     /// The body is too large.

@@ -8,7 +8,6 @@ use quartermaster_client::{Attempt, AttemptKind, ClientError, host_of, port_of};
 use quartermaster_core::signing::keys::KeyError;
 use quartermaster_core::signing::{LicenseError, SignError};
 use quartermaster_presentation::health::REGAIN_MAJORITY;
-use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_system::identity::IdentityError;
 
 /// The exit codes, as `--help` shows them.
@@ -200,7 +199,7 @@ impl fmt::Display for Failure {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         let tried = error.tried().to_vec();
-        let message = for_people(error.refusal(), &error.to_string());
+        let message = super::wording::message(&error);
         let mut cause = matches!(error, ClientError::Refused { status: 401, .. }).then_some(Cause::Unauthenticated);
         let (exit, hint) = match error {
             ClientError::Config(_) => (Exit::Usage, None),

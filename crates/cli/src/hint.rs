@@ -29,6 +29,9 @@ pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
         "license_key_distrusted" => {
             error.hint.as_ref().map(|hint| format!("{hint}; see the trusted keys: quartermaster key list"))
         }
+        // These hints are about the request, which the user has not written. A position is in a file of theirs.
+        "bad_body" if !error.message.contains(" at line ") => None,
+        "bad_query" | "bad_header" if super::wording::flag_of(error).is_some() => None,
         _ => error.hint.clone(),
     }
 }

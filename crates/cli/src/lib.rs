@@ -44,6 +44,7 @@ pub mod tips;
 mod toml_file;
 mod usage;
 pub mod warnings;
+mod wording;
 
 use std::ffi::OsString;
 use std::process::ExitCode;

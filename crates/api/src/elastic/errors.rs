@@ -142,7 +142,9 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             Some(("status_exception", what.clone())),
         ),
         BadRequest::BadHeader { name, what } => error(bad, ILLEGAL, format!("header [{name}]: {what}")),
-        BadRequest::BadBody { what } => error(bad, "action_request_validation_exception", what.clone()),
+        BadRequest::BadBody { what } | BadRequest::BadValue { what } => {
+            error(bad, "action_request_validation_exception", what.clone())
+        }
         BadRequest::TooDeep { limit } => {
             error(bad, "x_content_parse_exception", format!("the request body is nested more than {limit} levels deep"))
         }

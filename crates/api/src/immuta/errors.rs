@@ -77,7 +77,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
         BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", truncate(what))),
         BadRequest::BadHeader { name, what } => boom(bad, format!("Invalid request headers input: {name}: {what}")),
-        BadRequest::BadBody { what } => boom(bad, truncate(what)),
+        BadRequest::BadBody { what } | BadRequest::BadValue { what } => boom(bad, truncate(what)),
         BadRequest::TooDeep { limit } => {
             boom(bad, format!("Invalid request payload input: nested more than {limit} levels deep"))
         }

@@ -180,6 +180,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorMessage {
         BadRequest::BadBody { what } => {
             describe(bad, "bad_body", what.clone(), "see the schema in /api/v1/openapi.json")
         }
+        BadRequest::BadValue { what } => describe(bad, "bad_body", what.clone(), "correct the request and try again"),
         BadRequest::TooDeep { limit } => describe(
             bad,
             "too_deep",

@@ -91,7 +91,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
             error(StatusCode::NOT_ACCEPTABLE, "MEDIA_TYPE_NOT_ACCEPTABLE", what.clone())
         }
         BadRequest::BadHeader { name, what } => bad("INVALID_ARGUMENT", format!("header {name}: {what}")),
-        BadRequest::BadBody { what } => bad("INVALID_REQUEST_FORMAT", truncate(what)),
+        BadRequest::BadBody { what } | BadRequest::BadValue { what } => bad("INVALID_REQUEST_FORMAT", truncate(what)),
         BadRequest::TooDeep { limit } => {
             bad("INVALID_REQUEST_FORMAT", format!("the request body is nested more than {limit} levels deep"))
         }

@@ -91,7 +91,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             error(bad, "bad_request", format!("parameter {name}: {}", truncate(what)))
         }
         BadRequest::BadHeader { name, what } => error(bad, "bad_request", format!("header {name}: {what}")),
-        BadRequest::BadBody { what } => error(bad, "bad_request", what.clone()),
+        BadRequest::BadBody { what } | BadRequest::BadValue { what } => error(bad, "bad_request", what.clone()),
         BadRequest::TooDeep { limit } => {
             error(bad, "bad_request", format!("the request body is nested more than {limit} levels deep"))
         }

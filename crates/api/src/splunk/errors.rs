@@ -164,7 +164,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         BadRequest::NotUtf8 => error(bad, "The path or query is not valid UTF-8."),
         BadRequest::BadQuery { name, what } => error(bad, format!("Argument \"{name}\": {}.", truncate(what))),
         BadRequest::BadHeader { name, what } => error(bad, format!("Header {name}: {}.", truncate(what))),
-        BadRequest::BadBody { what } => error(bad, what.as_str()),
+        BadRequest::BadBody { what } | BadRequest::BadValue { what } => error(bad, what.as_str()),
         BadRequest::TooDeep { limit } => {
             error(bad, format!("The request body is nested more than {limit} levels deep."))
         }

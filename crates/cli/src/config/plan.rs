@@ -2,7 +2,7 @@
 //! two inputs, so if a run stops at any step, the next plan finishes the work.
 
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_presentation::refusal_messages;
+use quartermaster_presentation::refusal_messages::{self, RangeError};
 
 use super::accounts::{self, Passwords};
 use super::current::Current;
@@ -30,5 +30,12 @@ pub(super) fn objects(goal: Goal<'_>, passwords: &Passwords) -> Result<Ordered, 
 
 /// Returns a function that turns a refusal into an error at this place in the file.
 pub(super) fn refused<'a>(at: &'a [&str]) -> impl Fn(Refusal) -> Fault + 'a {
-    move |refusal| fault(at, refusal_messages::refusal(&refusal).message)
+    move |refusal| {
+        if let Refusal::OutOfRange { what, asked, least, most } = &refusal {
+            return fault(at, RangeError { field: what, value: *asked, min: *least, max: *most }.with_key());
+        }
+
+        let described = refusal_messages::refusal(&refusal);
+        fault(at, refusal_messages::for_people(Some(described.numbers), &described.message))
+    }
 }

@@ -7,6 +7,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
+mod range;
 mod table;
 mod wire;
 
@@ -14,6 +15,7 @@ use hyper::StatusCode;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_types::api::Refusal as Wire;
+pub use range::RangeError;
 pub use table::{describe, describe_not_found};
 
 /// The texts for one refusal.
@@ -22,8 +24,10 @@ pub struct Description {
     pub message: String,
     /// Advice for any client. It names API fields rather than command-line flags.
     pub hint: &'static str,
-    /// Replaces `message` for people, if that has raw byte counts.
+    /// Replaces `message` for people, if that has raw numbers or names of fields.
     message_with_units: Option<String>,
+    /// Replaces `message_with_units` for the command that was refused.
+    message_with_flags: Option<String>,
     /// Replaces `hint` on the command line.
     cli_hint: Option<&'static str>,
     /// The arguments of a `quartermaster` command that follows the hint.
@@ -56,10 +60,17 @@ pub fn refusal(refusal: &Refusal) -> RefusalMessage {
     RefusalMessage { status, message, numbers, hint }
 }
 
-/// Returns a node's error message as the console and the command line show it, with units instead of byte counts.
+/// Returns a node's error message as people read it, with units instead of counts of bytes or milliseconds.
 #[must_use]
 pub fn for_people(refusal: Option<Wire>, message: &str) -> String {
     refusal.and_then(|refusal| describe(&refusal).message_with_units).unwrap_or_else(|| message.to_owned())
+}
+
+/// Like [`for_people`], but names the flag that has set the refused value.
+#[must_use]
+pub fn for_command_line(refusal: Option<Wire>, message: &str) -> String {
+    let with_flags = refusal.as_ref().and_then(|refusal| describe(refusal).message_with_flags);
+    with_flags.unwrap_or_else(|| for_people(refusal, message))
 }
 
 /// Truncates client input before it is quoted in a message.

@@ -6,9 +6,18 @@ use quartermaster_types::duration;
 use quartermaster_types::quantity::volume;
 
 use super::Description;
+use super::range::RangeError;
 
 fn entry(status: StatusCode, message: impl Into<String>, hint: &'static str) -> Description {
-    Description { status, message: message.into(), hint, message_with_units: None, cli_hint: None, command: None }
+    Description {
+        status,
+        message: message.into(),
+        hint,
+        message_with_units: None,
+        message_with_flags: None,
+        cli_hint: None,
+        command: None,
+    }
 }
 
 fn bad_request(message: impl Into<String>, hint: &'static str) -> Description {
@@ -34,6 +43,10 @@ impl Description {
 
     fn with_units(self, message: String) -> Description {
         Description { message_with_units: Some(message), ..self }
+    }
+
+    fn with_range(self, range: &RangeError<'_>) -> Description {
+        Description { message_with_flags: Some(range.with_flag()), ..self.with_units(range.with_label()) }
     }
 }
 
@@ -106,7 +119,8 @@ pub fn describe(refusal: &Refusal) -> Description {
         Refusal::OutOfRange { what, asked, least, most } => bad_request(
             format!("{what} must be between {least} and {most}, not {asked}"),
             "choose a value in that range",
-        ),
+        )
+        .with_range(&RangeError { field: what, value: *asked, min: *least, max: *most }),
         Refusal::TooMany { what, limit } => {
             conflict(format!("limit of {limit} {what} reached"), "remove any that are no longer needed")
         }

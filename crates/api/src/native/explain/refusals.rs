@@ -11,7 +11,7 @@ use quartermaster_core::domain::account::user::Right::ManageUsers;
 use quartermaster_core::domain::engine::record::Record;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_presentation::refusal_messages::truncate;
+use quartermaster_presentation::refusal_messages::{RangeError, truncate};
 use quartermaster_types::quantity::at_least;
 
 use super::Subject::{
@@ -83,9 +83,9 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [format!("if the {what} had been valid.")],
             [],
         ),
-        Refusal::OutOfRange { what, least, most, .. } => because(
+        Refusal::OutOfRange { what, asked, least, most } => because(
             "Numeric values must be within the allowed range.",
-            [format!("if the value of {what} had been between {least} and {most}.")],
+            [RangeError { field: what, value: *asked, min: *least, max: *most }.condition()],
             [],
         ),
         Refusal::RulesUnknown { current, newest, .. } => because(

@@ -73,8 +73,9 @@ fn missing(what: &'static str, name: &str) -> ApiError {
     ApiError::NotFound { what, name: name.to_owned() }
 }
 
+/// Returns the error for an invalid value in a body that could be parsed.
 fn bad_body(what: impl Into<String>) -> ApiError {
-    BadRequest::BadBody { what: what.into() }.into()
+    BadRequest::BadValue { what: what.into() }.into()
 }
 
 /// Parses a query parameter as a date.
