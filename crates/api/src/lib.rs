@@ -10,6 +10,7 @@ pub mod borrow_proof;
 mod condition;
 mod discovery;
 pub mod elastic;
+mod enum_parameters;
 pub mod error;
 mod gzip;
 pub mod immuta;

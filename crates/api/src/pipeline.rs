@@ -21,7 +21,7 @@ use super::request::{Body, Head, Request};
 use super::response::Response;
 use super::router::{PathParams, Route};
 use super::shedding::{self, USAGE_RETRY_SECONDS, Work};
-use super::{Call, Context, Dialect, Needs, request_metrics};
+use super::{Call, Context, Dialect, Needs, enum_parameters, request_metrics};
 use crate::auth::{AuthError, Caller, Credentials, PasswordQueue};
 
 /// Maximum body size (about 20 reports) for a quick request to always run on the thread that received it. That thread
@@ -71,6 +71,10 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
     let route = found.as_ref().ok().map(|(route, _)| *route);
     let (path, result, mut unread_body) = match found {
         Ok((route, path_params)) => {
+            if !head.query.is_empty() {
+                enum_parameters::correct_case(route, &mut Arc::make_mut(&mut head).query);
+            }
+
             let is_slow = D::is_long(&head);
             let is_long = is_slow || route.is_long;
             let is_quick = !is_slow && route.is_quick;

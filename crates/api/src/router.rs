@@ -106,6 +106,23 @@ pub enum ParameterType {
     OneOf(&'static [&'static str]),
     /// The name of one of these fields, with an optional `-` in front.
     SortBy(fn() -> Vec<&'static str>),
+    /// A filter with these values. Any other value is accepted too, and matches nothing.
+    Filter(fn() -> Vec<&'static str>),
+}
+
+impl ParameterType {
+    /// Returns the valid values, if there is a fixed set of them.
+    #[must_use]
+    pub fn values(self) -> Option<Vec<String>> {
+        match self {
+            Self::Text | Self::Repeated | Self::Integer | Self::Boolean | Self::Date => None,
+            Self::OneOf(words) => Some(words.iter().copied().map(str::to_owned).collect()),
+            Self::Filter(words) => Some(words().into_iter().map(str::to_owned).collect()),
+            Self::SortBy(fields) => {
+                Some(fields().into_iter().flat_map(|name| [name.to_owned(), format!("-{name}")]).collect())
+            }
+        }
+    }
 }
 
 /// The format of a request or response body.

@@ -81,12 +81,26 @@ pub(crate) fn stored_literals<'a>(names: impl IntoIterator<Item = &'a String>) {
     }
 }
 
-/// Warns if a filter was given that is not one of the `known` values, and therefore matches nothing.
-pub(crate) fn not_one_of(what: &str, given: Option<&str>, known: impl IntoIterator<Item = &'static str>) {
+/// Returns the value of a filter in the case of the `known` values, because older nodes compare it exactly. Warns if it
+/// is not one of them, and therefore matches nothing.
+pub(crate) fn filter_value(
+    what: &str,
+    given: Option<String>,
+    known: impl IntoIterator<Item = &'static str>,
+) -> Option<String> {
+    let given = given?;
     let known: BTreeSet<&str> = known.into_iter().collect();
-    if let Some(given) = given.filter(|given| !known.contains(given)) {
-        warn(&format!("unknown {what} `{given}`; expected one of {}", Vec::from_iter(known).join(", ")));
+    if let Some(value) = known.iter().find(|value| value.eq_ignore_ascii_case(&given)) {
+        return Some((*value).to_owned());
     }
+
+    warn(&format!("unknown {what} `{given}`; expected one of {}", Vec::from_iter(known).join(", ")));
+    Some(given)
+}
+
+/// Returns a client for a list whose filters [`filter_value`] has checked. Nodes would repeat its warning for each page.
+pub(crate) fn for_checked_filters(client: &Client) -> Client {
+    client.clone().with_warnings(|_| {})
 }
 
 /// A kind of object whose existence can be checked.

@@ -6,6 +6,7 @@ mod attention;
 mod changes;
 mod conditions;
 mod console;
+mod enum_parameters;
 mod estate;
 mod event_objects;
 mod fair_use;

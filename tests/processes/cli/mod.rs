@@ -13,3 +13,4 @@ mod output;
 mod output_files;
 mod proxy;
 mod typos;
+mod wording;

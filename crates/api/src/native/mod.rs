@@ -22,7 +22,7 @@ use super::error::ApiError;
 use super::request::Head;
 use super::response::Response;
 use super::router::{self, Result, Route, Router, Template};
-use super::{Call, Context, Dialect};
+use super::{Call, Context, Dialect, enum_parameters};
 
 /// The path segment after `/api/v1` that requests a dry run. A 0.1 node responds to it with 404, whereas it would ignore
 /// `dry_run=true` and apply the change.
@@ -70,7 +70,7 @@ impl Dialect for Native {
         } else {
             call.handle().await?
         };
-        handlers::with_age(call, response)
+        handlers::with_age(call, enum_parameters::with_warnings(call.route, &call.head, response))
     }
 
     fn error(head: &Head, error: &ApiError) -> Response {

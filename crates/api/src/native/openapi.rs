@@ -195,10 +195,10 @@ fn parameter_schema(kind: ParameterType) -> Value {
         ParameterType::Integer => json!({"type": "integer", "format": "int64", "minimum": 0}),
         ParameterType::Boolean => json!({"type": "boolean"}),
         ParameterType::Date => json!({"type": "string", "format": "date"}),
-        ParameterType::OneOf(words) => json!({"type": "string", "enum": words}),
-        ParameterType::SortBy(fields) => {
-            let words: Vec<_> = fields().into_iter().flat_map(|name| [name.to_owned(), format!("-{name}")]).collect();
-            json!({"type": "string", "enum": words})
+        ParameterType::OneOf(_) | ParameterType::SortBy(_) => json!({"type": "string", "enum": kind.values()}),
+        // An enum would change the parameter's type in generated clients.
+        ParameterType::Filter(values) => {
+            json!({"type": "string", "description": format!("One of {}.", values().join(", "))})
         }
     }
 }

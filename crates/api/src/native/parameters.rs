@@ -1,7 +1,11 @@
 //! The query parameters of the route table, with their types and descriptions.
 
+use quartermaster_core::domain::command::CommandKind;
+use quartermaster_core::projection::messages::Category;
+use quartermaster_core::projection::slaves::SlaveStatus;
+
 use super::handlers::slave::ORDERS;
-use super::schema::PeriodPreset;
+use super::schema::{LicenseState, Outcome, PeriodPreset, SeatState, Severity};
 use crate::router::ParameterType::{Boolean, Date, Integer, OneOf, Repeated, SortBy, Text};
 use crate::router::{Parameter, ParameterType};
 
@@ -12,6 +16,13 @@ const fn parameter(name: &'static str, kind: ParameterType, description: &'stati
 /// Returns a parameter that selects items by the text in one of their fields.
 pub(super) const fn filter(name: &'static str) -> Parameter {
     parameter(name, Text, "Return only items that match this value.")
+}
+
+/// Returns a parameter that selects items by a field with a fixed set of values.
+pub(super) const fn enum_filter(name: &'static str, values: fn() -> Vec<&'static str>) -> Parameter {
+    let description = "Return only items that match this value, ignoring case. An unknown value matches nothing, and \
+                       adds a Quartermaster-Warning header.";
+    parameter(name, ParameterType::Filter(values), description)
 }
 
 pub(super) const AFTER: Parameter = parameter("after", Text, "Pagination cursor. Pass the previous page's `next`.");
@@ -65,8 +76,11 @@ pub(super) const FROM_TIME: Parameter = parameter(
 );
 pub(super) const INSTEAD_OF: Parameter =
     parameter("instead_of", Text, "In a replay, exclude the installed license with this id.");
+pub(super) const LICENSE_STATE: Parameter = enum_filter("state", || LicenseState::WORDS.to_vec());
 pub(super) const LIMIT: Parameter =
     parameter("limit", Integer, "The maximum number of items. Use 0 to stream all items.");
+pub(super) const MESSAGE_CATEGORY: Parameter = enum_filter("category", || Category::ALL.map(Category::name).to_vec());
+pub(super) const MESSAGE_SEVERITY: Parameter = enum_filter("severity", || Severity::WORDS.to_vec());
 pub(super) const MESSAGE_SORT: Parameter = parameter(
     "sort",
     OneOf(&["severity"]),
@@ -91,6 +105,9 @@ pub(super) const POOL_SORT: Parameter = parameter(
     OneOf(&["fullest"]),
     "Return the pools that have used the largest share of their quota, up to `limit`.",
 );
+pub(super) const RECORD_KIND: Parameter =
+    enum_filter("kind", || CommandKind::ALL.iter().map(|kind| kind.name()).collect());
+pub(super) const RECORD_OUTCOME: Parameter = enum_filter("outcome", || Outcome::WORDS.to_vec());
 pub(super) const RECORD_SEARCH: Parameter =
     parameter("search", Text, "Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.");
 pub(super) const REPLAY: Parameter = parameter(
@@ -104,6 +121,7 @@ pub(super) const SEARCH: Parameter =
 pub(super) const SEQ: Parameter = parameter("seq", Integer, "The sequence number of the record.");
 pub(super) const SERIES: Parameter =
     parameter("series", OneOf(&["true", "false"]), "Revoke all revisions of the license.");
+pub(super) const SESSION_STATE: Parameter = enum_filter("state", || SeatState::WORDS.to_vec());
 pub(super) const SHORT_EXCERPT: Parameter = parameter(
     "short_excerpt",
     Boolean,
@@ -122,6 +140,7 @@ pub(super) const SLAVE_SORT: Parameter = parameter(
     "Sort by this field and return up to `limit` slaves, along with the total count. Prefix the field \
      with `-` to reverse the order.",
 );
+pub(super) const SLAVE_STATE: Parameter = enum_filter("state", || SlaveStatus::ALL.map(SlaveStatus::name).to_vec());
 pub(super) const SPLIT_BY: Parameter =
     parameter("by", OneOf(&["index", "workers"]), "Split volume by index or, with `type`, seats by worker time.");
 pub(super) const TO: Parameter = parameter("to", Date, "The last license day to include.");

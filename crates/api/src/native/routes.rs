@@ -184,7 +184,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/licenses", VIEW, license::list_licenses)
         .operation("listLicenses", "List installed licenses")
         .response(page::<schema::License>())
-        .query(&[LIMIT, AFTER, ALL, filter("stack"), filter("state"), SEARCH]),
+        .query(&[LIMIT, AFTER, ALL, filter("stack"), LICENSE_STATE, SEARCH]),
     async_route("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .operation("installLicense", "Install a license, or only validate it with dry_run=true")
         .query(&[REPLAY, INSTEAD_OF])
@@ -287,7 +287,7 @@ pub static ROUTES: &[Route] = &[
         .operation("listSlaves", "List slaves")
         .for_owners()
         .response(page::<schema::Slave>())
-        .query(&[LIMIT, AFTER, ALL, filter("pool"), filter("state"), SEARCH, SLAVE_NAMES, SLAVE_SORT]),
+        .query(&[LIMIT, AFTER, ALL, filter("pool"), SLAVE_STATE, SEARCH, SLAVE_NAMES, SLAVE_SORT]),
     sync_route("GET", "/api/v1/slaves/{guid}", VIEW, slave::get)
         .operation("getSlave", "Show a slave")
         .for_owners()
@@ -333,7 +333,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/messages", VIEW, slave::list_messages)
         .operation("listMessages", "List active messages")
         .response(page::<schema::Message>())
-        .query(&[LIMIT, AFTER, ALL, filter("category"), filter("severity"), MESSAGE_SORT, PLAIN]),
+        .query(&[LIMIT, AFTER, ALL, MESSAGE_CATEGORY, MESSAGE_SEVERITY, MESSAGE_SORT, PLAIN]),
     sync_route("GET", "/api/v1/messages/{id}", VIEW, slave::get_message)
         .operation("getMessage", "Show a message")
         .response(one::<schema::Message>())
@@ -442,7 +442,7 @@ pub static ROUTES: &[Route] = &[
         )
         .for_lapsed()
         .response(page::<schema::Seat>())
-        .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), filter("state"), SEARCH]),
+        .query(&[LIMIT, AFTER, ALL, filter("type"), filter("user"), filter("address"), SESSION_STATE, SEARCH]),
     async_route("POST", "/api/v1/sessions", TAKE_SEATS, |call| Box::pin(session::checkout(call)))
         .operation("checkout", "Check out a seat and any requested workers, or join the queue; returns 202 if queued")
         .for_lapsed()
@@ -576,9 +576,9 @@ pub static ROUTES: &[Route] = &[
             AFTER_NUMBER,
             BEFORE,
             LIMIT,
-            filter("kind"),
+            RECORD_KIND,
             filter("actor"),
-            filter("outcome"),
+            RECORD_OUTCOME,
             WAIT_MS,
             filter("cluster"),
             FROM_TIME,

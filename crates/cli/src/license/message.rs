@@ -42,12 +42,13 @@ const COLUMNS: [Field; 7] = [
 impl MessageCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let MessageCommand::List { severity, category } = self;
-        warnings::not_one_of("severity", severity.as_deref(), Category::ALL.map(Category::severity));
-        warnings::not_one_of("category", category.as_deref(), Category::ALL.map(Category::name));
+        let severity = warnings::filter_value("severity", severity, Category::ALL.map(Category::severity));
+        let category = warnings::filter_value("category", category, Category::ALL.map(Category::name));
         let is_filtered = severity.is_some() || category.is_some();
         let request = Request::messages().query("all", true).maybe("severity", severity).maybe("category", category);
         let request = request.maybe("plain", context.out.is_table().then_some(true));
-        let messages = Response::<Page<Message>>::to(request, &context.client.connect()?).await?;
+        let client = warnings::for_checked_filters(&context.client.connect()?);
+        let messages = Response::<Page<Message>>::to(request, &client).await?;
         if !context.out.is_table() {
             return context.out.list(&messages.json, &COLUMNS);
         }

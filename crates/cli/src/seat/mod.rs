@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest};
+use quartermaster_client::types::{BeatRequest, BorrowRequest, NewReservation, ReleaseRequest, SeatState};
 use quartermaster_client::{Client, ClientError, Reply, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::duration::millis;
@@ -256,9 +256,10 @@ impl SeatCommand {
             SeatCommand::List => list(context).await,
             SeatCommand::Show { name } => bind::show(context, &fetch(context, Request::seat_type(&name)).await?),
             SeatCommand::Sessions { seat_type, holder, state } => {
-                let client = context.client.connect()?;
+                let client = warnings::for_checked_filters(&context.client.connect()?);
                 warnings::unknown(&client, Object::SeatType, seat_type.as_deref()).await;
                 warnings::unknown(&client, Object::User, holder.as_deref()).await;
+                let state = warnings::filter_value("state", state, SeatState::WORDS.iter().copied());
                 let request = Request::sessions().query("all", true);
                 let request = request.maybe("type", seat_type).maybe("user", holder).maybe("state", state);
                 out.if_empty("no sessions found").list(&client.send(request).await?.json()?, &session_columns(context))

@@ -33,7 +33,7 @@ pub(super) enum SlaveCommand {
         #[arg(long)]
         pool: Option<String>,
         /// Only list slaves in this state
-        #[arg(long, value_parser = ["active", "silent", "orphan", "violating"])]
+        #[arg(long, value_parser = ["active", "silent", "orphan", "violating"], ignore_case = true)]
         state: Option<String>,
         #[command(flatten)]
         search: Search,
@@ -121,6 +121,7 @@ impl SlaveCommand {
         match self {
             SlaveCommand::List { pool, state, search, limit } => {
                 warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
+                let state = state.map(|state| state.to_ascii_lowercase());
                 let request = Request::slaves().maybe("pool", pool).maybe("state", state);
                 let request = match limit {
                     Some(limit) => request.query("limit", limit),
