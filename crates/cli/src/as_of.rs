@@ -12,6 +12,7 @@ use super::cluster::ClusterCommand as Cluster;
 use super::cluster::settings::SettingsCommand as Settings;
 use super::config::ConfigCommand as Config;
 use super::journal::JournalCommand as Journal;
+use super::journal::tail::Tail;
 use super::license::LicenseCommand as License;
 use super::license::group::GroupCommand as Group;
 use super::license::key::KeyCommand as Key;
@@ -71,9 +72,9 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
         | Command::Token(Token::List { .. })
         | Command::Settings(Settings::Show)
         | Command::Config(Config::Export)
-        | Command::Journal(Journal::Tail { follow: false, .. } | Journal::Show { .. } | Journal::Explain { .. }) => {
-            Ok(())
-        }
+        | Command::Journal(
+            Journal::Tail(Tail { follow: false, .. }) | Journal::Show { .. } | Journal::Explain { .. },
+        ) => Ok(()),
         _other => Err(Failure::usage("this command does not support --at")
             .hint("use --at with commands that read the cluster's state, such as `pool list`")),
     }

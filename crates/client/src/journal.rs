@@ -77,11 +77,25 @@ impl Journal {
     /// # Errors
     /// See [`ClientError`].
     pub async fn newest(&mut self, before: u64, count: usize) -> Result<Newest, ClientError> {
+        self.newest_with_progress(before, count, |_| {}).await
+    }
+
+    /// Like [`Journal::newest`]. Whenever the search needs another request, `progress` gets its position.
+    #[doc(hidden)]
+    pub async fn newest_with_progress(
+        &mut self,
+        before: u64,
+        count: usize,
+        mut progress: impl FnMut(u64),
+    ) -> Result<Newest, ClientError> {
         let (mut found, mut searched_to) = (Vec::new(), before);
         self.after = before.saturating_sub(1);
         for _ in 0..MAX_SEARCH_REQUESTS {
             if found.len() >= count || searched_to <= 1 {
                 break;
+            }
+            if searched_to < before {
+                progress(searched_to);
             }
             let request = Request::journal().query("before", searched_to).query("limit", count - found.len());
             let mut page = self.fetch(request).await?;
@@ -115,6 +129,12 @@ impl Journal {
     /// # Errors
     /// See [`ClientError`].
     pub async fn page(&mut self) -> Result<Vec<Value>, ClientError> {
+        self.page_with_progress(|_| {}).await
+    }
+
+    /// Like [`Journal::page`]. After each request that has found nothing, `progress` gets the position.
+    #[doc(hidden)]
+    pub async fn page_with_progress(&mut self, mut progress: impl FnMut(u64)) -> Result<Vec<Value>, ClientError> {
         loop {
             let before = self.after;
             let records = self.read(Duration::ZERO).await?;
@@ -122,6 +142,7 @@ impl Journal {
             if !records.is_empty() || self.after == before {
                 return Ok(records);
             }
+            progress(self.after);
         }
     }
 

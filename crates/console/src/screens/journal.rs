@@ -1,8 +1,11 @@
 //! The Journal screen and the page of a single record, with its explanation.
 
+use std::time::Duration;
+
 use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 use crate::api::{Problem, Result, plain};
 use crate::list::{Filter, List, ROWS};
@@ -15,6 +18,10 @@ pub(super) const HEADS: [&str; 6] = ["Record", "Time", "User", "Action", "Detail
 const MAX_EVENTS: usize = 20;
 /// The JSON field that holds an event's type.
 const TAG: &str = "event";
+/// How long a search continues by itself while it has found nothing.
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
+/// How long it continues to fill the page once it has found something.
+const MAX_FILL_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let has_bulk = visit.param("bulk") == "true";
@@ -34,22 +41,66 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ..List::default()
     };
     let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
-    let page = Page::new("journal", "Journal")
+    let mut page = Page::new("journal", "Journal")
         .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
         .actions(visit.actions(&["signed-position"], ""));
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
-    let url = Url::api("journal").with("brief", true).with("describe", true).with("before", before).with("limit", ROWS);
-    Ok(match visit.api.get::<JournalPage>(list.filtered(visit, url)).await {
-        Ok(found) => {
-            let next = found.previous.filter(|seq| *seq > 1).map(|seq| seq.to_string()).unwrap_or_default();
-            page.section(list.with_rows(visit, rows(visit, &found), &next).links([list.export(
-                visit,
-                "JSON lines",
-                "jsonl",
-            )]))
+    let url = list.filtered(visit, Url::api("journal").with("brief", true).with("describe", true));
+    let found = match search(visit, &url, before).await {
+        Ok(found) => found,
+        Err(problem) => return Ok(page.problem(problem).section(Section::new("").blocks(list.form(visit)))),
+    };
+
+    // A live page would repeat a long search every few seconds.
+    page.is_live = !found.is_long;
+    let next = if found.position > 1 { found.position.to_string() } else { String::new() };
+    let extent = if found.is_long { Some(Block::text(extent(visit, found.position).await)) } else { None };
+    let section = list.with_rows(visit, found.rows, &next).links([list.export(visit, "JSON lines", "jsonl")]);
+    Ok(page.section(section.blocks(extent)))
+}
+
+/// The result of a search, which goes from new records to old ones.
+struct SearchResult {
+    rows: Vec<Vec<Cell>>,
+    /// The earliest record that was searched; 1 at the start of the journal.
+    position: u64,
+    /// True if the first request neither filled the page nor reached the start.
+    is_long: bool,
+}
+
+/// Searches until the page is full, the journal ends, or the time is up. One request scans only a part of the journal,
+/// which on a busy cluster may hold nothing but jobs.
+async fn search(visit: &Visit, url: &Url, before: u64) -> Result<SearchResult> {
+    let started = Instant::now();
+    let mut found = SearchResult { rows: Vec::new(), position: before, is_long: false };
+    loop {
+        let request = url.clone().with("before", found.position).with("limit", ROWS - found.rows.len());
+        let page: JournalPage = visit.api.get(request).await?;
+        found.rows.extend(rows(visit, &page));
+        found.position = page.previous.unwrap_or(1);
+        if found.rows.len() >= ROWS || found.position <= 1 {
+            return Ok(found);
         }
-        Err(problem) => page.problem(problem).section(Section::new("").blocks(list.form(visit))),
-    })
+
+        found.is_long = true;
+        if started.elapsed() >= if found.rows.is_empty() { MAX_SEARCH_TIME } else { MAX_FILL_TIME } {
+            return Ok(found);
+        }
+    }
+}
+
+/// Says how far back a search has looked.
+async fn extent(visit: &Visit, position: u64) -> String {
+    if position <= 1 {
+        return "Searched back to the start of the journal.".to_owned();
+    }
+
+    let url = Url::api("journal").with("brief", true).with("before", position.saturating_add(1)).with("limit", 1);
+    let page = visit.api.get::<JournalPage>(url).await.ok();
+    match page.as_ref().and_then(|page| page.records.first()) {
+        Some(record) => format!("Searched back to {}, record {position}.", visit.clock.minute(record.time)),
+        None => format!("Searched back to record {position}."),
+    }
 }
 
 /// The records of a page of the journal, newest first.

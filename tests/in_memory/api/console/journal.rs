@@ -1,5 +1,7 @@
 //! What the journal says about changes.
 
+use quartermaster_core::domain::command::Command;
+use quartermaster_testkit::world::system;
 use serde_json::json;
 
 use super::Desk;
@@ -59,4 +61,23 @@ async fn an_explanation_has_the_old_and_new_thresholds() {
     ]);
     assert_eq!(record["explanation"]["then"]["gate_changes"], expected);
     desk.get(&format!("/ui/record?name={seq}")).await.is(200, "Gate changes");
+}
+
+#[tokio::test]
+async fn a_search_continues_beyond_one_request_and_says_how_far_it_came() {
+    let desk = Desk::new().await;
+    desk.api("PATCH", "pools/web", json!({"quota": "4GB"})).await;
+    assert!(!desk.get("/ui/journal?journal.object=web").await.text.contains("Searched back"));
+
+    // One request scans 50,000 records.
+    for _ in 0..51_000 {
+        desk.cluster.in_memory.submit(system(), None, Command::Mark);
+    }
+
+    // With a paused clock, the result does not depend on the speed of this machine.
+    tokio::time::pause();
+    let page = desk.get("/ui/journal?journal.object=web&bulk=true").await;
+    page.is(200, "web: quota from 1 GB to 4 GB");
+    page.is(200, "Searched back to the start of the journal.");
+    assert!(!page.text.contains("data-live"), "a live page would repeat the search");
 }

@@ -1,0 +1,266 @@
+//! `journal tail`: lists and searches records.
+
+use clap::Args;
+use indicatif::ProgressBar;
+use quartermaster_client::types::Outcome;
+use quartermaster_client::{Client, Journal, Newest};
+use quartermaster_core::domain::command::{Class, CommandKind};
+use quartermaster_presentation::fields::pointer;
+use serde_json::Value;
+
+use crate::print::{self, Field, Kind};
+use crate::{Context, Failure, csv, layout, warnings};
+
+/// Records per page.
+const PAGE_SIZE: usize = 500;
+
+/// The records that running jobs leave. They are audit records, so `--audit` does not omit them.
+const JOB_KINDS: [CommandKind; 6] = [
+    CommandKind::TakeSeat,
+    CommandKind::ClaimSeat,
+    CommandKind::ReturnSeat,
+    CommandKind::GrantSeats,
+    CommandKind::ExpireSeats,
+    CommandKind::CloseSession,
+];
+
+const COLUMNS: [Field; 7] = [
+    ("SEQ", pointer!(JournalRecord.seq), Kind::Plain),
+    ("TIME", pointer!(JournalRecord.time), Kind::ExactTime),
+    ("ACTOR", pointer!(JournalRecord.actor), Kind::Plain),
+    ("COMMAND", pointer!(JournalRecord.command), Kind::Plain),
+    ("OUTCOME", pointer!(JournalRecord.outcome), Kind::Plain),
+    ("DIGEST", pointer!(JournalRecord.digest), Kind::Short),
+    ("ABOUT", pointer!(JournalRecord.about), Kind::Plain),
+];
+
+#[derive(Debug, Args)]
+pub(crate) struct Tail {
+    /// List all records after this sequence number, oldest first
+    #[arg(long, value_name = "SEQ")]
+    after: Option<u64>,
+    /// List the latest records before this sequence number
+    #[arg(long, value_name = "SEQ", conflicts_with_all = ["after", "follow"])]
+    before: Option<u64>,
+    /// Number of records to list; ignored with --after
+    #[arg(short = 'n', long, default_value_t = 20)]
+    lines: u64,
+    /// Keep printing new records
+    #[arg(short, long)]
+    pub(crate) follow: bool,
+    /// Only list records at or after this date or time, such as 2026-11-30T08:00 (cluster time zone)
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// Only list records up to and including this date or time
+    #[arg(long, value_name = "TIME", conflicts_with = "follow")]
+    to: Option<String>,
+    /// Only list records about the pool, license, slave, user or seat type with this name
+    #[arg(long, value_name = "NAME")]
+    object: Option<String>,
+    /// Omit usage reports, heartbeats and other high-volume records
+    #[arg(long)]
+    audit: bool,
+    /// Only list records for this command, such as install_license
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only list records of requests made by this user; use `system` for the cluster itself
+    #[arg(long, value_name = "USER")]
+    actor: Option<String>,
+    /// Only list records with this outcome: done, refused or repeated
+    #[arg(long)]
+    outcome: Option<String>,
+}
+
+impl Tail {
+    pub(super) async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        let client = &warnings::for_checked_filters(client);
+        let filters = self.filters();
+        let is_filtered = filters.iter().any(|(_, value)| value.is_some());
+        let journal = |after| {
+            let all = client.journal(after, PAGE_SIZE);
+            filters.iter().fold(all, |journal, (field, value)| journal.only(field, value.as_deref()))
+        };
+
+        let reads_reports = !self.audit && self.kind.is_none();
+        let mut printer = Printer { context, reads_reports, needs_header: true, contents: Contents::default() };
+        match (self.after, self.before) {
+            (Some(after), _) => printer.tail(journal(after), self.follow).await?,
+            (None, None) if !is_filtered => {
+                let after = applied(client).await?.saturating_sub(self.lines);
+                printer.tail(journal(after), self.follow).await?;
+            }
+            (None, before) => {
+                let before = match before {
+                    Some(seq) => seq,
+                    None => applied(client).await?.saturating_add(1),
+                };
+                let mut journal = journal(0);
+                printer.newest(&mut journal, before, self.lines).await?;
+                if self.follow {
+                    printer.tail(journal, true).await?;
+                }
+            }
+        }
+
+        if is_filtered && let Some(advice) = self.advice(&printer.contents) {
+            context.out.say(advice);
+        }
+        Ok(())
+    }
+
+    /// Says how to find changes, if routine records have crowded them out.
+    const fn advice(&self, contents: &Contents) -> Option<&'static str> {
+        if contents.has_others || self.kind.is_some() {
+            return None;
+        }
+        if contents.has_jobs && self.outcome.is_none() {
+            return Some(
+                "note: these records come from jobs; to find a change, add --kind, such as --kind set_seat_rules or \
+                 --kind edit_user",
+            );
+        }
+        if contents.has_reports && !contents.has_jobs {
+            return Some("note: these are all usage reports or other routine records; to find a change, add --audit");
+        }
+        None
+    }
+
+    /// Returns the query parameters that select records.
+    fn filters(&self) -> [(&'static str, Option<String>); 7] {
+        let kinds = CommandKind::ALL.iter().map(|kind| kind.name());
+        [
+            ("from", self.from.clone()),
+            ("to", self.to.clone()),
+            ("object", self.object.clone()),
+            ("audit", self.audit.then(|| true.to_string())),
+            ("kind", warnings::filter_value("kind", self.kind.clone(), kinds)),
+            ("actor", self.actor.clone()),
+            ("outcome", warnings::filter_value("outcome", self.outcome.clone(), Outcome::WORDS.iter().copied())),
+        ]
+    }
+}
+
+async fn applied(client: &Client) -> Result<u64, Failure> {
+    Ok(client.cluster().await?.applied_seq)
+}
+
+/// Which sorts of records have been listed.
+#[derive(Default)]
+struct Contents {
+    has_reports: bool,
+    has_jobs: bool,
+    has_others: bool,
+}
+
+impl Contents {
+    fn add(&mut self, record: &Value) {
+        let command = record.pointer(pointer!(JournalRecord.command)).and_then(Value::as_str);
+        match CommandKind::ALL.iter().find(|kind| Some(kind.name()) == command) {
+            Some(kind) if kind.class() == Class::Bulk => self.has_reports = true,
+            Some(kind) if JOB_KINDS.contains(kind) => self.has_jobs = true,
+            Some(_) | None => self.has_others = true,
+        }
+    }
+}
+
+/// Shows on a terminal how far a search has come. A search that needs only one request shows nothing.
+struct Progress {
+    spinner: Option<ProgressBar>,
+    reads_reports: bool,
+}
+
+impl Progress {
+    fn show(&mut self, position: u64) {
+        let advice = if self.reads_reports { "; --audit is faster" } else { "" };
+        let message = format!("searching the journal at record {position}{advice}");
+        self.spinner.get_or_insert_with(|| print::spinner(message.clone())).set_message(message);
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if let Some(spinner) = &self.spinner {
+            spinner.finish_and_clear();
+        }
+    }
+}
+
+/// Prints records as they arrive, with a single header.
+struct Printer<'a> {
+    context: &'a Context,
+    /// True if the search has to read all usage reports.
+    reads_reports: bool,
+    needs_header: bool,
+    contents: Contents,
+}
+
+impl Printer<'_> {
+    fn print(&mut self, records: &[Value]) -> Result<(), Failure> {
+        let is_csv = self.context.out.is_csv();
+        for record in records {
+            self.contents.add(record);
+            let with_header = std::mem::take(&mut self.needs_header);
+            self.context.out.stream(record, || match (is_csv, with_header) {
+                (true, true) => csv::csv(std::slice::from_ref(record), &COLUMNS),
+                (true, false) => csv::row(record, &COLUMNS),
+                (false, _) => record_row(record, with_header),
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns a callback for a search. Dropping it removes the progress from the terminal.
+    fn progress(&self) -> impl FnMut(u64) + use<> {
+        let mut progress = Progress { spinner: None, reads_reports: self.reads_reports };
+        move |position| progress.show(position)
+    }
+
+    /// Prints the records after the journal's position. With `follow`, keeps waiting for new ones.
+    async fn tail(&mut self, mut journal: Journal, follow: bool) -> Result<(), Failure> {
+        loop {
+            let records =
+                if follow { journal.next().await? } else { journal.page_with_progress(self.progress()).await? };
+            if records.is_empty() {
+                return Ok(());
+            }
+            self.print(&records)?;
+        }
+    }
+
+    /// Prints the latest matching records before `before`, and a note if the search stopped early.
+    async fn newest(&mut self, journal: &mut Journal, before: u64, lines: u64) -> Result<(), Failure> {
+        let count = usize::try_from(lines).unwrap_or(usize::MAX);
+        let Newest { records, searched_to, .. } = journal.newest_with_progress(before, count, self.progress()).await?;
+        self.print(&records)?;
+
+        let out = self.context.out;
+        if records.is_empty() {
+            out.say(
+                "no matching records found; run `quartermaster journal tail` to see examples of commands and outcomes",
+            );
+        }
+        if records.len() < count && searched_to > 1 {
+            let advice = if self.reads_reports { ", or skip the usage reports with --audit" } else { "" };
+            out.say(&format!("search stopped at record {searched_to}; continue with --before {searched_to}{advice}"));
+        }
+        Ok(())
+    }
+}
+
+/// Formats a record in fixed-width columns, because the widths of later records are not yet known.
+fn record_row(record: &Value, with_header: bool) -> String {
+    const WIDTHS: [usize; 6] = [8, 24, 12, 18, 8, 0];
+    let row = |cells: Vec<String>| {
+        let cells = cells.iter().zip(WIDTHS).map(|(cell, width)| format!("{cell:width$}"));
+        let line = cells.collect::<Vec<_>>().join("  ");
+        match layout::terminal_width().filter(|width| line.chars().count() > *width) {
+            Some(width) => line.chars().take(width - 1).chain(['…', '\n']).collect(),
+            None => format!("{}\n", line.trim_end()),
+        }
+    };
+    let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
+    let head =
+        if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
+    let cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect();
+    head + &row(cells)
+}
