@@ -38,7 +38,7 @@ UNAVAILABLE = (
 """Nodes before 0.6 do not export the available seats, so their history is based on the seats in use."""
 CONSOLE = {"type": "link", "title": "Console", "url": "${console:raw}/", "targetBlank": True}
 COLUMNS, HEIGHT = 24, 7
-SAMPLES = {"$instance": ".+", "$product": ".+", "$__rate_interval": "20s", "$__range": "1h"}
+SAMPLES = {"$instance": ".+", "$product": ".+", "$__interval": "15m", "$__rate_interval": "20s", "$__range": "1h"}
 """What Grafana would put into the queries."""
 DEMO = {"job": "quartermaster", "cluster": "demo"}
 RELEASE = {"job": "quartermaster", "namespace": "prod", "service": "qm-peers"}
@@ -76,6 +76,7 @@ class Panel:
     words: list[str] = field(default_factory=list)
     style: str = "lines"
     interval: str = ""
+    points: int = 0
     empty: str = ""
     known: str = "LEADER"
     unknown: str = "unknown"
@@ -209,6 +210,8 @@ def panel_json(panel: Panel) -> Json:
         made["options"]["text"] = {"valueSize": 24}
     if panel.interval:
         made["interval"] = panel.interval
+    if panel.points:
+        made["maxDataPoints"] = panel.points
     return made
 
 

@@ -1,6 +1,7 @@
 """Runs the query of every dashboard panel in a Prometheus that scrapes real nodes, and compares the results with the API.
 
-It does so with three, two and one of three nodes running. `prometheus` must be on the PATH.
+It does so with three, two and one of three nodes running, and also checks how Grafana would display the results.
+`prometheus` and `promtool` must be on the PATH.
 """
 
 import argparse
@@ -24,7 +25,7 @@ from testkit.process import Daemon
 from testkit.tool import run_main, temp_dir
 from testkit.web import NoResponse, request
 
-from panels import expected, scenario
+from panels import display, expected, scenario
 
 MAX_SETTLE_SECONDS = 10
 """How long a change may take to reach the metrics, the scrapes and the rules."""
@@ -148,6 +149,8 @@ def main() -> None:
     files = sorted(options.dashboards.glob("*.json"))
     expect(files, f"{options.dashboards} contains dashboards")
     panels = [panel for file in files for panel in json.loads(file.read_text(encoding="utf-8"))["panels"]]
+    if mistakes := display.mistakes(panels):
+        raise Problem("\n  ".join(["the dashboards would display wrong figures:", *mistakes]))
 
     with temp_dir() as work, start_cluster(work, binary=options.binary.resolve(), flags=SLOW_ELECTIONS) as cluster:
         scenario.populate(cluster)

@@ -14,6 +14,7 @@ from panels.scenario import AVAILABLE
 
 MAX_TIME_DIFFERENCE_SECONDS = 30
 """The API and Prometheus are not asked at the same moment."""
+DAY_SECONDS = 86_400
 
 NOT_IN_THE_API = {
     *("Firing alerts", "Current usage rate", "Change from last week", "Usage reports by outcome", "Refused reports"),
@@ -55,6 +56,10 @@ def seconds_from_now(moment: str) -> Between:
     return Between(seconds - MAX_TIME_DIFFERENCE_SECONDS, seconds + MAX_TIME_DIFFERENCE_SECONDS)
 
 
+def in_days(seconds: Between) -> Between:
+    return Between(seconds.low / DAY_SECONDS, seconds.high / DAY_SECONDS)
+
+
 def fields(objects: Mapping[str, Any], legends: Mapping[str, str]) -> Series:
     """Returns a series for each object and field. `legends` maps a field to the words after the object's name."""
     return {f"{name} {words}".strip(): one[field] for name, one in objects.items() for field, words in legends.items()}
@@ -88,9 +93,9 @@ def license_panels(node: Member) -> dict[str, Series]:
 
     return {
         "Runs out in": {f"{kind} {name}": left for (kind, name), left in forecast.items() if kind != "license"},
-        "Licenses expire in": {name: left for (kind, name), left in forecast.items() if kind == "license"},
+        "Licenses expire in": {name: in_days(left) for (kind, name), left in forecast.items() if kind == "license"},
         "Invalid licenses": {"licenses": sum(one["state"] in ("expired", "untrusted") for one in get(node, "licenses"))},
-        "Monitored licenses expire in": {one["label"]: seconds_from_now(one["expires"]) for one in source["licenses"]},
+        "Monitored licenses expire in": {one["label"]: in_days(seconds_from_now(one["expires"])) for one in source["licenses"]},
         "Monitored servers closest to a limit": {f"eda {one['name']}": one["used"] / one["limit"] for one in source["meters"]},
     }
 
