@@ -36,6 +36,13 @@ SEED_COUNT = 120
 
 MUTANTS = [
     Mutant(
+        "the forecast assumes that a runaway pool stops tonight",
+        "crates/core/src/projection/forecast.rs",
+        "if is_over_today && was_over_yesterday(state, pool) {",
+        "if false && was_over_yesterday(state, pool) {",
+        [["--test", "in_memory", "trends::"]],
+    ),
+    Mutant(
         "a report that is sent again counts twice",
         "crates/core/src/domain/usage/sequence.rs",
         "    } else {\n        SequenceStatus::Counted\n    }",

@@ -1,12 +1,16 @@
 //! Usage by hour, its changes from week to week, and the forecast.
 
+use std::collections::BTreeMap;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::forecast::MAX_ITEMS_PER_KIND;
+use quartermaster_core::projection::pools::pools;
 use quartermaster_core::projection::slave_usage::MAX_SLAVES_PER_DAY;
 use quartermaster_core::projection::usage::MAX_NAMES_PER_DAY;
 use quartermaster_testkit::world::{license, report, seats};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, HOUR, lines};
 use super::fixture::{BEGIN, stamp};
@@ -154,8 +158,8 @@ async fn each_pool_has_its_own_pace() {
 }
 
 #[tokio::test]
-async fn a_violation_comes_when_it_was_forecast() {
-    for weekdays in [&[0][..], &[5], &[1, 2], &[0, 3, 5, 6], &[2, 3, 4, 5, 6]] {
+async fn a_weekly_batch_causes_its_violation_when_it_was_forecast() {
+    for weekdays in [&[0][..], &[5], &[1, 3], &[0, 3, 5]] {
         let estate = Estate::new();
         estate.pool("web", 1, "a").await;
         let (mut day, mut forecasts) = (0, Vec::new());
@@ -168,6 +172,93 @@ async fn a_violation_comes_when_it_was_forecast() {
         let came = [format!("warnings web {}", stamp(BEGIN + day * DAY).calendar.starts[0])];
         assert!(day > 6 && forecasts[6..].iter().all(|told| *told == came), "{weekdays:?}: {came:?} {forecasts:?}");
         assert!(forecast(&estate).await.is_empty());
+    }
+}
+
+/// The days of a week on which a pool is over its quota, as bits. The week ends on the day of the forecast.
+#[derive(Clone, Copy)]
+struct Week(u64);
+
+impl Week {
+    const TODAY: u64 = 6;
+
+    fn name(self) -> String {
+        format!("week-{:07b}", self.0)
+    }
+
+    fn is_runaway(self) -> bool {
+        self.0 >> (Week::TODAY - 1) == 0b11
+    }
+
+    /// A runaway pool stays over its quota, and any other repeats its week.
+    fn is_over(self, day: u64) -> bool {
+        (self.0 >> (day % 7)) & 1 == 1 || (day > Week::TODAY && self.is_runaway())
+    }
+}
+
+/// Runs the days of these pools. Returns the forecast of the seventh day, and the start of each later violation.
+async fn run_weeks(weeks: &[Week]) -> (Value, BTreeMap<String, String>) {
+    let estate = Estate::new();
+    for week in weeks {
+        estate.pool(&week.name(), 1, &week.name()).await;
+    }
+
+    let mut forecast = Value::Null;
+    let mut violations = BTreeMap::new();
+    for day in 0..45 {
+        estate.at(day * DAY);
+        let view = estate.cluster.in_memory.view();
+        for pool in pools(&view.state).filter(|pool| pool.in_violation) {
+            violations.entry(pool.pool.name.to_string()).or_insert(view.state.calendar.starts[0]);
+        }
+
+        let report_of = |week: &Week| report(&week.name(), day + 1, if week.is_over(day) { 2 } else { 0 });
+        estate.run(Command::ReportUsage { reports: weeks.iter().map(report_of).collect::<Vec<_>>().into() });
+        if day == Week::TODAY {
+            forecast = estate.get("forecast").await["items"].clone();
+        }
+    }
+
+    let later = violations.into_iter().filter(|(_, start)| start.0 > BEGIN + Week::TODAY * DAY);
+    (forecast, later.map(|(name, start)| (name, start.to_string())).collect())
+}
+
+/// The 128 possible weeks include every streak, single spike and weekly batch.
+#[tokio::test]
+async fn a_violation_comes_when_it_was_forecast_after_any_week() {
+    let all: Vec<Week> = (0..128).map(Week).collect();
+    for weeks in all.chunks(MAX_ITEMS_PER_KIND) {
+        let (forecast, violations) = run_weeks(weeks).await;
+        for week in weeks {
+            let name = week.name();
+            let item = forecast.as_array().expect("a list").iter().find(|item| item["name"] == name);
+
+            // A first day over quota is not a trend.
+            let expected = violations.get(&name).filter(|_| week.0 != 1 << Week::TODAY);
+            assert_eq!(item.and_then(|item| item["runs_out_at"].as_str()), expected.map(String::as_str), "{name}");
+            if let Some(item) = item {
+                assert_eq!(item["text"].to_string().contains("every day"), week.is_runaway(), "{item}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_runaway_pool_keeps_its_date_before_it_exceeds_todays_quota() {
+    let estate = Estate::new();
+    estate.pool("web", 100, "a").await;
+    for day in 0..2 {
+        estate.report("a", 101).await;
+        estate.at((day + 1) * DAY);
+    }
+
+    // The first report only shows the rate at which the quota will be used up.
+    for bytes in [50, 51] {
+        estate.report("a", bytes).await;
+        let texts = lines(&estate.get("forecast").await["items"], &["text"]);
+        let expected = "Pool web has 2 of 5 warnings, and will be in violation in 2 days, at the end of 2026-11-26, if \
+            it keeps exceeding its quota every day.";
+        assert!(texts.iter().any(|text| text == expected), "{texts:?}");
     }
 }
 

@@ -46,8 +46,12 @@ pub enum Basis<'a> {
         count: usize,
         /// The number of warnings that constitutes a violation.
         limit: u32,
-        /// Number of the last seven days, including today, on which the pool was over its quota.
-        days_over: usize,
+        /// The days on which the pool is assumed to exceed its quota.
+        trend: Trend,
+        /// The day that brings the last warning.
+        last_day: Day,
+        /// The pool's quota of today.
+        quota: Quota,
     },
     /// No seat of a type is available.
     NoSeats {
@@ -69,6 +73,18 @@ pub enum Basis<'a> {
     },
     /// A license expires, which reduces an allowance.
     License(&'a LicenseId),
+}
+
+/// The days on which a pool is assumed to exceed its quota.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Trend {
+    /// Every further day, because the pool is over its quota yesterday and today.
+    Daily,
+    /// The same weekdays as in the last seven days, including today.
+    Weekly {
+        /// The number of those days.
+        days_over: usize,
+    },
 }
 
 /// Today's quota, and how fast it is used.
@@ -152,7 +168,7 @@ fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a 
     quotas.collect()
 }
 
-/// Returns the end of the day that puts a pool in violation, if every week is like the last seven days.
+/// Returns the end of the day that puts a pool in violation, if its trend continues.
 fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> Option<Item<'a>> {
     let today = state.calendar.today;
     let mut over = warning::pool_days(state, pool.uid);
@@ -160,23 +176,55 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
     if stack.max_violations == 0 || warning::is_violation(stack, count) {
         return None;
     }
-    if quota.used_bytes > quota.quota_bytes || quota.runs_out(state).is_some() {
-        over.push(today);
-    }
-    let days_over = over.iter().filter(|day| **day > today.back(WEEK)).count();
-    loop {
-        if let Some(last) = over.last().filter(|last| **last >= today) {
-            let gone = over.partition_point(|day| *day <= last.back(stack.window_days));
-            if warning::is_violation(stack, over.len() - gone) {
-                let at = state.calendar.ends.plus_ms(u64::from(last.0 - today.0) * DAY_MS);
-                let basis = Basis::Warnings { count, limit: stack.max_violations, days_over };
-                return Some(Item { at, name: &pool.name, basis });
-            }
+
+    let is_over_today = quota.used_bytes > quota.quota_bytes || quota.runs_out(state).is_some();
+    let trend = if is_over_today && was_over_yesterday(state, pool) {
+        // A reset also cancels the warning of its own day.
+        let further_days = (today.0..=today.0 + HORIZON_DAYS).map(Day);
+        over.extend(further_days.filter(|day| Some(*day) > stack.reset));
+        Trend::Daily
+    } else {
+        if is_over_today {
+            over.push(today);
         }
-        let next = over.get(over.len() - days_over).map(|day| Day(day.0 + WEEK));
+        let days_over = over.iter().filter(|day| **day > today.back(WEEK)).count();
         // Without any warning, one day over the quota is not a trend.
-        over.push(next.filter(|next| count > 0 && next.0 <= today.0 + HORIZON_DAYS)?);
+        if count > 0 {
+            repeat_weekly(&mut over, days_over, Day(today.0 + HORIZON_DAYS));
+        }
+        Trend::Weekly { days_over }
+    };
+
+    let last_day = first_violation(stack, &over, today)?;
+    let at = state.calendar.ends.plus_ms(u64::from(last_day.0 - today.0) * DAY_MS);
+    let basis = Basis::Warnings { count, limit: stack.max_violations, trend, last_day, quota };
+    Some(Item { at, name: &pool.name, basis })
+}
+
+/// Returns true if a pool exceeded its quota yesterday, even if that warning has been reset.
+fn was_over_yesterday(state: &State, pool: &Pool) -> bool {
+    let history = state.pools.histories.get(&pool.uid);
+    history.is_some_and(|history| history.over_days.binary_search(&state.calendar.today.back(1)).is_ok())
+}
+
+/// Repeats the last `days_per_week` of these days every week, up to `horizon`.
+fn repeat_weekly(days: &mut Vec<Day>, days_per_week: usize, horizon: Day) {
+    while let Some(next) = days.get(days.len() - days_per_week).map(|day| Day(day.0 + WEEK))
+        && next <= horizon
+    {
+        days.push(next);
     }
+}
+
+/// Returns the first of the days over quota, from today on, at whose end the stack's window holds too many of them.
+fn first_violation(stack: &Stack, over: &[Day], today: Day) -> Option<Day> {
+    for (position, &day) in over.iter().enumerate() {
+        let expired = over.partition_point(|earlier| *earlier <= day.back(stack.window_days));
+        if day >= today && warning::is_violation(stack, (position + 1).saturating_sub(expired)) {
+            return Some(day);
+        }
+    }
+    None
 }
 
 /// Returns the seat types that have no available seats, or whose weekly peak is growing toward the licensed count.

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::forecast::{Basis, Item, Quota, forecast};
+use quartermaster_core::projection::forecast::{Basis, Item, Quota, Trend, forecast};
 use quartermaster_types::quantity::{exact, human};
 
 use crate::native::handlers::{Call, Result};
@@ -29,13 +29,17 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
     let (kind, text) = match basis {
         Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
         Basis::Pool(quota) => (ForecastKind::Pool, used_up("Pool", quota)),
-        Basis::Warnings { count, limit, days_over } => (
-            ForecastKind::Warnings,
-            format!(
-                "Pool {name} has {count} of {limit} warnings, and will be in violation in {left} if it keeps exceeding \
-                     its quota on {days_over} of every 7 days."
-            ),
-        ),
+        Basis::Warnings { count, limit, trend, last_day, .. } => {
+            let assumption = match trend {
+                Trend::Daily => format!(", at the end of {last_day}, if it keeps exceeding its quota every day"),
+                Trend::Weekly { days_over } => {
+                    format!(" if it keeps exceeding its quota on {days_over} of every 7 days")
+                }
+            };
+            let text =
+                format!("Pool {name} has {count} of {limit} warnings, and will be in violation in {left}{assumption}.");
+            (ForecastKind::Warnings, text)
+        }
         Basis::NoSeats { count, waiting, idle: 0 } => {
             (ForecastKind::Seats, format!("No seat of {name} is available: {count} licensed, {waiting} waiting."))
         }
