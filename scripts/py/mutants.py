@@ -36,6 +36,13 @@ SEED_COUNT = 120
 
 MUTANTS = [
     Mutant(
+        "the first problems by name are listed instead of the worst",
+        "crates/core/src/projection/messages/ranking.rs",
+        "        self.candidates.sort_by_key(|candidate| Reverse(candidate.urgency));\n",
+        "",
+        [["--test", "in_memory", "ranking::"]],
+    ),
+    Mutant(
         "the forecast assumes that a runaway pool stops tonight",
         "crates/core/src/projection/forecast.rs",
         "if is_over_today && was_over_yesterday(state, pool) {",

@@ -83,7 +83,7 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
 /// Runs a command. With `--at`, also prints the record and time that the output refers to.
 pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Result<(), Failure> {
     let done = match command {
-        Command::Status(_) if context.client.is_as_of() => status(context).await,
+        Command::Status(options) if context.client.is_as_of() => status(context, options.all).await,
         Command::Cluster(Cluster::Status) if context.client.is_as_of() => cluster(context).await,
         command => dispatch(command, context).await,
     };
@@ -94,24 +94,24 @@ pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Res
 }
 
 /// Shows an earlier status. The journal does not record the cluster's health, so the exit code does not reflect it.
-async fn status(context: &Context) -> Result<(), Failure> {
+async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
     let client = context.client.connect()?;
-    let cluster = client.send(stale(Request::cluster())).await?.json()?;
+    let cluster = Response::<types::Cluster>::to(stale(Request::cluster()), &client).await?;
     let stacks =
         Response::<types::Page<types::Stack>>::to(stale(Request::stacks()).query("all", true), &client).await?;
     let notices = client.send(stale(Request::whoami())).await?.read::<types::Identity>()?.notices;
     let attention = part::<types::Attention>(&client, Request::attention()).await?;
     let attention = attention.as_ref().map(|attention| &attention.items);
     let status = json!({
-        "healthy": null, "cluster": cluster, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
+        "healthy": null, "cluster": cluster.json, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
     });
     context.out.either(&status, || {
         // The list includes the notices, but the oldest nodes do not have it.
         let problems: String = match attention {
-            Some(items) => format_lines(attention_lines(items)),
+            Some(items) => format_lines(attention_lines(items, cluster.time, lists_all)),
             None => notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect(),
         };
-        format!("{}\n{}{problems}", print::lines(&cluster, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
+        format!("{}\n{}{problems}", print::lines(&cluster.json, &CLUSTER), print::table(stacks.rows(ITEMS), &STACKS))
     })
 }
 

@@ -2,14 +2,14 @@
 
 use clap::Args;
 use quartermaster_client::types::{
-    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Topic,
+    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Timestamp, Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice as _, REGAIN_MAJORITY, Voters, backup_error, has_leader, problems,
+    self, Advice as _, Digest, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
 };
-use quartermaster_types::quantity::{exact, human};
+use quartermaster_types::quantity::{counted, exact, human};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -20,16 +20,19 @@ use super::{Context, Failure, Response, layout, times};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster status
+  quartermaster status --all
   quartermaster status -o json
 
 Exits with 0 if the cluster is healthy, and with 5 otherwise.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
-pub(super) struct Status {}
+pub(super) struct Status {
+    /// List every item that needs attention, instead of the most urgent objects
+    #[arg(long)]
+    pub(super) all: bool,
+}
 
-/// Maximum number of forecast lines.
-const MAX_FORECASTS: usize = 8;
 /// Maximum number of messages to request, most severe first.
 const MAX_MESSAGES: usize = 6;
 
@@ -66,7 +69,7 @@ impl Status {
             "messages": all.messages.as_ref().map(|messages| messages.part(ITEMS)),
             "attention": attention,
         });
-        context.out.either(&status, || all.text(problems.is_empty(), &attention))?;
+        context.out.either(&status, || all.text(problems.is_empty(), &attention, self.all))?;
         check_health(&all.cluster)
     }
 }
@@ -134,11 +137,11 @@ impl Overview {
         }));
         let notices = self.identity.iter().flat_map(|identity| &identity.notices);
         items.extend(notices.map(|notice| health::item(Severity::Info, Topic::License, "license_notice", notice)));
-        health::sort(&mut items);
+        health::sort(&mut items, self.cluster.time);
         items
     }
 
-    fn text(&self, is_healthy: bool, attention: &[AttentionItem]) -> String {
+    fn text(&self, is_healthy: bool, attention: &[AttentionItem], lists_all: bool) -> String {
         let mut lines = summary(&self.cluster, is_healthy);
         for Stack { id, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
             let percent = used_bytes / (quota_bytes / 100).max(1);
@@ -147,12 +150,14 @@ impl Overview {
                 format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), exact(*quota_bytes)),
             ));
         }
-        lines.extend(attention_lines(attention));
+
+        // What the forecast adds lies further ahead than anything that needs attention.
+        let now = self.cluster.time;
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
-        let mut forecast = health::upcoming(forecast, attention, self.cluster.time).peekable();
-        lines.extend(forecast.peek().map(|_| ("", String::new())));
-        lines.extend(forecast.by_ref().take(MAX_FORECASTS).map(|item| ("Forecast", times::in_text(&item.text))));
-        lines.extend(forecast.next().map(|_| ("Forecast", "use -o json to see the full forecast".to_owned())));
+        let notes = health::upcoming(forecast, attention, now)
+            .map(|ahead| health::item(Severity::Info, Topic::Other, "forecast", ahead.text.trim_end_matches('.')));
+        let items: Vec<AttentionItem> = attention.iter().cloned().chain(notes).collect();
+        lines.extend(attention_lines(&items, now, lists_all));
         format_lines(lines)
     }
 }
@@ -161,17 +166,31 @@ pub(super) fn format_lines(lines: Vec<(&'static str, String)>) -> String {
     lines.into_iter().map(|(head, line)| layout::labelled(head, 12, &plain(&line))).collect()
 }
 
-pub(super) fn attention_lines(items: &[AttentionItem]) -> Vec<(&'static str, String)> {
+/// Returns the lines for the most urgent objects and a count of the rest, or with `lists_all`, for each item.
+pub(super) fn attention_lines(items: &[AttentionItem], now: Timestamp, lists_all: bool) -> Vec<(&'static str, String)> {
+    let Digest { rows, omitted } = if lists_all {
+        Digest { rows: items.iter().map(Row::from).collect(), omitted: 0 }
+    } else {
+        Digest::new(items, now)
+    };
+
     let mut lines = Vec::new();
-    for item in items {
-        let head = match item.severity {
+    for Row { worst, others } in rows {
+        let head = match worst.severity {
             Severity::Error => "Problem",
+            Severity::Warn if health::is_urgent(worst, now) => "Urgent",
             Severity::Warn => "Warning",
             _ => "Note",
         };
-        lines.extend([("", String::new()), (head, times::in_text(&item.text))]);
-        lines.extend((!item.next_step.is_empty()).then(|| ("  next", item.next_step.clone())));
-        lines.extend(item.command.clone().map(|command| ("", command)));
+        lines.extend([("", String::new()), (head, times::in_text(&worst.text))]);
+        lines.extend(others.iter().map(|other| ("  also", times::in_text(&other.text))));
+        lines.extend((!worst.next_step.is_empty()).then(|| ("  next", worst.next_step.clone())));
+        lines.extend(worst.command.clone().map(|command| ("", command)));
+    }
+
+    if omitted > 0 {
+        let text = format!("{} not shown: see quartermaster status --all", counted(omitted, "item"));
+        lines.extend([("", String::new()), ("More", text)]);
     }
     lines
 }

@@ -45,6 +45,8 @@ pub(super) struct List<'a> {
     pub(super) orders: &'a [(&'a str, &'a str)],
     /// The default sort column, with a leading `-` for descending order. If empty, the API's order is kept.
     pub(super) sorted_by: &'a str,
+    /// The API's name for the order of `sorted_by`, if `orders` lacks it. It saves reading the whole list.
+    pub(super) default_order: &'static str,
 }
 
 impl List<'_> {
@@ -70,7 +72,10 @@ impl List<'_> {
             Ok(page) => {
                 let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
                 section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
-                if self.sorts_by(&sorting.head) && self.orders.is_empty() && page.total > Some(MAX_SORTED_ROWS) {
+                if self.sorts_by(&sorting.head)
+                    && self.api_order(&sorting).is_none()
+                    && page.total > Some(MAX_SORTED_ROWS)
+                {
                     section.note += &format!(" (only the first {} are sorted)", grouped(MAX_SORTED_ROWS as u64));
                 }
                 section
@@ -89,10 +94,9 @@ impl List<'_> {
     ) -> Result<Page<Vec<Cell>>> {
         let skipped = self.param(visit, "after").parse().unwrap_or(0).min(MAX_SORTED_ROWS - ROWS);
         let (end, url) = (skipped + ROWS, self.filtered(visit, Url::api(self.name)));
-        let order = self.orders.iter().find(|(head, _)| *head == sorting.head);
-        let sign = if sorting.is_descending { "-" } else { "" };
-        let url = match order {
-            Some((_, word)) => url.with("sort", format!("{sign}{word}")).with("limit", MAX_SORTED_ROWS.min(end + 1)),
+        let order = self.api_order(sorting);
+        let url = match &order {
+            Some(order) => url.with("sort", order).with("limit", MAX_SORTED_ROWS.min(end + 1)),
             None => url.with("limit", MAX_SORTED_ROWS),
         };
         let page: Page<T> = visit.api.get(url).await?;
@@ -102,6 +106,17 @@ impl List<'_> {
         }
         let next = (rows.len() > end).then(|| end.to_string());
         Ok(Page { items: rows.into_iter().skip(skipped).take(ROWS).collect(), next, total })
+    }
+
+    /// Returns the value of the API's `sort` parameter, if the API offers this order.
+    fn api_order(&self, sorting: &Sorting) -> Option<String> {
+        let sign = if sorting.is_descending { "-" } else { "" };
+        if !self.default_order.is_empty() && format!("{sign}{}", sorting.head) == self.sorted_by {
+            return Some(self.default_order.to_owned());
+        }
+
+        let (_, name) = self.orders.iter().find(|(head, _)| *head == sorting.head)?;
+        Some(format!("{sign}{name}"))
     }
 
     /// The section with these rows. `next` is where the next page begins, if there is one.

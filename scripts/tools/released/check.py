@@ -141,6 +141,10 @@ def as_recorded(response: Response) -> Response:
     return response._replace(text=text)
 
 
+def attention_key(item: dict[str, Any]) -> tuple[str, str, str]:
+    return item["kind"], item.get("name") or "", item.get("text", "")
+
+
 def changes(one: questions.Question, response: Response) -> Iterator[Difference]:
     """How an answer differs from the recorded one."""
     yield from differences(one["status"], response.status, "status")
@@ -149,6 +153,9 @@ def changes(one: questions.Question, response: Response) -> Iterator[Difference]
     if one["path"] == "/api/v1/attention" and response.status == 200:
         # Most items about the cluster describe the machine and the unfinished upgrade, not the release's data.
         new["items"] = [item for item in new["items"] if item["topic"] != "cluster" or item["kind"] == "broad_trust_rule"]
+        # The ranking is advice, and has tests of its own. Programs rely on the items.
+        old = {**old, "items": sorted(old["items"], key=attention_key)}
+        new["items"].sort(key=attention_key)
     is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
     if is_native and "json" in one["kind"]:
         old, new = without_wording(old), without_wording(new)

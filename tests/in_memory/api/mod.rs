@@ -27,6 +27,7 @@ mod pages;
 mod past;
 mod patterns;
 mod proposals;
+mod ranking;
 mod refusals;
 mod renewals;
 mod replay;

@@ -66,8 +66,8 @@ async fn an_expiry_needs_attention_unless_a_renewal_gives_as_much() {
         (license("old", "2026-01-01", "2026-12-02", 10), license("ancient", "2020-01-01", "2021-01-01", 99));
     read(&estate, "s", &[old.clone(), ancient], false, Some(11)).await;
     let listed = attention(&estate).await;
-    assert!(listed[0].starts_with("source_license_expiring source s: license old expires in 9"), "{listed:?}");
-    assert_eq!(listed[1..], ["source_over_limit source s: m is at 11 nodes of 10 nodes"]);
+    assert!(listed[1].starts_with("source_license_expiring source s: license old expires in 9"), "{listed:?}");
+    assert_eq!(listed[..1], ["source_over_limit source s: m is at 11 nodes of 10 nodes"]);
     for (starts, amount, warns) in [("2026-12-02", 9, true), ("2026-12-05", 10, true), ("2026-12-03", 10, false)] {
         read(&estate, "s", &[old.clone(), license("new", starts, "2027-12-02", amount)], false, Some(1)).await;
         assert_eq!(attention(&estate).await.len(), usize::from(warns), "{starts} {amount}");

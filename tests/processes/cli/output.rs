@@ -147,6 +147,33 @@ fn status_prints_the_forecast_last_and_omits_distant_expiries() {
         ["sooner", "later", "distant"].map(|label| text.matches(&format!("icense {label} ")).count()),
         [1, 1, 0]
     );
-    assert!(text.lines().last().is_some_and(|line| line.starts_with("Forecast") && line.contains("later")), "{text}");
+    assert!(text.lines().last().is_some_and(|line| line.starts_with("Note") && line.contains("later")), "{text}");
     cluster.run("status -o json").succeeds().prints_to_stdout("License distant");
+}
+
+#[test]
+fn status_and_the_pool_list_show_the_worst_pools_first() {
+    let mut cluster = Cluster::start(1);
+    cluster.install(&cluster.signed(&json!({"label": "large", "quota": "1TB"})));
+    for (name, quota, used) in [("a", 1_000, 1_100), ("b", 100, 120), ("c", 100, 130), ("d", 100, 962), ("e", 100, 0)] {
+        cluster.write(
+            "POST",
+            "/api/v1/pools",
+            &json!({"name": name, "stack": "enterprise", "quota": quota, "slaves": [name]}),
+        );
+        cluster.report(name, used);
+    }
+
+    let text = cluster.run("status").succeeds().stdout();
+    assert_eq!(field(&text, "Urgent"), "pool d is over its quota: 962 B of 100 B today");
+    assert_eq!(field(&text, "More"), "1 item not shown: see quartermaster status --all");
+    cluster.run("status --all").succeeds().prints_to_stdout("more pools over their quota: 1");
+
+    let names = |options: &str| {
+        let text = cluster.run(&format!("pool list {options}")).succeeds().stdout();
+        text.lines().skip(1).filter_map(|line| line.split(' ').next()).collect::<Vec<_>>().join(" ")
+    };
+    assert_eq!(names("--state over --sort fullest"), "d c b a");
+    assert_eq!(names("--state OVER --sort used"), "a d c b");
+    assert_eq!(names("--state violating"), "");
 }

@@ -1,28 +1,61 @@
 //! The list of items that need attention, shown on the Today screen and in the header of every page.
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{AttentionItem, Remedy, Severity, Topic};
 
 use crate::forms;
 use crate::url::Url;
-use crate::view::{Cell, Link, Summary, Table, Tone, readable, sentence};
+use crate::view::{Cell, Link, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
 
 pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
-    let badge = match items {
-        [] => Cell::badge(Tone::Good, "Nothing needs attention"),
-        [one] => Cell::badge(tone(one.severity), "1 item needs attention"),
-        [worst, ..] => Cell::badge(tone(worst.severity), &format!("{} items need attention", items.len())),
+    let Some(worst) = items.first() else {
+        return Summary { badge: Cell::badge(Tone::Good, "Nothing needs attention"), list: None, more: None };
     };
-    Summary { badge, list: (!items.is_empty()).then(|| table(visit, items)) }
+
+    let digest = Digest::new(items, visit.clock.now);
+    let text = match digest.rows.len() as u64 + digest.omitted {
+        1 => "1 item needs attention".to_owned(),
+        count => format!("{} items need attention", grouped(count)),
+    };
+    Summary {
+        badge: Cell::badge(tone(worst.severity), &text),
+        list: Some(table(visit, &digest.rows)),
+        more: link_to_omitted(visit, &digest),
+    }
 }
 
-pub(super) fn table(visit: &Visit, items: &[AttentionItem]) -> Table {
-    let row = |item: &AttentionItem| {
-        let what = Cell::text(sentence(&item.text)).note(sentence(&item.next_step));
-        vec![level(item.severity), what.link(place(visit, item)), Cell::links(vec![action(visit, item)])]
+pub(super) fn table(visit: &Visit, rows: &[Row<'_>]) -> Table {
+    Table::new(&["Level", "Issue", "Action"], rows.iter().map(|row| cells(visit, row)))
+}
+
+/// Returns a link that counts the problems that a digest leaves out, if there are any.
+pub(super) fn link_to_omitted(visit: &Visit, digest: &Digest<'_>) -> Option<Link> {
+    let label = match digest.omitted {
+        0 => return None,
+        1 => "Show 1 more item".to_owned(),
+        count => format!("Show {} more items", grouped(count)),
     };
-    Table::new(&["Level", "Issue", "Action"], items.iter().map(row))
+    Some(Link::new(label, visit.page("messages")))
+}
+
+fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
+    let worst = row.worst;
+    let is_urgent = health::is_urgent(worst, visit.clock.now);
+    let level = if is_urgent { Cell::badge(Tone::Bad, "urgent") } else { level(worst.severity) };
+
+    let details = row.others.iter().map(|other| &other.text).chain([&worst.next_step]);
+    let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
+    let issue = Cell::text(sentence(&visit.clock.localize(&worst.text))).note(details.join(" "));
+
+    let mut buttons: Vec<Link> = Vec::new();
+    for button in row.items().map(|item| action(visit, item)) {
+        if buttons.iter().all(|earlier| earlier.label != button.label) {
+            buttons.push(button);
+        }
+    }
+    vec![level, issue.link(place(visit, worst)), Cell::links(buttons)]
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {
@@ -52,7 +85,7 @@ fn action(visit: &Visit, item: &AttentionItem) -> Link {
     }
 
     let label = match item.remedy {
-        Some(Remedy::ListMessages) => "Show all",
+        _ if item.summarizes.is_some() => "Show all",
         Some(Remedy::ReleaseSeat) if visit.may(Right::ManageSeats) && !visit.is_historical() => "Release a seat",
         _ => "Inspect",
     };
@@ -99,7 +132,8 @@ fn place(visit: &Visit, item: &AttentionItem) -> Url {
             visit.page("statement").with("period", "last-90-days")
         }
         (Topic::Stack, _) => visit.page("usage"),
-        (Topic::Pool, None) => visit.page("pools").with("sort", "pools.-Used today"),
+        (Topic::Pool, None) if item.kind == "violation_ahead" => visit.page("pools").with("sort", "pools.-Days over"),
+        (Topic::Pool, None) => visit.page("pools"),
         (Topic::Slave, None) => visit.page("pools").with("slaves.state", "silent"),
         (Topic::Seats, None) => visit.page("seats"),
         _ => visit.page("cluster"),

@@ -170,6 +170,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         empty: if pool.is_empty() { "No slaves yet. A slave appears after its first report." } else { NO_REPORTS },
         orders: &[("Slave", "label"), ("Used today", "used"), ("Warnings", "warnings"), ("Last report", "last_report")],
         sorted_by: "-Used today",
+        ..List::default()
     };
     let row = |slave: &Slave| {
         vec![

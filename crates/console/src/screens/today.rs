@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use quartermaster_presentation::health;
+use quartermaster_presentation::health::{self, Digest, Row};
 use quartermaster_types::api::{
     self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };
@@ -61,7 +61,10 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     if items.is_empty() {
         return Some(Section::new("").block(Block::Empty("Nothing needs attention.")));
     }
-    Some(Section::new("Needs attention").block(Block::Table(attention::table(visit, items))))
+
+    let digest = Digest::new(items, visit.clock.now);
+    let section = Section::new("Needs attention").block(Block::Table(attention::table(visit, &digest.rows)));
+    Some(section.blocks(attention::link_to_omitted(visit, &digest).map(|link| Block::Links(vec![link]))))
 }
 
 /// Returns a checklist for a new cluster, until a slave has reported or a seat has been taken.
@@ -144,15 +147,14 @@ async fn forecast(visit: &Visit) -> Option<Section> {
     (!rows.is_empty()).then(|| section.block(Block::Table(Table::new(&["Runs out", "Forecast", "Details"], rows))))
 }
 
-/// Shows what needs attention or, with `category`, all the problems that one item of that list summarizes.
+/// Shows every item that needs attention or, with `category`, all the problems that one item of that list summarizes.
 pub(super) async fn messages(visit: &Visit) -> Result<Page> {
     let page = Page::new("", "Needs attention").lead("An item disappears when its cause is resolved.");
     let category = visit.param("category");
     if category.is_empty() {
         let all: api::Attention = visit.api.get(Url::api("attention")).await?;
-        return Ok(
-            page.section(Section::new("").block(attention::table(visit, &all.items).or("Nothing needs attention.")))
-        );
+        let rows: Vec<Row<'_>> = all.items.iter().map(Row::from).collect();
+        return Ok(page.section(Section::new("").block(attention::table(visit, &rows).or("Nothing needs attention."))));
     }
 
     let list = List {
@@ -161,6 +163,8 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
         only: &[("plain", "true"), ("category", category)],
         heads: &["Level", "Issue", "Details"],
         empty: "There are none.",
+        sorted_by: "Level",
+        default_order: "severity",
         ..List::default()
     };
     Ok(page.section(list.section(visit, |message| message_row(visit, message)).await))

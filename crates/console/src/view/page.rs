@@ -82,6 +82,8 @@ pub(crate) struct Step {
 pub(crate) struct Summary {
     pub(crate) badge: Cell,
     pub(crate) list: Option<Table>,
+    /// The link to the items that the list leaves out.
+    pub(crate) more: Option<Link>,
 }
 
 /// A part of the navigation. A screen that stands alone has no group title.

@@ -1,11 +1,12 @@
 //! Forecasts of when quotas, warnings, seats and licenses run out if current trends continue. See
 //! `docs/reference/forecast.md` for the definitions.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::expiry::Coverage;
 use super::hours::{HOUR_MS, Hours};
-use super::select::smallest;
+use super::select::fullness;
 use super::usage::UsageHistory;
 use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
@@ -23,8 +24,8 @@ const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// Something that is forecast to run out. Items sort by time, soonest first.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+/// Something that is forecast to run out.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item<'a> {
     pub at: Moment,
     /// The stack, pool or seat type; a license's label.
@@ -33,8 +34,22 @@ pub struct Item<'a> {
     pub basis: Basis<'a>,
 }
 
+impl Item<'_> {
+    /// Returns a measure of the harm, which orders the items of one kind that run out at the same time.
+    fn size(&self) -> u128 {
+        match self.basis {
+            Basis::Stack(quota) | Basis::Pool(quota) | Basis::Warnings { quota, .. } => {
+                fullness(quota.used_bytes, quota.quota_bytes)
+            }
+            Basis::NoSeats { waiting, .. } => waiting.into(),
+            Basis::Seats { count, peak, .. } => fullness(peak, count),
+            Basis::License(_) => 0,
+        }
+    }
+}
+
 /// A resource that runs out, and the numbers behind the forecast.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Basis<'a> {
     /// A stack's quota of today.
     Stack(Quota),
@@ -76,7 +91,7 @@ pub enum Basis<'a> {
 }
 
 /// The days on which a pool is assumed to exceed its quota.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trend {
     /// Every further day, because the pool is over its quota yesterday and today.
     Daily,
@@ -88,7 +103,7 @@ pub enum Trend {
 }
 
 /// Today's quota, and how fast it is used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quota {
     /// Bytes a day.
     pub quota_bytes: u64,
@@ -117,9 +132,18 @@ fn pace(bytes: u64, since: Moment, state: &State) -> u64 {
     scaled(bytes, HOUR_MS, state.now.0.saturating_sub(since.0).max(HOUR_MS)).unwrap_or_default()
 }
 
-/// Returns everything that is forecast to run out, soonest first.
+/// Returns the most urgent items of each kind, soonest first.
 #[must_use]
 pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
+    let kinds = by_kind(state, usage).into_iter();
+    let mut items: Vec<_> = kinds.flat_map(|kind| kind.into_iter().take(MAX_ITEMS_PER_KIND)).collect();
+    items.sort_by_key(|item| item.at);
+    items
+}
+
+/// Returns everything that is forecast to run out, in a list for each kind, most urgent first.
+#[must_use]
+pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5] {
     let stacks = stack_quotas(state, &usage.hours);
     let sized = pool::sized_sums(state);
     let pools = state.pools.by_name.values().filter_map(|pool| {
@@ -140,16 +164,19 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
     let of_pools = pools.iter().filter_map(|&(pool, _, quota)| {
         Some(Item { at: quota.runs_out(state)?, name: &pool.name, basis: Basis::Pool(quota) })
     });
-    let mut items = smallest(of_stacks, MAX_ITEMS_PER_KIND);
-    items.extend(smallest(of_pools, MAX_ITEMS_PER_KIND));
-    items.extend(smallest(
-        pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota)),
-        MAX_ITEMS_PER_KIND,
-    ));
-    items.extend(smallest(seats(state), MAX_ITEMS_PER_KIND));
-    items.extend(smallest(licenses(state), MAX_ITEMS_PER_KIND));
-    items.sort_by_key(|item| item.at);
-    items
+    let of_warnings = pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota));
+
+    let mut kinds: [Vec<Item<'a>>; 5] = [
+        of_stacks.collect(),
+        of_pools.collect(),
+        of_warnings.collect(),
+        seats(state).collect(),
+        licenses(state).collect(),
+    ];
+    for items in &mut kinds {
+        items.sort_by_cached_key(|item| (item.at, Reverse(item.size()), item.name));
+    }
+    kinds
 }
 
 /// Returns the active stacks with their usage rate over the current and previous hour, or over today if hourly data is

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::ops::Bound;
 
-use super::select::smallest;
+use super::select::{fullness, smallest};
 use crate::domain::license::warning::{self, PoolWarnings};
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::pool::{self, Pool, PoolUid, Quota};
@@ -47,11 +47,7 @@ pub fn views<'a>(state: &'a State, pools: Vec<&'a Pool>) -> impl Iterator<Item =
 #[must_use]
 pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Pool> {
     let sized = pool::sized_sums(state);
-    let part = |pool: &Pool| {
-        let used = u128::from(pool.used.on(state.calendar.today)) << u64::BITS;
-        let without_quota = if used > 0 { u128::MAX } else { 0 };
-        used.checked_div(pool::effective_quota(state, pool, &sized).into()).unwrap_or(without_quota)
-    };
+    let part = |pool: &Pool| fullness(pool.used.on(state.calendar.today), pool::effective_quota(state, pool, &sized));
     let fullest = smallest(pools.iter().map(|pool| Reverse(part(pool))).zip(0_usize..), most);
     fullest.into_iter().map(|(_, at)| pools[at]).collect()
 }

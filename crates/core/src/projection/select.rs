@@ -48,3 +48,10 @@ pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, most: usize) -> Vec<
     }
     kept.into_sorted_vec()
 }
+
+/// Returns a sort key that grows with the share of a limit that is used. Any use of a limit of 0 is the largest share.
+#[must_use]
+pub fn fullness(used: u64, limit: u64) -> u128 {
+    let without_limit = if used > 0 { u128::MAX } else { 0 };
+    (u128::from(used) << u64::BITS).checked_div(limit.into()).unwrap_or(without_limit)
+}

@@ -31,6 +31,8 @@ pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String
         name: None,
         remedy: Some(Remedy::Inspect),
         target: None,
+        due_at: None,
+        summarizes: None,
     }
 }
 
@@ -44,6 +46,12 @@ pub trait Advice {
 
     /// Sets the action to offer and, unless `target` is empty, the object that it applies to.
     fn offer(self, remedy: Remedy, target: &str) -> Self;
+
+    /// Sets the deadline for preventing serious harm, by which a warning is ranked.
+    fn due(self, deadline: Timestamp) -> Self;
+
+    /// Marks the item as the summary of this many problems that are not listed.
+    fn summarizes(self, count: usize) -> Self;
 }
 
 impl Advice for AttentionItem {
@@ -59,22 +67,20 @@ impl Advice for AttentionItem {
     fn offer(self, remedy: Remedy, target: &str) -> AttentionItem {
         AttentionItem { remedy: Some(remedy), target: (!target.is_empty()).then(|| target.to_owned()), ..self }
     }
+
+    fn due(self, deadline: Timestamp) -> AttentionItem {
+        AttentionItem { due_at: Some(deadline), ..self }
+    }
+
+    fn summarizes(self, count: usize) -> AttentionItem {
+        AttentionItem { summarizes: Some(count as u64), ..self }
+    }
 }
 
 /// Quotes a name as a single shell word.
 pub fn quoted(name: &str) -> String {
     let is_plain = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "_-.:@/".contains(c));
     if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
-}
-
-/// Sorts by urgency: cluster errors, other errors, quotas that will cause a warning at midnight, and then the rest.
-pub fn sort(items: &mut [AttentionItem]) {
-    let is_for_today = |item: &AttentionItem| item.kind.ends_with("_over_quota") || item.kind.ends_with("_runs_out");
-    items.sort_by_key(|item| match (item.severity == Severity::Error, item.topic == Topic::Cluster) {
-        (true, is_cluster) => (0, !is_cluster),
-        _ if is_for_today(item) => (1, false),
-        (false, is_cluster) => (2 + u8::from(item.severity != Severity::Warn), is_cluster),
-    });
 }
 
 /// Returns the problems that make a cluster unhealthy, worst first. `time` formats timestamps.
@@ -86,7 +92,7 @@ pub fn problems(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<St
 pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
     let mut items = errors(cluster, time);
     for member in &cluster.members {
-        items.extend(disk::items(member).chain(certificates::ending(member, cluster.time)));
+        items.extend(disk::items(member, cluster.time).chain(certificates::ending(member, cluster.time)));
     }
     items.extend(cluster.members.iter().filter_map(certificates::unusable));
     items.extend(cluster.members.iter().filter_map(|member| certificates::distrusted(cluster, member)));

@@ -40,13 +40,14 @@ pub(super) fn distrusted(cluster: &Cluster, member: &Member) -> Option<Attention
 }
 
 pub(super) fn ending(member: &Member, now: Timestamp) -> Option<AttentionItem> {
-    let days = member.certificates_end?.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
+    let end = member.certificates_end?;
+    let days = end.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
     let (node, name) = (member.id, &member.name);
     let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
     let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
     let folder = super::option("--out-dir", &format!("{name}.certs"));
     (days < Some(WARNING_DAYS)).then(|| {
-        warning("certificates_ending", format!("the certificates of {name} {when}")).next(
+        warning("certificates_ending", format!("the certificates of {name} {when}")).due(end).next(
             "renew them, passing --host for each name that clients use",
             &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
         )

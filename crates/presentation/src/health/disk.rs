@@ -1,9 +1,9 @@
 //! Attention items about a node's disk.
 
-use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Topic};
+use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::quantity::human;
 
-use super::attention::warning;
+use super::attention::{DAY_MS, warning};
 use super::{Advice as _, item};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.
@@ -11,11 +11,12 @@ const MIN_FREE_BYTES: u64 = 1 << 30;
 const MAKE_ROOM: &str = "enlarge the node's disk, or keep fewer usage records";
 const SET_LIMIT: &str = "settings set --retention-bytes SIZE";
 
-pub(super) fn items(member: &Member) -> impl Iterator<Item = AttentionItem> {
-    [fills_up(member), nearly_full(member), skipped_merges(member), short_history(member)].into_iter().flatten()
+pub(super) fn items(member: &Member, now: Timestamp) -> impl Iterator<Item = AttentionItem> {
+    let nearly_full = nearly_full(member).map(|item| item.due(now));
+    [fills_up(member, now), nearly_full, skipped_merges(member), short_history(member)].into_iter().flatten()
 }
 
-fn fills_up(member: &Member) -> Option<AttentionItem> {
+fn fills_up(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let forecast = member.disk_forecast.as_ref()?;
     let when = match forecast.days_left {
         0 => "within a day".to_owned(),
@@ -28,7 +29,8 @@ fn fills_up(member: &Member) -> Option<AttentionItem> {
     let text = format!(
         "the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}"
     );
-    Some(warning("disk_fills_up", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
+    let full = Timestamp::from_millis(now.millis().saturating_add(DAY_MS * u64::from(forecast.days_left)));
+    Some(warning("disk_fills_up", text).due(full).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
@@ -98,14 +100,14 @@ mod tests {
             text(true)
                 .ends_with("of 35 days of history: older usage records were dropped because a disk was nearly full")
         );
-        assert_eq!(items(&n1()).count(), 0);
+        assert_eq!(items(&n1(), Timestamp::default()).count(), 0);
     }
 
     #[test]
     fn a_disk_that_fills_up_is_listed_with_its_days_and_what_happens_then() {
         let text = |days_left, drops_records| {
             let disk_forecast = Some(DiskForecast { days_left, bytes_per_day: 768 << 20, drops_records });
-            fills_up(&Member { disk_forecast, ..n1() }).expect("an item").text
+            fills_up(&Member { disk_forecast, ..n1() }, Timestamp::default()).expect("an item").text
         };
         assert!(text(13, false).ends_with("at 768 MB a day it will be full in about 13 days, and the node will stop"));
         assert!(text(0, true).ends_with("within a day, and the oldest usage records will be dropped early"));

@@ -1,29 +1,39 @@
 //! Selects the part of the forecast that belongs in an overview.
 
+use quartermaster_core::projection::messages::EXPIRY_DAYS;
 use quartermaster_types::api::{AttentionItem, ForecastItem, ForecastKind, Timestamp};
 
 /// How far ahead an overview looks. Only license expiries are forecast beyond this.
 const HORIZON_MS: u64 = 90 * 86_400_000;
+/// How long before its expiry a license needs attention.
+const EXPIRY_NOTICE_MS: u64 = EXPIRY_DAYS * 86_400_000;
 
-/// Returns the items that run out within 90 days and are not already listed as needing attention.
+/// Returns the items that run out within 90 days and are not already listed or counted as needing attention.
 pub fn upcoming<'a>(
     forecast: &'a [ForecastItem],
     attention: &'a [AttentionItem],
     now: Timestamp,
 ) -> impl Iterator<Item = &'a ForecastItem> {
     let horizon = now.millis().saturating_add(HORIZON_MS);
-    let is_listed = move |ahead: &ForecastItem| attention.iter().any(|item| is_same(ahead, item));
+    let is_listed = move |ahead: &ForecastItem| attention.iter().any(|item| covers(item, ahead, now));
     forecast.iter().filter(move |ahead| ahead.runs_out_at.millis() <= horizon && !is_listed(ahead))
 }
 
-/// The texts cannot be compared, because they come from separate requests and their numbers change in between.
-fn is_same(ahead: &ForecastItem, item: &AttentionItem) -> bool {
+/// Returns true if an attention item names or summarizes an item of the forecast. The texts cannot be compared, because
+/// they come from separate requests and their numbers change in between.
+fn covers(item: &AttentionItem, ahead: &ForecastItem, now: Timestamp) -> bool {
+    let is_summary = item.name.is_none();
     match (ahead.kind, item.kind.as_str()) {
-        (ForecastKind::License, "license_expiring") => item.name.is_some() && item.name == ahead.license,
+        (ForecastKind::License, "license_expiring") if is_summary => {
+            ahead.runs_out_at.millis() <= now.millis().saturating_add(EXPIRY_NOTICE_MS)
+        }
+        (ForecastKind::License, "license_expiring") => item.name == ahead.license,
         (ForecastKind::Stack, "stack_runs_out")
         | (ForecastKind::Pool, "pool_runs_out")
         | (ForecastKind::Warnings, "violation_ahead")
-        | (ForecastKind::Seats, "no_seat_free" | "seats_run_out") => item.name.as_ref() == Some(&ahead.name),
+        | (ForecastKind::Seats, "no_seat_free" | "seats_run_out") => {
+            is_summary || item.name.as_ref() == Some(&ahead.name)
+        }
         _ => false,
     }
 }

@@ -5,14 +5,16 @@ mod certificates;
 mod command;
 mod disk;
 mod forecast;
+mod ranking;
 
-pub use attention::{Advice, attention, item, problems, quoted, sort};
+pub use attention::{Advice, attention, item, problems, quoted};
 pub use certificates::distrusts;
 pub use command::{option, with_name};
 pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
+pub use ranking::{Digest, Row, is_urgent, sort};
 
 /// The kind of the attention item about agents that ignore the settings of gates.
 pub const OLD_AGENTS: &str = "old_agents";

@@ -2,15 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Severity;
+use super::{Severity, Timestamp};
 
 /// The list of problems that need attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct Attention {
-    /// The problems, most severe first. If there are many problems of one kind, the last item of that kind summarizes
-    /// those that are not listed.
+    /// The problems, most urgent first. If there are many problems of one kind, the last item of that kind summarizes
+    /// the less urgent ones, which are not listed.
     pub items: Vec<AttentionItem>,
 }
 
@@ -41,6 +41,14 @@ pub struct AttentionItem {
     /// The name or id of the object that `remedy` applies to, which can differ from `name`. Absent if it needs none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// The deadline for preventing serious harm, such as an expiry or the start of a violation. Absent if there is none,
+    /// or if the node is older than 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_at: Option<Timestamp>,
+    /// The number of unlisted problems that this item summarizes. Absent if it is not a summary, or if the node is older
+    /// than 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summarizes: Option<u64>,
 }
 
 string_enum! {

@@ -241,3 +241,44 @@ async fn a_tooltip_lists_the_whole_day_and_hours_are_labeled_at_midnight_and_noo
     let ticks: Vec<&str> = between(today.section("Last 48 hours"), "\"middle\">", "<").collect();
     assert_eq!(ticks, ["Fri 12:00", "Sat 00:00", "Sat 12:00", "Sun 00:00"]);
 }
+
+/// Adds pools with a quota of 100 bytes. Those with higher numbers are fuller, and all but the first are over quota.
+async fn add_pools(desk: &Desk, count: u64) {
+    for number in 0..count {
+        let name = format!("team-{number:02}");
+        desk.api("POST", "pools", json!({"name": name, "stack": "enterprise", "quota": 100, "slaves": [name]})).await;
+        desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 100 + number}]})).await;
+    }
+}
+
+fn pool_names(section: &str) -> Vec<&str> {
+    rows(section).into_iter().filter_map(|row| between(row, "/ui/pool?name=", "\"").next()).collect()
+}
+
+#[tokio::test]
+async fn today_shows_the_worst_objects_and_links_to_the_rest() {
+    let desk = Desk::new().await;
+    add_pools(&desk, 10).await;
+    let page = desk.get("/ui/").await;
+    let section = page.section("Needs attention");
+    assert!(rows(section)[0].contains(">Urgent<"), "{section}");
+    assert_eq!(pool_names(section)[..3], ["web", "team-09", "team-08"]);
+    assert!(section.contains("href=\"/ui/messages\">Show 7 more items"), "{section}");
+
+    desk.get("/ui/messages").await.is(200, "More pools over their quota: 7");
+    let all = desk.get("/ui/messages?category=pool_over_quota").await;
+    assert_eq!(pool_names(all.section("All items of this kind"))[..4], ["web", "team-09", "team-08", "team-07"]);
+}
+
+#[tokio::test]
+async fn pools_start_with_the_fullest_and_can_be_filtered_by_state() {
+    let desk = Desk::new().await;
+    add_pools(&desk, 3).await;
+    let names = async |query: &str| pool_names(desk.get(&format!("/ui/pools{query}")).await.section("Pools")).join(" ");
+    assert_eq!(names("").await, "web team-02 team-01 team-00 auto_generated_pool_enterprise");
+    assert_eq!(names("?pools.state=over").await, "web team-02 team-01");
+    assert_eq!(names("?pools.state=over&sort=pools.Pool").await, "team-01 team-02 web");
+    assert_eq!(names("?pools.state=near").await, "team-00");
+    assert_eq!(names("?pools.state=closed").await, "");
+    assert_eq!(desk.get("/ui/export/pools.csv?state=over").await.text.lines().count(), 1 + 3);
+}

@@ -114,7 +114,8 @@ async fn problems_are_listed_once_and_a_summary_links_to_the_rest() {
         desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 2}]})).await;
     }
     let rest = "/ui/messages?category=pool_over_quota";
-    desk.get("/ui/").await.is(200, rest);
+    desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show 1 more item<");
+    desk.get("/ui/messages").await.is(200, rest);
     desk.get(rest).await.is(200, "Pool web is over its quota");
 }
 

@@ -20,7 +20,9 @@ pub(in crate::native) fn items(state: &State, caller: &Caller, max_named: usize)
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
         let step = "a user with the `manage_users` permission can list and replace them";
-        items.push(item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list"));
+        let summary = item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list");
+        // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
+        items.push(if items.is_empty() { summary } else { summary.summarizes(others) });
     }
     items
 }
@@ -32,5 +34,6 @@ fn named(state: &State, token: &Token) -> AttentionItem {
     item(Severity::Warn, Topic::Token, KIND, format!("token {id}{label} of {user} is in use and expires in {left}"))
         .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
         .about(&id.to_string())
+        .due(token.expires.into())
         .offer(Remedy::CreateToken, user)
 }

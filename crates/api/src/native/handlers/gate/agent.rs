@@ -111,7 +111,9 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
         );
     }
     if let rest @ 1.. = problems.count() {
-        items.push(warning(format!("more problems of agents: {rest}")).next("see all agents", "agent list"));
+        items.push(
+            warning(format!("more problems of agents: {rest}")).next("see all agents", "agent list").summarizes(rest),
+        );
     }
     items
 }

@@ -24,7 +24,7 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
     let warning = |text: String| item(Severity::Warn, Topic::Pool, "pool_entry_unmatched", text);
     let mut items = Vec::new();
     let mut listed = BTreeSet::new();
-    let mut rest = 0_u64;
+    let mut rest = 0;
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
     for slave in active.take(MAX_EXAMINED) {
         let Some((pool, name)) = intended_pool(state, slave) else { continue };
@@ -48,7 +48,7 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
 
     if rest > 0 {
         let text = format!("more slaves that a pool lists only by label or in another spelling: {rest}");
-        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list"));
+        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list").summarizes(rest));
     }
     items
 }

@@ -86,10 +86,10 @@ pub(in crate::native) fn holders(state: &State, source: &str, mut all: schema::S
     (!hosts.is_empty()).then(|| Box::new(Holders { interval_ms: all.interval_ms, hosts }))
 }
 
-/// Returns items for at most `limit` bound types that grant nothing, plus one that summarizes the rest.
-pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+/// Returns all problems of bound types.
+pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Seats, "seats_paused", text);
-    let mut paused = state.seats.bindings.types.iter().filter_map(|(name, bound)| {
+    let paused = state.seats.bindings.types.iter().filter_map(|(name, bound)| {
         let Binding { source, feature, spare } = &bound.binding;
         let (why, step) = match (bound.count, bound.current(state.now)) {
             (None, _) => ("has not been read yet".to_owned(), "check the feature's name and the source's agent"),
@@ -105,13 +105,11 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
         let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {why}");
         Some(warning(text).next(step, &with_name("source show", source, "")).about(name))
     });
-    let mut items: Vec<AttentionItem> = paused.by_ref().take(limit).collect();
-    let more = Some(paused.count()).filter(|more| *more > 0);
-    items.extend(more.map(|more| warning(format!("{more} more items like this")).next("see all types", "seat list")));
-    items.extend(exhausted(state).take(limit));
-    items.extend(unmatched(state).take(limit));
-    items.extend(oversized(state).take(limit));
-    items.extend(blocked(state).take(limit));
+    let mut items: Vec<AttentionItem> = paused.collect();
+    items.extend(exhausted(state));
+    items.extend(unmatched(state));
+    items.extend(oversized(state));
+    items.extend(blocked(state));
     items
 }
 

@@ -28,9 +28,8 @@ pub(in crate::native) fn items(state: &State, has_leader: bool, per_kind: usize)
     for (name, source) in &state.sources {
         let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
         all.extend(meters.filter_map(|(meter, _)| of_meter(name, source, meter, state.now)));
-        all.extend(
-            of_verdict(name, source, state.now).into_iter().chain(fallen(name, source, state.now)).map(|one| (0, one)),
-        );
+        all.extend(of_verdict(name, source, state.now));
+        all.extend(fallen(name, source, state.now).map(|one| (0, one)));
         all.extend(unread(name, source, state.now).filter(|_| has_leader));
     }
     all.sort_by(|(rank, one), (other_rank, other)| (&one.kind, rank).cmp(&(&other.kind, other_rank)));
@@ -38,14 +37,15 @@ pub(in crate::native) fn items(state: &State, has_leader: bool, per_kind: usize)
     for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
         items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
         items.extend(alike.get(per_kind).map(|(_, next)| {
-            let text = format!("{} more items like this", alike.len() - per_kind);
-            item(next.severity, Topic::Source, &next.kind, text).next("see all sources", "source list")
+            let count = alike.len() - per_kind;
+            let summary = item(next.severity, Topic::Source, &next.kind, format!("{count} more items like this"));
+            AttentionItem { due_at: next.due_at, ..summary.next("see all sources", "source list").summarizes(count) }
         }));
     }
     items
 }
 
-/// An item with its sort key within its kind.
+/// An item with its sort key within its kind. A smaller key is more urgent.
 type Ranked = (u64, AttentionItem);
 
 fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
@@ -64,37 +64,44 @@ fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> 
     } else {
         (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span}"))
     };
-    (license.expires.0, about(name, severity, kind, &text, "install a renewal on that server"))
+    let found = about(name, severity, kind, &text, "install a renewal on that server");
+    (license.expires.0, if license.expires > now { found.due(license.expires.into()) } else { found })
 }
 
-fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<AttentionItem> {
+fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<Ranked> {
     let verdict = &source.verdict;
     if is_unlicensed(source, now) {
         // An expired license has its own item.
         let is_explained = expiries(source, now).any(|license| license.expires <= now);
         let (text, step) = ("the server has no valid license", "install a license on that server");
-        return Vec::from_iter((!is_explained).then(|| about(name, Severity::Error, "source_unlicensed", text, step)));
+        return Vec::from_iter(
+            (!is_explained).then(|| (0, about(name, Severity::Error, "source_unlicensed", text, step))),
+        );
     }
     let counted = |one: &Warnings| format!("{} has {}", one.meter, views::source::warnings(one));
     if verdict.violation {
         let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
         let cause = cause.map(|one| format!(": {}", counted(one))).unwrap_or_default();
         let text = format!("the server is in violation of its license{cause}");
-        return vec![about(name, Severity::Error, "source_violation", &text, "ask the vendor to reset the warnings")];
+        return vec![(
+            0,
+            about(name, Severity::Error, "source_violation", &text, "ask the vendor to reset the warnings"),
+        )];
     }
     let warned = verdict.warnings.iter().filter(|one| one.count > 0).map(|one| {
         let step = "keep usage on that server within its quota";
-        if one.limit.is_some_and(|limit| one.count >= limit.saturating_sub(1)) {
+        let left = one.limit.map_or(u64::MAX, |limit| limit.saturating_sub(one.count));
+        if left <= 1 {
             let text = format!("{}; one more will cause a violation", counted(one));
-            about(name, Severity::Warn, "source_last_warning", &text, step)
+            (left, about(name, Severity::Warn, "source_last_warning", &text, step))
         } else {
-            about(name, Severity::Info, "source_warnings", &counted(one), step)
+            (left, about(name, Severity::Info, "source_warnings", &counted(one), step))
         }
     });
     let message = verdict.messages.iter().find(|message| message.needs_attention);
     let message =
         message.map(|one| about(name, Severity::Warn, "source_message", &one.text, "see the source's messages"));
-    warned.chain(message).collect()
+    warned.chain(message.map(|one| (0, one))).collect()
 }
 
 /// A quantity that is compared with a limit.
@@ -162,5 +169,5 @@ fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
     } else {
         return None;
     };
-    Some((0, found))
+    Some((source.read.map_or(0, |read| read.0), found))
 }

@@ -1,10 +1,13 @@
 //! Messages for operators. They are computed from the state, and have the same ids on every node.
 
+mod ranking;
+
 use std::cell::LazyCell;
 
 use quartermaster_types::duration;
 use quartermaster_types::quantity::{at_least, counted, exact};
 
+pub use self::ranking::{Shortlist, by_category, worst};
 use super::excess::{Excess, exceeded};
 use super::expiry::{Coverage, Loss};
 use super::slave_search;
@@ -96,23 +99,6 @@ impl Category {
             Category::PoolViolatedSlaveCount | Category::LicenseExpired => "ERROR",
         }
     }
-
-    /// Returns the category's rank, most urgent first: errors, closed gates, then today's overuse, which is only INFO
-    /// but can still be corrected, then warnings.
-    const fn rank(self) -> usize {
-        match self {
-            Category::LicenseExpired => 0,
-            Category::PoolViolatedSlaveCount => 1,
-            Category::PoolGateClosed => 2,
-            Category::StackOverQuota => 3,
-            Category::PoolOverQuota => 4,
-            Category::LimitExceeded => 5,
-            Category::LicenseExpiring => 6,
-            Category::PoolWarningCount => 7,
-            Category::OrphanSlave => 8,
-            Category::LicenseWindow => 9,
-        }
-    }
 }
 
 /// A message.
@@ -153,30 +139,6 @@ pub fn messages_after<'a>(
         causes.find(|cause| after.is_some_and(|after| cause.id(state) == after));
     }
     causes.map(|cause| cause.view(state))
-}
-
-/// Returns the most severe messages in these categories, most severe first, and the total number of messages.
-#[must_use]
-pub fn worst(state: &State, categories: &[Category], most: usize) -> (Vec<MessageView>, usize) {
-    let (mut ranks, mut total) = (Category::ALL.map(|_| Vec::new()), 0);
-    causes(state, categories).for_each(|cause| {
-        let rank = &mut ranks[cause.category().rank()];
-        rank.extend((rank.len() < most).then_some(cause));
-        total += 1;
-    });
-    (ranks.into_iter().flatten().take(most).map(|cause| cause.view(state)).collect(), total)
-}
-
-/// Returns the first `most` messages and the total count for each category, most severe category first.
-#[must_use]
-pub fn by_category(state: &State, categories: &[Category], most: usize) -> Vec<(Vec<MessageView>, usize)> {
-    let mut ranks = Category::ALL.map(|_| (Vec::new(), 0));
-    for cause in causes(state, categories) {
-        let (first, total) = &mut ranks[cause.category().rank()];
-        first.extend((*total < most).then(|| cause.view(state)));
-        *total += 1;
-    }
-    ranks.into_iter().filter(|(_, total)| *total > 0).collect()
 }
 
 /// Returns the message with this id.

@@ -1,0 +1,130 @@
+//! Attention items for the worst messages of each category.
+
+use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::pool;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::messages::{Category, MessageView, Shortlist, by_category};
+use quartermaster_presentation::health::{Advice as _, item, option, with_name};
+
+use super::{MAX_PER_KIND, shortlist};
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+
+/// A pool that has used this many times its quota is urgent, because it takes the volume of other pools. A smaller
+/// excess only causes one warning.
+const FAR_OVER_FACTOR: u64 = 2;
+
+pub(super) fn items(state: &State) -> Vec<AttentionItem> {
+    // A closed day's warning is already covered by its pool's warning count.
+    let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
+
+    let mut items = Vec::new();
+    for Shortlist { messages, total } in by_category(state, &categories, MAX_PER_KIND + 1) {
+        items.extend(messages.iter().take(MAX_PER_KIND).map(|message| of_message(state, message)));
+        if let Some(worst_omitted) = messages.get(MAX_PER_KIND) {
+            items.push(summary(state, worst_omitted, total - MAX_PER_KIND));
+        }
+    }
+    items
+}
+
+fn of_message(state: &State, message: &MessageView) -> AttentionItem {
+    let (pool, id) = (option("--pool", &message.pool), message.license.map(|id| hex(&id)).unwrap_or_default());
+    let who = format!("usage history --top {pool}");
+    let (severity, topic, step, command) = match message.category {
+        Category::LicenseExpired => {
+            (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
+        }
+        Category::PoolViolatedSlaveCount => {
+            (Severity::Error, Topic::Pool, "keep the pool within its quota until enough warnings have expired", who)
+        }
+        Category::StackOverQuota => {
+            let step = "see which pool used the most; adding a license before midnight avoids the warning";
+            (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
+        }
+        Category::PoolOverQuota => (
+            Severity::Warn,
+            Topic::Pool,
+            "check the top consumers; raising the quota before midnight avoids the warning",
+            who,
+        ),
+        Category::PoolGateClosed => {
+            let step = "the pool's logs are being diverted; raise its quota, or open its gate for a while";
+            (Severity::Warn, Topic::Pool, step, with_name("pool open", &message.pool, "--until 2h"))
+        }
+        Category::LimitExceeded => {
+            (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
+        }
+        Category::LicenseExpiring => {
+            (Severity::Warn, Topic::License, "install a renewal", "license add FILE --dry-run".to_owned())
+        }
+        Category::PoolWarningCount | Category::LicenseWindow => {
+            let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
+            (Severity::Warn, Topic::Pool, "check those days' top consumers, or simulate a larger quota", command)
+        }
+        Category::OrphanSlave => (
+            Severity::Warn,
+            Topic::Slave,
+            "move the slave into a pool",
+            with_name("slave move", &message.slave, "--to POOL"),
+        ),
+    };
+    let name = match topic {
+        Topic::Pool => &message.pool,
+        Topic::Stack => &message.stack,
+        Topic::Slave => &message.slave,
+        _ => id.as_str(),
+    };
+    let (remedy, target) = remedy_of(message.category, name);
+    let found = item(severity, topic, message.category.name(), &message.plain);
+    let found = found.next(step, &command).about(name).offer(remedy, target);
+    AttentionItem { due_at: deadline(state, message).map(Into::into), ..found }
+}
+
+/// Returns the time until which serious harm can be prevented.
+fn deadline(state: &State, message: &MessageView) -> Option<Moment> {
+    match message.category {
+        Category::LicenseExpiring => Some(state.licensing.licenses.get(&message.license?)?.expires),
+        Category::StackOverQuota => Some(state.calendar.ends),
+        Category::PoolOverQuota => {
+            let pool = state.pools.by_name.get(&message.pool)?;
+            let quota = pool::effective_quota(state, pool, &pool::sized_sums(state));
+            let is_far_over = pool.used.on(state.calendar.today) / FAR_OVER_FACTOR >= quota;
+            is_far_over.then_some(state.calendar.ends)
+        }
+        _ => None,
+    }
+}
+
+/// Returns the remedy for a message about the named object, and its target.
+const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
+    match category {
+        Category::LicenseExpired | Category::LicenseExpiring => (Remedy::RenewLicense, name),
+        Category::StackOverQuota | Category::LimitExceeded => (Remedy::InstallLicense, ""),
+        Category::PoolOverQuota
+        | Category::PoolWarningCount
+        | Category::PoolViolatedSlaveCount
+        | Category::LicenseWindow => (Remedy::RaiseQuota, name),
+        Category::PoolGateClosed => (Remedy::OpenGate, name),
+        Category::OrphanSlave => (Remedy::MoveSlave, name),
+    }
+}
+
+/// Summarizes `count` messages that are not listed, of which this one is the worst.
+fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
+    let kind = worst.category.name();
+    let what = match worst.category {
+        Category::LicenseExpired => "expired licenses",
+        Category::PoolViolatedSlaveCount => "pools with slaves in violation",
+        Category::StackOverQuota => "stacks over their quota",
+        Category::PoolOverQuota => "pools over their quota",
+        Category::PoolGateClosed => "pools with a closed gate",
+        Category::LimitExceeded => "exceeded limits",
+        Category::LicenseExpiring => "licenses that expire soon",
+        Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
+        Category::OrphanSlave => "slaves without a pool",
+    };
+    shortlist::summary(&of_message(state, worst), what, count)
+        .next("list all of them", &format!("message list --category {kind}"))
+        .offer(Remedy::ListMessages, kind)
+}

@@ -1,0 +1,75 @@
+//! Attention items for the quotas and seats that have run out, or are forecast to.
+
+use std::cmp::Reverse;
+
+use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::forecast::{Basis, Item, by_kind};
+use quartermaster_core::projection::messages::Category;
+use quartermaster_core::projection::usage::UsageHistory;
+use quartermaster_presentation::health::{Advice as _, item, option};
+
+use super::shortlist;
+use crate::native::handlers::seat::binding;
+use crate::native::handlers::usage::forecast;
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+
+/// Adds the items of the forecast and of bound seat types. Expiring licenses already have messages.
+pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory) {
+    let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage);
+    let to_item = |ahead: &Item<'_>| of_forecast(state, ahead);
+
+    // The item about a pool's coming violation includes its warning count.
+    let violations = shortlist::of_one_kind(&violations, to_item);
+    let is_superseded = |item: &AttentionItem| {
+        item.kind == Category::PoolWarningCount.name()
+            && item.name.is_some()
+            && violations.iter().any(|violation| violation.name == item.name)
+    };
+    items.retain(|item| !is_superseded(item));
+
+    // Of two equally urgent items, the earlier one is listed first, and a violation is worse than a day over quota.
+    items.splice(0..0, violations);
+    items.extend(shortlist::of_one_kind(&stacks, to_item));
+    items.extend(shortlist::of_one_kind(&pools, to_item));
+
+    let mut seats: Vec<AttentionItem> = seats.iter().map(to_item).chain(binding::attention(state)).collect();
+    seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
+    items.extend(shortlist::of_each_kind(seats));
+}
+
+fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {
+    item.name.as_deref().map_or(0, |name| state.seats.tally(name).waiting)
+}
+
+fn of_forecast(state: &State, ahead: &Item<'_>) -> AttentionItem {
+    const CHECK_POOL: &str = "check top consumers or raise the quota";
+    let name = ahead.name;
+    let text = forecast::item(ahead.clone(), state.now).text;
+    let new = |severity, topic, kind| item(severity, topic, kind, text.trim_end_matches('.')).about(name);
+    let top_consumers = format!("usage history --top {}", option("--pool", name));
+    let sessions = format!("seat sessions {}", option("--type", name));
+
+    match ahead.basis {
+        Basis::Stack(_) => new(Severity::Warn, Topic::Stack, "stack_runs_out")
+            .next("see which pool uses the most", "usage history --top")
+            .offer(Remedy::InstallLicense, ""),
+        Basis::Pool(_) => new(Severity::Warn, Topic::Pool, "pool_runs_out")
+            .next(CHECK_POOL, &top_consumers)
+            .offer(Remedy::RaiseQuota, name),
+        Basis::Warnings { .. } => new(Severity::Warn, Topic::Pool, "violation_ahead")
+            .next(CHECK_POOL, &top_consumers)
+            .offer(Remedy::RaiseQuota, name)
+            .due(ahead.at.into()),
+        Basis::NoSeats { waiting, .. } => {
+            let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
+            new(severity, Topic::Seats, "no_seat_free")
+                .next("release an unused seat, or buy more seats", &sessions)
+                .offer(Remedy::ReleaseSeat, name)
+        }
+        Basis::Seats { .. } => new(Severity::Info, Topic::Seats, "seats_run_out")
+            .next("buy more seats soon", &sessions)
+            .offer(Remedy::InstallLicense, "")
+            .due(ahead.at.into()),
+        Basis::License(_) => new(Severity::Warn, Topic::License, Category::LicenseExpiring.name()),
+    }
+}

@@ -1,0 +1,136 @@
+//! Ranks attention items by how soon and how much they hurt, and selects those that an overview shows.
+
+use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
+
+use super::attention::DAY_MS;
+
+/// A warning is urgent if it is due within this many days.
+const URGENT_DAYS: u64 = 7;
+/// A warning without a deadline ranks like one that is due in this many days.
+const UNDATED_DAYS: u64 = 30;
+/// Maximum number of rows in an overview, unless there are more errors and urgent warnings.
+const MAX_ROWS: usize = 6;
+
+/// The kinds of warnings that hold up jobs or logs now, most urgent first. A specific reason for a queue comes before the
+/// lack of seats, so that its advice leads the seat type's row.
+const BLOCKING_KINDS: [&str; 6] = [
+    "pool_gate_closed",
+    "seats_paused",
+    "seat_queue_blocked",
+    "seat_request_too_large",
+    "seat_backlog",
+    "no_seat_free",
+];
+/// The kinds of warnings about today's volume, which can be corrected until midnight.
+const TODAYS_KINDS: [&str; 7] = [
+    "pool_over_quota",
+    "pool_runs_out",
+    "source_last_warning",
+    "source_over_limit",
+    "source_runs_out",
+    "stack_over_quota",
+    "stack_runs_out",
+];
+
+/// The classes of items, most urgent first. A new kind of item needs no entry here: its severity and its deadline
+/// decide, unless one of the lists above names it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Urgency {
+    ClusterError,
+    Error,
+    DueSoon,
+    Blocking,
+    Today,
+    Warning,
+    Note,
+}
+
+impl Urgency {
+    fn of(item: &AttentionItem, now: Timestamp) -> Urgency {
+        let kind = item.kind.as_str();
+        match item.severity {
+            Severity::Error if item.topic == Topic::Cluster => Urgency::ClusterError,
+            Severity::Error => Urgency::Error,
+            Severity::Warn if deadline_ms(item, now) <= days_from(now, URGENT_DAYS) => Urgency::DueSoon,
+            Severity::Warn if BLOCKING_KINDS.contains(&kind) => Urgency::Blocking,
+            Severity::Warn if TODAYS_KINDS.contains(&kind) => Urgency::Today,
+            Severity::Warn => Urgency::Warning,
+            _ => Urgency::Note,
+        }
+    }
+}
+
+fn deadline_ms(item: &AttentionItem, now: Timestamp) -> u64 {
+    item.due_at.map_or_else(|| days_from(now, UNDATED_DAYS), Timestamp::millis)
+}
+
+fn days_from(now: Timestamp, days: u64) -> u64 {
+    now.millis().saturating_add(days * DAY_MS)
+}
+
+/// Sorts items, most urgent first. Equally urgent items keep their order, so those of one kind must come worst first.
+pub fn sort(items: &mut [AttentionItem], now: Timestamp) {
+    items.sort_by_key(|item| {
+        let blocking_rank = BLOCKING_KINDS.iter().position(|kind| *kind == item.kind).unwrap_or(BLOCKING_KINDS.len());
+        (Urgency::of(item, now), deadline_ms(item, now), blocking_rank, item.topic == Topic::Cluster)
+    });
+}
+
+/// Returns true for a warning whose deadline is near.
+pub fn is_urgent(item: &AttentionItem, now: Timestamp) -> bool {
+    Urgency::of(item, now) == Urgency::DueSoon
+}
+
+/// The most urgent items, with one row for each object.
+pub struct Digest<'a> {
+    pub rows: Vec<Row<'a>>,
+    /// The number of problems that the rows do not show.
+    pub omitted: u64,
+}
+
+/// The items about one object.
+pub struct Row<'a> {
+    pub worst: &'a AttentionItem,
+    pub others: Vec<&'a AttentionItem>,
+}
+
+impl<'a> Digest<'a> {
+    /// Selects from items that are sorted by urgency.
+    pub fn new(items: &'a [AttentionItem], now: Timestamp) -> Digest<'a> {
+        let mut digest = Digest { rows: Vec::new(), omitted: 0 };
+        let mut is_full = false;
+        for item in items {
+            if let Some(count) = item.summarizes {
+                digest.omitted += count;
+                continue;
+            }
+
+            // Once an item is omitted, all later ones are too, even those that could join a row.
+            let row = digest.rows.iter().position(|row| row.is_about_same_object(item));
+            is_full |= row.is_none() && digest.rows.len() >= MAX_ROWS && Urgency::of(item, now) > Urgency::DueSoon;
+            match row {
+                _ if is_full => digest.omitted += 1,
+                Some(row) => digest.rows[row].others.push(item),
+                None => digest.rows.push(Row::from(item)),
+            }
+        }
+        digest
+    }
+}
+
+impl<'a> Row<'a> {
+    /// Returns the row's items, most urgent first.
+    pub fn items(&self) -> impl Iterator<Item = &'a AttentionItem> {
+        std::iter::once(self.worst).chain(self.others.iter().copied())
+    }
+
+    fn is_about_same_object(&self, item: &AttentionItem) -> bool {
+        item.name.is_some() && item.name == self.worst.name && item.topic == self.worst.topic
+    }
+}
+
+impl<'a> From<&'a AttentionItem> for Row<'a> {
+    fn from(worst: &'a AttentionItem) -> Row<'a> {
+        Row { worst, others: Vec::new() }
+    }
+}
