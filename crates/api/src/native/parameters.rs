@@ -5,7 +5,7 @@ use quartermaster_core::projection::messages::Category;
 use quartermaster_core::projection::slaves::SlaveStatus;
 
 use super::handlers::slave::ORDERS;
-use super::schema::{LicenseState, Outcome, PeriodPreset, SeatState, Severity};
+use super::schema::{LicenseState, Outcome, PeriodPreset, PoolFilter, SeatState, Severity};
 use crate::router::ParameterType::{Boolean, Date, Integer, OneOf, Repeated, SortBy, Text};
 use crate::router::{Parameter, ParameterType};
 
@@ -108,6 +108,7 @@ pub(super) const POOL_SORT: Parameter = parameter(
 pub(super) const RECORD_KIND: Parameter =
     enum_filter("kind", || CommandKind::ALL.iter().map(|kind| kind.name()).collect());
 pub(super) const RECORD_OUTCOME: Parameter = enum_filter("outcome", || Outcome::WORDS.to_vec());
+pub(super) const POOL_STATE: Parameter = enum_filter("state", || PoolFilter::WORDS.to_vec());
 pub(super) const RECORD_SEARCH: Parameter =
     parameter("search", Text, "Words that must all occur in the `actor`, `command` or `about` fields, ignoring case.");
 pub(super) const REPLAY: Parameter = parameter(

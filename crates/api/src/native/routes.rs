@@ -237,7 +237,7 @@ pub static ROUTES: &[Route] = &[
         .operation("listPools", "List pools")
         .for_owners()
         .response(page::<schema::Pool>())
-        .query(&[LIMIT, AFTER, ALL, filter("stack"), SEARCH, POOL_SORT]),
+        .query(&[LIMIT, AFTER, ALL, filter("stack"), POOL_STATE, SEARCH, POOL_SORT]),
     async_route("POST", "/api/v1/pools", EDIT_POOLS, |call| Box::pin(pool::create(call)))
         .operation("createPool", "Create a pool")
         .query(&[REPLAY])

@@ -1,5 +1,6 @@
 //! `pool`: manages pools, which divide a stack's daily quota among slaves.
 
+mod selection;
 mod slaves;
 
 use std::cmp::Reverse;
@@ -10,6 +11,7 @@ use quartermaster_client::types::{NewPool, Page, Pool, PoolChanges, QuotaWord, S
 use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::option;
+use selection::Selection;
 use slaves::SlavesEdit;
 
 use super::dry_run::replay::Replay;
@@ -24,6 +26,7 @@ use crate::warnings::{self, Object};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster pool list
+  quartermaster pool list --state over --sort fullest
   quartermaster pool create web --stack enterprise --quota 500GB --slave web-1,web-2
   quartermaster pool create shop --quota 40GB --slave 'shop-*' --owner shop-team
   quartermaster pool create rest --stack enterprise --quota MAX --slave '*'
@@ -46,6 +49,8 @@ pub(super) enum PoolCommand {
         stack: Option<String>,
         #[command(flatten)]
         search: Search,
+        #[command(flatten)]
+        selection: Selection,
     },
     /// Show a pool and today's usage for each of its slaves
     Show {
@@ -177,10 +182,11 @@ impl PoolCommand {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let client = context.client.connect()?;
         match self {
-            PoolCommand::List { stack, search } => {
+            PoolCommand::List { stack, search, selection } => {
                 warnings::unknown(&client, Object::Stack, stack.as_deref()).await;
                 let request = Request::pools().query("all", true).maybe("stack", stack);
                 let pools = search.list(&client, request, |pool: &Pool| vec![&pool.name]).await?;
+                let pools = selection.apply(pools);
                 let columns = if context.out.is_table() { table_columns(&pools) } else { COLUMNS.to_vec() };
                 context.out.if_empty("no pools found").list(&pools, &columns)
             }

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::api::{self as api, GateState, Pool, QuotaState, Slave, SlaveState, Stack};
+use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaState, Slave, SlaveState, Stack};
 
 use super::{top, usage};
 use crate::api::Result;
@@ -37,9 +37,15 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let pools = List {
         title: "Pools",
         name: "pools",
-        filters: &[Filter::PageSearch, Filter::Typed("stack", "Stack", "text")],
+        filters: &[
+            Filter::PageSearch,
+            Filter::Choice("state", "State", PoolFilter::WORDS),
+            Filter::Typed("stack", "Stack", "text"),
+        ],
         heads: &["Pool", "State", "Used today", "Days over", "Slaves", "Owner"],
         empty: "No pools yet. Installing the first license creates a pool for all slaves.",
+        sorted_by: "-Used today",
+        default_order: "fullest",
         ..List::default()
     };
     let pools = pools.section(visit, |pool: &Pool| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, PoolGate, QuotaState, Timestamp};
+use super::{Date, GateState, PoolGate, QuotaState, Timestamp};
 
 /// A pool, which assigns part of a stack's volume to a set of slaves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +73,38 @@ pub struct Pool {
     /// Today's usage after adjustments, which its gate follows; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adjusted_bytes: Option<u64>,
+}
+
+string_enum! {
+    /// A state by which pools can be selected. A pool can be in several.
+    pub enum PoolFilter {
+        /// The pool has used less than 90% of today's quota.
+        Ok = "ok",
+        /// The pool has used at least 90% of today's quota, but has not exceeded it.
+        Near = "near",
+        /// The pool has exceeded today's quota.
+        Over = "over",
+        /// The pool has enough warnings to be in violation.
+        Violating = "violating",
+        /// The pool's gate is closed.
+        Closed = "closed",
+    }
+}
+
+impl PoolFilter {
+    /// Returns true if the pool is in this state.
+    #[must_use]
+    pub fn matches(self, pool: &Pool) -> bool {
+        let usage = QuotaState::of(pool.used_bytes, pool.effective_quota_bytes);
+        match self {
+            PoolFilter::Ok => usage == QuotaState::Ok,
+            PoolFilter::Near => usage == QuotaState::Near,
+            PoolFilter::Over => usage == QuotaState::Over,
+            PoolFilter::Violating => pool.in_violation,
+            PoolFilter::Closed => pool.gate.is_some_and(|gate| gate.state == Some(GateState::Closed)),
+            PoolFilter::Other => false,
+        }
+    }
 }
 
 /// A slave, which is an instance that reports usage.

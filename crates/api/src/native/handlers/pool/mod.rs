@@ -22,7 +22,7 @@ use super::list::{self, Rows};
 use super::{Call, Result, bad_body, done, gate, missing, slave};
 use crate::condition::etag;
 use crate::native::schema;
-use crate::native::schema::{QuotaState, QuotaWord};
+use crate::native::schema::{PoolFilter, QuotaState, QuotaWord};
 use crate::response::Response;
 
 /// Maximum number of slaves in the `slaves_used_bytes` of one response.
@@ -32,12 +32,15 @@ pub(in crate::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
     let (state, search) = (&call.view().state, list::search(call));
     let owned = owned::pools(call);
+    let filter = call.head.param("state").filter(|word| !word.is_empty()).map(PoolFilter::from);
+    let in_state = filter.map(|filter| names_in_state(state, filter));
     let count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
-    let total = (stack.is_none() && search.is_empty()).then_some(count);
+    let total = (stack.is_none() && search.is_empty() && filter.is_none()).then_some(count);
     let matches = move |pool: &&Pool| {
         stack.as_deref().is_none_or(|stack| *pool.stack == *stack)
             && search.is_in(&pool.name)
             && owned.as_ref().is_none_or(|owned| owned.contains(&pool.name))
+            && in_state.as_ref().is_none_or(|names| names.contains(&pool.name))
     };
     if let Some(limit) = list::sorted(call, "fullest")? {
         let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
@@ -49,6 +52,11 @@ pub(in crate::native) fn list(call: &Call) -> Result {
         let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
         Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
     })
+}
+
+fn names_in_state(state: &State, filter: PoolFilter) -> BTreeSet<Name> {
+    let matching = pools::pools(state).filter(|view| filter.matches(&pool(state, view)));
+    matching.map(|view| view.pool.name.clone()).collect()
 }
 
 pub(in crate::native) fn get(call: &Call) -> Result {
