@@ -150,7 +150,7 @@ struct Reader {
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     match file {
         "statement.csv" => return period_form::export(visit, statement::request(visit)).await,
-        "renewals.csv" => return period_form::export(visit, renewals::load(visit).await?.0).await,
+        "renewals.csv" => return period_form::export(visit, renewals::request(visit)).await,
         _list => {}
     }
     let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;

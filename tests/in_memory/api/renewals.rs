@@ -170,3 +170,43 @@ async fn a_limit_that_is_exceeded_has_a_message() {
     estate.at(DAY);
     assert_eq!(messages(&estate).await, [expected[3]], "the slave is silent, and the leases have ended");
 }
+
+#[tokio::test]
+async fn the_observed_period_starts_with_the_cluster_and_is_suggested() {
+    let estate = Estate::new();
+    let summary = async |query: &str| {
+        let view = estate.get(&format!("renewals{query}")).await;
+        let is_suggested = view["notes"].to_string().contains("--period observed");
+        let verdict = view["stacks"][0]["verdict"]["result"].clone();
+        (lines(&json!([view]), &["from", "to"]).concat(), verdict, is_suggested)
+    };
+    let first_day = ("2025-11-22 2026-11-21".to_owned(), json!("unknown"), false);
+    assert_eq!(summary("?period=observed").await, first_day, "a part of a day proves nothing");
+
+    estate.run_until(5 * DAY);
+    assert_eq!(summary("").await, ("2025-11-27 2026-11-26".to_owned(), json!("unknown"), true));
+    assert_eq!(summary("?period=observed").await, ("2026-11-22 2026-11-26".to_owned(), json!("enough"), false));
+
+    estate.at(7 * DAY);
+    assert_eq!(summary("?period=observed").await, ("2026-11-22 2026-11-28".to_owned(), json!("unknown"), false));
+}
+
+#[tokio::test]
+async fn the_days_before_a_stack_existed_are_not_idle() {
+    let estate = Estate::new();
+    estate.ask(201, "POST keys", json!({"public_key": public_key()})).await;
+    estate.run_until(10 * DAY);
+    post(&estate, "licenses", "native stack = 'a'; quota = '100GB'").await;
+
+    // The stack is idle on its first day, and busy on the next five.
+    for day in 11..16 {
+        estate.at(day * DAY);
+        estate.report("s", 70).await;
+    }
+    estate.at(16 * DAY);
+
+    let stacks = estate.get("renewals?period=observed").await["stacks"].clone();
+    assert_eq!(lines(&stacks, &["stack", "idle_days"]), ["a 1", "enterprise 16"]);
+    assert_eq!(stacks[0]["percentiles"]["p50"], 70);
+    assert_eq!(lines(&json!([stacks[0]["verdict"]]), &["result", "observed_days"]), ["enough 6"]);
+}

@@ -161,7 +161,7 @@ impl Pair {
         let create =
             CreatePool { pool, stack: stack.into(), quota, members, description: "".into(), owner: None, policy: None };
         if self.accepts("admin", Command::CreatePool(create)) {
-            self.model.pools.push(Pool { name, stack, own, deleted: false });
+            self.model.pools.push(Pool { name, stack, own, deleted: false, created: self.model.now });
         }
     }
 

@@ -78,6 +78,7 @@ pub(crate) struct Pool {
     /// Its size and its slave or pattern; `None` for the automatic pool, which has the rest of both.
     pub own: Option<(u64, &'static str)>,
     pub deleted: bool,
+    pub created: u64,
 }
 
 #[derive(Debug, Default)]
@@ -217,6 +218,16 @@ impl Model {
         self.pools.iter().enumerate().filter(|(_, pool)| !pool.deleted)
     }
 
+    /// The day on which the oldest of a stack's licenses and pools was added. Before the days that still accept late
+    /// reports, it is counted back in days of 24 hours.
+    pub(crate) fn creation_day(&self, stack: &str) -> Option<usize> {
+        let pools = self.existing().filter(|(_, pool)| pool.stack == stack).map(|(_, pool)| pool.created);
+        let created = self.installed(stack).iter().map(|license| license.added).chain(pools).min()?;
+        let today = self.today();
+        let recent = (today.saturating_sub(3)..=today).rfind(|day| self.days[*day].starts <= created);
+        Some(recent.unwrap_or_else(|| today.saturating_sub((self.days[today].starts - created).div_ceil(DAY) as usize)))
+    }
+
     /// A pool's quota on a day.
     pub(crate) fn share(&self, day: usize, pool: usize) -> u64 {
         if let Some(share) = self.days[day].shares.get(&pool) {
@@ -269,7 +280,13 @@ impl Model {
     pub(crate) fn add(&mut self, license: License) {
         let stack = license.stack;
         if stack != SEATS && self.existing().all(|(_, pool)| pool.stack != stack) {
-            self.pools.push(Pool { name: format!("auto_generated_pool_{stack}"), stack, own: None, deleted: false });
+            self.pools.push(Pool {
+                name: format!("auto_generated_pool_{stack}"),
+                stack,
+                own: None,
+                deleted: false,
+                created: self.now,
+            });
         }
         self.licenses.push(License { added: self.now, ..license });
         self.serve();

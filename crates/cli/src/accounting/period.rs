@@ -11,7 +11,7 @@ use crate::{Context, Failure, Response};
 
 #[derive(Debug, Args)]
 pub(crate) struct PeriodOptions {
-    /// Period relative to today; last-N-days ends yesterday, and recent is 30 days including today
+    /// Period relative to today; last-N-days ends yesterday, recent is 30 days including today, and observed is last-365-days from the first observed day on
     #[arg(long, conflicts_with_all = ["from", "to"], value_parser = PossibleValuesParser::new(PeriodPreset::WORDS).map(|word| PeriodPreset::from(word.as_str())))]
     period: Option<PeriodPreset>,
     /// First license day, such as 2026-11-01
@@ -47,7 +47,10 @@ impl PeriodOptions {
 
         // Nodes before 0.5 would ignore `period` here, so a cluster that may still have one gets dates.
         let dates = match client.cluster().await {
-            Ok(cluster) if !cluster.rules.records_demand() => preset.days(cluster.day),
+            Ok(cluster) if !cluster.rules.records_demand() => {
+                let unsupported = || Failure::refused(format!("the period {preset} requires version 0.7 on the nodes"));
+                Some(preset.days(cluster.day).ok_or_else(|| unsupported().hint("use --from and --to"))?)
+            }
             Ok(_) | Err(ClientError::Refused { status: 403, .. }) => None,
             Err(error) => return Err(error.into()),
         };

@@ -16,6 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster renewals
   quartermaster renewals --within 365 --period last-90-days
+  quartermaster renewals --period observed
   quartermaster renewals -o csv
 
 Usage is shown for the period last-365-days by default.";

@@ -57,6 +57,17 @@ pub(super) fn presets(visit: &Visit, shown: Option<(Date, Date)>) -> Vec<Preset>
     PRESETS.map(link).into()
 }
 
+/// Like [`presets`], for a page whose default is the observed period.
+pub(super) fn presets_with_observed(visit: &Visit, shown: (Date, Date)) -> Vec<Preset> {
+    let has_dates = [visit.param("from"), visit.param("to")] != ["", ""];
+    let is_current = !has_dates && selected(visit, PeriodPreset::Observed) == PeriodPreset::Observed.as_str();
+    let url = visit.here().with("from", "").with("to", "").with("period", PeriodPreset::Observed);
+
+    let mut presets = presets(visit, (!is_current).then_some(shown));
+    presets.insert(0, Preset { label: "Observed days", url, is_current });
+    presets
+}
+
 /// Returns the date fields. If no period is shown, they keep what was typed.
 pub(super) fn inputs(visit: &Visit, shown: Option<(Date, Date)>) -> [Input; 2] {
     let input = |name, label, date: Option<Date>| {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_types::api::{
-    self, Date, DayState, ExpiringContract, ExpiringLicense, ExpiryLoss, PeriodPreset, Renewals, SeatDay, SeatDemand,
-    SeatLevel, Sufficiency, Verdict, VolumeDemand, hours_text, percent_text,
+    self, Date, ExpiringContract, ExpiringLicense, ExpiryLoss, PeriodPreset, Renewals, SeatDay, SeatDemand, SeatLevel,
+    Sufficiency, Verdict, VolumeDemand, hours_text, percent_text,
 };
 use quartermaster_types::quantity;
 
@@ -22,42 +22,17 @@ const MAX_LEVELS: u64 = 12;
 const MAX_CHARTS: usize = 10;
 const OPTIONS: &str = "Other dates, or later expiries";
 
-/// Returns the API request for the page, and its response. The default period is the last year, without the days before
-/// the first observed one, over which no verdict could be "enough".
-pub(crate) async fn load(visit: &Visit) -> Result<(Url, Renewals)> {
-    let base = Url::api("renewals").with("within", visit.param("within").trim());
-    let request = period::add_to(base.clone(), visit, PeriodPreset::Last365Days);
-    let renewals: Renewals = visit.api.get(request.clone()).await?;
-
-    let is_chosen = ["period", "from", "to"].into_iter().any(|name| !visit.param(name).is_empty());
-    let start = if is_chosen { None } else { later_start(&renewals) };
-    let Some(from) = start else { return Ok((request, renewals)) };
-
-    let request = base.with("from", from).with("to", renewals.to);
-    let shortened: Renewals = visit.api.get(request.clone()).await?;
-    Ok((request, shortened))
-}
-
-/// Returns the first observed day, if the period begins before it.
-fn later_start(renewals: &Renewals) -> Option<Date> {
-    let coverages = renewals.volume_coverage.iter().chain(&renewals.seat_coverage);
-    let known = coverages.flat_map(|coverage| &coverage.states).filter(|days| days.state != DayState::Unknown);
-    let first = known.map(|days| days.from).min().filter(|first| *first > renewals.from)?;
-
-    // Seat types and sources are not fully observed on the day on which they are added.
-    let has_sources = renewals.licenses.iter().any(|license| !license.sources.is_empty());
-    if renewals.seat_types.is_empty() && !has_sources {
-        return Some(first);
-    }
-    Some(Date(first.0.succ_opt()?).min(renewals.to))
+/// Returns the API request for the page.
+pub(crate) fn request(visit: &Visit) -> Url {
+    period::add_to(Url::api("renewals").with("within", visit.param("within").trim()), visit, PeriodPreset::Observed)
 }
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let inputs = |days: &str| vec![Input::new("within", "Expiring within days", Control::Line("number")).value(days)];
     let mut page = Page::new("renewals", "Renewals");
     page.is_live = false;
-    let renewals = match load(visit).await {
-        Ok((_, renewals)) => renewals,
+    let renewals: Renewals = match visit.api.get(request(visit)).await {
+        Ok(renewals) => renewals,
         Err(problem) => {
             return Ok(page.problem(problem).section(period_form::picker(
                 visit,
@@ -69,11 +44,12 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
     let Renewals { from, to, within_days, .. } = renewals;
     let separate = renewals.separate_licenses();
+    let picker = period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string()));
     page = page
         .lead(&format!("What expires within {within_days} days, and what was needed from {from} to {to}"))
         .actions([period_form::csv_link(visit, "export/renewals.csv")])
         .notice(period_form::notes(&renewals.notes, [&renewals.volume_coverage, &renewals.seat_coverage]))
-        .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string())))
+        .section(picker.presets(period::presets_with_observed(visit, (from, to))))
         .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))
         .section((!renewals.contracts.is_empty()).then(|| contracts(visit, &renewals.contracts)))
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));

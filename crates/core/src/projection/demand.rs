@@ -16,6 +16,8 @@ use crate::domain::seat::history::SeatDay;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
+const DAY_MS: u64 = 86_400_000;
+
 /// The recorded demand of a period, by day.
 pub struct Records(BTreeMap<Day, Vec<Arc<DayDemand>>>);
 
@@ -63,6 +65,8 @@ pub struct StackDay {
     pub unpooled: u64,
     /// True if the reported volume exceeded that day's quota.
     pub is_over: bool,
+    /// True if the stack did not exist yet, so the day says nothing about its demand.
+    pub predates_stack: bool,
 }
 
 /// The daily usage in a period.
@@ -135,7 +139,30 @@ fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
             }
         }
     }
+
+    for (id, days) in &mut stacks {
+        let created = creation_day(state, id);
+        let before =
+            days.iter_mut().take_while(|day| day.bytes == 0 && created.is_none_or(|created| day.day < created));
+        for day in before {
+            day.predates_stack = true;
+        }
+    }
     stacks
+}
+
+/// Returns the day on which the oldest of a stack's licenses and pools was added. The stack is older if all of them have
+/// been replaced, which only its usage shows.
+fn creation_day(state: &State, stack: &Name) -> Option<Day> {
+    let licenses =
+        state.licensing.licenses.values().filter(|license| license.meters().any(|meter| meter.stack == *stack));
+    let pools = state.pools.by_name.values().filter(|pool| pool.stack == *stack);
+    let created = licenses.map(|license| license.installed).chain(pools.map(|pool| pool.created)).min()?;
+
+    // The calendar only knows when the last few days began, so earlier ones are taken to have 24 hours.
+    let calendar = &state.calendar;
+    let days_ago = calendar.starts[0].0.saturating_sub(created.0).div_ceil(DAY_MS);
+    Some(calendar.day_of(created).unwrap_or_else(|| calendar.today.back(u32::try_from(days_ago).unwrap_or(u32::MAX))))
 }
 
 fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {

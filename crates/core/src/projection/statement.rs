@@ -4,6 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use quartermaster_types::api::DayState;
+
+use super::day_state;
 use super::usage::{Dimension, UsageHistory};
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
@@ -13,6 +16,9 @@ use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
+/// Maximum length of the observed period.
+const MAX_OBSERVED_DAYS: u32 = 365;
+
 /// A range of license days, including both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Period {
@@ -21,6 +27,21 @@ pub struct Period {
 }
 
 impl Period {
+    /// Returns the year before today, without the days before the first observed one if there is any. Later gaps
+    /// remain, because starting after one could hide the peak.
+    #[must_use]
+    pub fn observed(state: &State) -> Period {
+        let today = state.calendar.today;
+        let year = Period { from: today.back(MAX_OBSERVED_DAYS), to: today.back(1) };
+        let is_observed = |day: &Day| day_state::of_volume(state, *day) != DayState::Unknown;
+        let Some(first) = year.recent_days(state).find(is_observed) else { return year };
+
+        // Seat types and sources are not fully observed on the day on which they are added.
+        let is_first_partial = first > year.from && !(state.seats.types.is_empty() && state.sources.is_empty());
+        let from = if is_first_partial { Day(first.0 + 1).min(year.to) } else { first };
+        Period { from, ..year }
+    }
+
     /// Returns the days of the period that have begun, and are at most [`MAX_DAYS`] days ago.
     pub fn recent_days(self, state: &State) -> impl Iterator<Item = Day> + use<> {
         let today = state.calendar.today;

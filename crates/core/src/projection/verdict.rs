@@ -27,6 +27,8 @@ const MAX_NAMED_POOLS: usize = 5;
 #[derive(Default)]
 struct Findings {
     observed_days: u32,
+    /// The days that were observed before the subject existed. They are neither evidence nor a gap.
+    earlier_days: u32,
     short_days: u64,
     /// The highest demand that was seen, as a sentence without its period.
     peak: String,
@@ -36,7 +38,7 @@ struct Findings {
 
 impl Findings {
     fn verdict(self, past: &Past<'_>) -> Verdict {
-        let Findings { observed_days, short_days, peak, doubt } = self;
+        let Findings { observed_days, earlier_days, short_days, peak, doubt } = self;
         let days = past.period.length(past.state);
 
         let (result, reason) = if short_days > 0 {
@@ -46,7 +48,7 @@ impl Findings {
             (Sufficiency::Unknown, format!("{peak}. {doubt}."))
         } else if observed_days == 0 {
             (Sufficiency::Unknown, "No day of this period was fully observed.".to_owned())
-        } else if observed_days < days {
+        } else if observed_days + earlier_days < days {
             let reason = format!("{peak}, which fits, but that covers only {observed_days} of {days} days.");
             (Sufficiency::Unknown, reason)
         } else {
@@ -83,7 +85,8 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
     let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
     let mut findings = Findings::default();
     for day in days {
-        findings.observed_days += u32::from(day.is_known);
+        findings.observed_days += u32::from(day.is_known && !day.predates_stack);
+        findings.earlier_days += u32::from(day.is_known && day.predates_stack);
         findings.short_days += u64::from(day.bytes > quota);
     }
 

@@ -30,11 +30,13 @@ string_enum! {
         Last7Days = "last-7-days",
         /// The 30 days up to and including today.
         Recent = "recent",
+        /// The 365 days before today, without those before the cluster's first observed day.
+        Observed = "observed",
     }
 }
 
 impl PeriodPreset {
-    /// Returns the first and the last day, or `None` for an unrecognized period.
+    /// Returns the first and the last day, or `None` for a period that is unrecognized or that only the cluster knows.
     #[must_use]
     pub fn days(self, Date(today): Date) -> Option<(Date, Date)> {
         let ago = |days| today.checked_sub_days(Days::new(days));
@@ -53,7 +55,7 @@ impl PeriodPreset {
             PeriodPreset::Last90Days => (ago(90)?, ago(1)?),
             PeriodPreset::Last365Days => (ago(365)?, ago(1)?),
             PeriodPreset::Recent => (ago(29)?, today),
-            PeriodPreset::Other => return None,
+            PeriodPreset::Observed | PeriodPreset::Other => return None,
         };
         Some((Date(from), Date(to)))
     }

@@ -37,9 +37,13 @@ impl Verdict {
         Verdict { result, reason, observed_days }
     }
 
-    /// Returns the reason, followed by the number of observed days.
+    /// Returns the reason, followed by the number of observed days unless the result does not depend on it.
     #[must_use]
     pub fn explanation(&self) -> String {
+        // Even a day that was only partly observed proves a shortage.
+        if self.result == Sufficiency::Short {
+            return self.reason.clone();
+        }
         format!("{} ({} fully observed)", self.reason, quantity::counted(self.observed_days.into(), "day"))
     }
 }
@@ -279,12 +283,12 @@ pub struct VolumeDemand {
     pub stack: String,
     /// Today's quota.
     pub quota_bytes: u64,
-    /// The percentiles of the daily volume in bytes; null if there is no data. Idle days count as 0, and unknown
-    /// days are left out.
+    /// The percentiles of the daily volume in bytes; null if there is no data. Idle days count as 0. Unknown
+    /// days, and those before the stack existed, are left out.
     pub percentiles: Option<Percentiles>,
     /// The highest daily volume.
     pub peak_bytes: u64,
-    /// The number of days without any usage.
+    /// The number of days without any usage since the stack was created.
     pub idle_days: u32,
     /// The number of days on which the stack exceeded that day's quota.
     pub days_over: u32,

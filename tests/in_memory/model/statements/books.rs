@@ -244,12 +244,14 @@ impl Figures<'_> {
         rows.filter(|(_, seats)| *seats > 0).map(|(day, seats)| format!("{} {seats} {}", day.date, day.peak)).collect()
     }
 
-    /// The volume of all days with data, and of those that lack nothing.
+    /// The volume of all days with data, and of those that lack nothing and on which the stack existed.
     fn stack_days(&self, stack: &str) -> (Vec<u64>, Vec<u64>) {
         let used =
             |day: &usize| self.adjusted(*day, |pool| pool.is_some_and(|pool| self.model.pools[pool].stack == stack));
         let days = self.volume_days();
-        (days.iter().map(used).collect(), days.iter().filter(|day| !self.books.lost.contains(day)).map(used).collect())
+        let created = self.model.creation_day(stack).unwrap_or(usize::MAX);
+        let existing = days.iter().skip_while(|day| **day < created && used(day) == 0);
+        (days.iter().map(used).collect(), existing.filter(|day| !self.books.lost.contains(day)).map(used).collect())
     }
 
     pub(super) fn stacks(&self) -> Vec<String> {

@@ -24,7 +24,7 @@ pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>
         return Err(bad("period", "cannot be combined with `from` or `to`"));
     }
 
-    let Period { from, to } = of_preset(word.into(), call.view().state.calendar.today)?;
+    let Period { from, to } = of_preset(word.into(), &call.view().state)?;
     Ok((Some(from), Some(to)))
 }
 
@@ -32,7 +32,7 @@ pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>
 pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
     let today = call.view().state.calendar.today;
     match bounds(call)? {
-        (None, None) => of_preset(default, today),
+        (None, None) => of_preset(default, &call.view().state),
         (None, Some(_)) => Err(bad("from", "is required if `to` is given")),
         (Some(from), _) if from > today => Err(bad("from", format!("must not be later than today, {today}"))),
         (Some(from), Some(to)) if from > to => Err(bad("from", "must not be later than `to`")),
@@ -40,8 +40,12 @@ pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result
     }
 }
 
-fn of_preset(preset: PeriodPreset, today: Day) -> Result<Period> {
-    match preset.days(today.into()) {
+fn of_preset(preset: PeriodPreset, state: &State) -> Result<Period> {
+    if preset == PeriodPreset::Observed {
+        return Ok(Period::observed(state));
+    }
+
+    match preset.days(state.calendar.today.into()) {
         Some((from, to)) => Ok(Period { from: day_of(from), to: day_of(to) }),
         None => Err(bad("period", "expected a period such as last-month, this-quarter or last-90-days")),
     }

@@ -9,7 +9,9 @@ use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::demand::{Past, StackDay, percentile};
+use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::{self, has_unmet_demand};
 
 use super::period::{self, Gaps, bad, count};
@@ -56,7 +58,18 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if adjustment::changes(state, period.from, period.to).next().is_some() {
         renewals.notes.push("The volume includes adjustments or late usage, which warnings do not follow.".to_owned());
     }
+    renewals.notes.extend(observed_period_note(state, period));
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
+}
+
+/// Suggests the observed period in place of a default period that begins earlier, over which nothing can be enough.
+fn observed_period_note(state: &State, period: Period) -> Option<String> {
+    let is_default =
+        PeriodPreset::Last365Days.days(state.calendar.today.into()) == Some((period.from.into(), period.to.into()));
+    let observed = Period::observed(state);
+    (is_default && observed.from > period.from).then(|| {
+        "To judge only the days that were observed, run `quartermaster renewals --period observed`.".to_owned()
+    })
 }
 
 fn percentiles(weighted: &[(u64, u64)]) -> Option<Percentiles> {
@@ -71,7 +84,7 @@ fn daily_percentiles(values: &[u64]) -> Option<Percentiles> {
 }
 
 fn known_bytes(days: &[StackDay]) -> Vec<u64> {
-    days.iter().filter(|day| day.is_known).map(|day| day.bytes).collect()
+    days.iter().filter(|day| day.is_known && !day.predates_stack).map(|day| day.bytes).collect()
 }
 
 fn volume_demand(past: &Past<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand {
