@@ -9,7 +9,7 @@ use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
     self, Advice as _, Digest, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
 };
-use quartermaster_types::quantity::{counted, exact, human};
+use quartermaster_types::quantity::{counted, used_of};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -145,10 +145,7 @@ impl Overview {
         let mut lines = summary(&self.cluster, is_healthy);
         for Stack { id, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
             let percent = used_bytes / (quota_bytes / 100).max(1);
-            lines.push((
-                "Stack",
-                format!("{id}: {} of {} today ({percent} %)", human(*used_bytes), exact(*quota_bytes)),
-            ));
+            lines.push(("Stack", format!("{id}: {} today ({percent} %)", used_of(*used_bytes, *quota_bytes))));
         }
 
         // What the forecast adds lies further ahead than anything that needs attention.

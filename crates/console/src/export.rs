@@ -149,7 +149,7 @@ struct Reader {
 
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
     match file {
-        "statement.csv" => return period_form::export(visit, statement::request(visit)).await,
+        "statement.csv" => return period_form::export(visit, statement::load(visit).await?.0).await,
         "renewals.csv" => return period_form::export(visit, renewals::request(visit)).await,
         _list => {}
     }

@@ -1,6 +1,7 @@
 //! Parses and formats byte sizes such as `10TB`, `1.5 GB` and `1048576`. All units are powers of 1024, as in Splunk.
 //! Also parses and formats counts.
 
+use std::cmp::Ordering;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
@@ -162,16 +163,48 @@ pub fn counted(number: u64, noun: &str) -> String {
 /// Formats a quota or a licensed size in the largest unit from which [`bytes`] parses it back exactly.
 #[must_use]
 pub fn exact(amount: u64) -> String {
+    let power = exact_power(amount);
+    format_hundredths(to_hundredths(amount, power), power)
+}
+
+/// Returns the power of 1024 of the unit that [`exact`] uses.
+fn exact_power(amount: u64) -> usize {
     for power in (1..=largest_power(amount)).rev() {
         let hundredths = to_hundredths(amount, power);
         // A long number with decimals matches only by chance, and is no easier to read than bytes.
         let is_readable = hundredths < 1_000_000 || hundredths.is_multiple_of(100);
-        let text = format_hundredths(hundredths, power);
-        if is_readable && bytes(&text) == Ok(amount) {
-            return text;
+        if is_readable && bytes(&format_hundredths(hundredths, power)) == Ok(amount) {
+            return power;
         }
     }
-    format!("{amount} B")
+    0
+}
+
+/// Formats usage against a quota in the quota's unit, such as `14438 GB of 32798 GB`. Usage is rounded away from the
+/// quota, so that a small difference stays visible. It gets a smaller unit only if it would otherwise have fewer than two digits.
+#[must_use]
+pub fn used_of(used: u64, quota: u64) -> String {
+    // A long number of bytes is not readable, so such a quota is rounded.
+    let power = match exact_power(quota) {
+        0 if quota == 0 => largest_power(used),
+        0 if quota >= MIN_PLAUSIBLE_BYTES => largest_power(quota),
+        power => power,
+    };
+    let limit = format_hundredths(to_hundredths(quota, power), power);
+
+    let hundredths = to_hundredths(used, power);
+    let step = match hundredths {
+        0..10 if used > 0 && power > 0 => return format!("{} of {limit}", human(used)),
+        0..1_000 => 1,
+        1_000..100_000 => 10,
+        _ => 100,
+    };
+    let rounded = match used.cmp(&quota) {
+        Ordering::Less => hundredths / step * step,
+        Ordering::Equal => hundredths,
+        Ordering::Greater => (u128::from(used) * 100).div_ceil(step << (10 * power)) * step,
+    };
+    format!("{} of {limit}", format_hundredths(rounded, power))
 }
 
 /// Formats a size for a message. If no larger unit is exact, the result has both the rounded size and the bytes.
@@ -225,6 +258,26 @@ mod tests {
             assert_eq!(bytes(&exact(amount)), Ok(amount));
             let advised = bytes(&at_least(amount)).unwrap();
             assert!(advised >= amount && advised - amount <= amount / 100 + 1, "{amount}: {advised}");
+        }
+    }
+
+    #[test]
+    fn a_comparison_has_one_unit() {
+        const GB: u64 = 1 << 30;
+        for (used, quota, text) in [
+            (14_438 * GB + GB / 2, 32_798 * GB, "14438 GB of 32798 GB"),
+            (768 * GB, 1_536 * GB, "0.75 TB of 1.5 TB"),
+            (2_048 * GB, 400 * GB, "2048 GB of 400 GB"),
+            (0, 400 * GB, "0 GB of 400 GB"),
+            (400 * GB - 1, 400 * GB, "399.9 GB of 400 GB"),
+            (400 * GB + 1, 400 * GB, "400.1 GB of 400 GB"),
+            (GB / 2, GB + 1, "0.5 GB of 1 GB"),
+            (3 * GB, 0, "3 GB of 0 GB"),
+            (2_000, 1_000, "2000 B of 1000 B"),
+            (15 << 20, 100 * GB, "15 MB of 100 GB"),
+            (5, 400 * GB, "5 B of 400 GB"),
+        ] {
+            assert_eq!(used_of(used, quota), text);
         }
     }
 

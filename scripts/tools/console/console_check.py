@@ -247,7 +247,7 @@ class Day:
         self.estate.api().post("usage", {"slave": "idle", "sequence": 1, "rows": []})
         self.open("pools")
         self.browser.leave(ActionChains(self.browser.driver).send_keys("/", "AUTO_GENERATED_POOL_E", Keys.ENTER).perform)
-        self.browser.sees("0 B of 450 GB")
+        self.browser.sees("0 GB of 450 GB")
         assert "of 140 GB" not in self.browser.text()
         ActionChains(self.browser.driver).send_keys(Keys.TAB, Keys.ENTER, Keys.TAB).perform()
         self.estate.api().post("usage", self.estate.report("newcomer", 7 * GB))

@@ -10,6 +10,7 @@ use quartermaster_agent::{self, AgentSettings};
 use quartermaster_client::Request;
 use quartermaster_client::types::{
     Page, Source, SourceDay, SourceLicense, SourceMeter, SourceVerdict, WatchedLicense, amount_text, limit_text,
+    usage_text,
 };
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::fields::pointer;
@@ -246,8 +247,13 @@ fn grants(license: &SourceLicense) -> String {
 
 fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -> String {
     let note = if is_estimate && used.is_some() { " (estimate)" } else { "" };
-    let used = used.map_or("unknown".to_owned(), |used| amount_text(used, unit));
-    plain(&limit.map_or_else(|| used.clone(), |limit| format!("{used} of {}", limit_text(limit, unit)))) + note
+    let text = match (used, limit) {
+        (Some(used), Some(limit)) => usage_text(used, limit, unit),
+        (Some(used), None) => amount_text(used, unit),
+        (None, Some(limit)) => format!("unknown of {}", limit_text(limit, unit)),
+        (None, None) => "unknown".to_owned(),
+    };
+    plain(&text) + note
 }
 
 fn expiry(license: &SourceLicense) -> String {

@@ -1,20 +1,27 @@
 //! Previews an action with the API's dry run and a replay of recent days.
 
+use std::cmp::Reverse;
+
 use quartermaster_api::response::Response;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{DryRunChanges, DryRunReplay, Replay, User, UserGroup};
+use quartermaster_types::api::{self as api, DryRunChanges, DryRunReplay, Pool, QuotaState, Replay, User, UserGroup};
+use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
 use super::action::Action;
 use crate::api::{Call, Result, body};
 use crate::screens::licenses;
 use crate::url::Url;
-use crate::view::{Block, Cell, Notice, Section, Table, Tone, sentence, words};
+use crate::view::{Block, Cell, Notice, Section, Table, Tone, joined, sentence, words};
 use crate::visit::Visit;
 
 /// The period that a preview replays.
 const REPLAY: &str = "30d";
+/// Maximum number of pools that are searched for days over quota, which is one page of the API.
+const MAX_SEARCHED_POOLS: usize = 10_000;
+/// Maximum number of unaffected pools that a preview names.
+const MAX_NAMED_POOLS: usize = 5;
 
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
     let replay = if action.replays { REPLAY } else { "" };
@@ -26,7 +33,10 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
         body(&response).ok().map(|license| Section::new("The license").block(licenses::facts(visit, &license)));
     let all = body::<DryRunChanges>(&response).ok().filter(|all| action.replays || !all.changes.is_empty());
     let changes = all.map(|all| changes(visit, &all));
-    let replay = body(&response).ok().map(|DryRunReplay { replay }| replayed(visit, &replay));
+    let replay = match body(&response) {
+        Ok(DryRunReplay { replay }) => Some(replayed(visit, &replay).blocks(unaffected_pools(visit, &replay).await)),
+        Err(_) => None,
+    };
     let access = access_warnings(action, visit, &response).await;
     Ok([license, changes, replay, access].into_iter().flatten().collect())
 }
@@ -113,8 +123,34 @@ fn replayed(visit: &Visit, replay: &Replay) -> Section {
     let seats = &replay.seats;
     Section::new(&format!("If this had been in effect since {}", replay.from))
         .block(
-            Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows).or("No day would have exceeded a quota."),
+            Table::new(&["Day", "Object", "Used", "Was", "Would be"], rows)
+                .or("No pool or stack that this change affects would have exceeded its quota."),
         )
         .blocks((!seats.is_empty()).then(|| Block::Table(Table::of_objects(&visit.clock, seats))))
         .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
+}
+
+/// Names the pools that exceeded their quota and that a replay leaves out, so that it is not taken for a remedy for them.
+async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
+    let pools: api::Page<Pool> = visit.api.get(Url::api("pools").with("limit", MAX_SEARCHED_POOLS)).await.ok()?;
+    let is_affected = |pool: &Pool| {
+        pool.name == visit.param("name") || replay.days.iter().any(|day| day.kind == "pool" && day.name == pool.name)
+    };
+    let days_over = |pool: &Pool| {
+        let closed_days = pool.warning_days.iter().filter(|day| **day >= replay.from).count() as u64;
+        closed_days + u64::from(pool.state == Some(QuotaState::Over))
+    };
+    let mut over: Vec<&Pool> = pools.items.iter().filter(|pool| days_over(pool) > 0 && !is_affected(pool)).collect();
+    if over.is_empty() {
+        return None;
+    }
+
+    over.sort_by_key(|pool| Reverse(days_over(pool)));
+    let named = over.iter().take(MAX_NAMED_POOLS);
+    let mut names = joined(named.map(|pool| format!("{} on {}", pool.name, counted(days_over(pool), "day"))));
+    if over.len() > MAX_NAMED_POOLS {
+        names += &format!(", and {} more", over.len() - MAX_NAMED_POOLS);
+    }
+    let notice = Notice::new(Tone::Warning, format!("Other pools would still have been over their quota: {names}."));
+    Some(Block::Notice(notice.more("This change does not affect them.")))
 }

@@ -92,7 +92,6 @@ fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
 }
 
 fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
-    let newest = health::furthest(cluster);
     let rows = cluster.members.iter().map(|member: &Member| {
         let (role, actions): (_, &[&str]) = match member.role {
             _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
@@ -104,12 +103,18 @@ fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
             other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
         };
         let heard = member.last_contact_ms.map(|ms| format!("{} ago", duration::rough(ms / 1_000)));
+        // Positions are sampled at different times, which can make even the leader seem to lag.
+        let behind = if member.role == MemberRole::Leader && visit.age.is_none() && health::is_up(member) {
+            Some(0)
+        } else {
+            member.behind_records
+        };
         let disk = member.disk_total_bytes.zip(member.disk_free_bytes);
         vec![
             Cell::text(&member.name).note(&member.api),
             role,
             Cell::text(heard.unwrap_or_default()),
-            member.applied_seq.map_or(Cell::figure(""), |seq| Cell::number(newest - seq)),
+            behind.map_or(Cell::figure(""), Cell::number),
             Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
             Cell::text(member.version.as_deref().unwrap_or_default()),
             disk.map_or(Cell::text(""), |(total, free)| Cell::disk(total.saturating_sub(free), total)),

@@ -43,7 +43,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
     let mut page = Page::new("journal", "Journal")
         .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
-        .actions(visit.actions(&["signed-position"], ""));
+        .links(visit.actions(&["signed-position"], ""));
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
     let url = list.filtered(visit, Url::api("journal").with("brief", true).with("describe", true));
     let found = match search(visit, &url, before).await {

@@ -15,7 +15,7 @@ use crate::visit::Visit;
 const MAX_STACKS: usize = 1_000;
 /// Maximum number of days that are drawn as boxes.
 const MAX_BOXES: u16 = 60;
-/// Maximum number of ids and patterns that a pool's page shows.
+/// Maximum number of slaves and patterns that a pool's page shows.
 const MAX_ENTRIES: usize = 20;
 const NO_REPORTS: &str =
     "No slave has reported to this pool yet. A pool matches the exact id of a slave, not its label.";
@@ -104,11 +104,11 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .actions(visit.actions(gate_actions(&pool), name))
         .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(spare))))
-        .section(entries(visit, &pool))
         .section(usage::of_pool(visit, name).await.links(more))
         .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
         .section(of_slaves)
-        .section(of_sourcetypes))
+        .section(of_sourcetypes)
+        .section(entries(visit, &pool)))
 }
 
 pub(super) async fn slaves_of_pool(visit: &Visit) -> Result<Page> {
@@ -124,16 +124,18 @@ fn move_slaves(visit: &Visit, pool: &Pool) -> Vec<Link> {
     visit.actions(if pool.fixed { &[] } else { &["move-slaves"] }, &pool.name)
 }
 
-/// Shows the ids and patterns that a pool lists, which need not match any slave yet.
+/// Shows the slaves and patterns that a pool lists, which need not match any slave yet.
 fn entries(visit: &Visit, pool: &Pool) -> Section {
-    let section = Section::new("Slave ids and patterns")
+    let section = Section::new("Slaves and patterns")
         .links([Link::new("All slaves", visit.page("slaves").with("name", &pool.name))])
         .links(move_slaves(visit, pool));
     if pool.slaves.is_empty() {
         return section.block(Block::Empty("This pool lists no slaves."));
     }
 
-    let mut text = joined(pool.slaves.iter().take(MAX_ENTRIES));
+    let mut names: Vec<&String> = pool.slaves.iter().map(|id| pool.slave_labels.get(id).unwrap_or(id)).collect();
+    names.sort_unstable();
+    let mut text = joined(names.into_iter().take(MAX_ENTRIES));
     if pool.slaves.len() > MAX_ENTRIES {
         text += &format!(" and {} more", pool.slaves.len() - MAX_ENTRIES);
     }

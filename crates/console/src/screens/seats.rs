@@ -27,7 +27,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
         .notice(visit.age.map(|_| frozen))
-        .actions(visit.actions(&["bind-seats"], ""))
+        .links(visit.actions(&["bind-seats"], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
         .section(refusals(visit, "").await))

@@ -17,11 +17,26 @@ use crate::visit::Visit;
 const MAX_CHOICES: usize = 1_000;
 const OPTIONS: &str = "Split a cost, or choose dates and payers";
 
-/// Returns the API request for the page. Its `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`, `by:index` or
-/// empty.
-pub(crate) fn request(visit: &Visit) -> Url {
-    let mut url =
-        period::add_to(Url::api("statement"), visit, PeriodPreset::LastMonth).with("cost", visit.param("cost").trim());
+/// Returns the API request for the page, and its response. The default period is last month, or this month if there
+/// is no data for last month.
+pub(crate) async fn load(visit: &Visit) -> Result<(Url, Statement)> {
+    let url = request(visit, PeriodPreset::LastMonth);
+    let statement: Statement = visit.api.get(url.clone()).await?;
+
+    let is_chosen = ["period", "from", "to"].into_iter().any(|name| !visit.param(name).is_empty());
+    let has_data = statement.volume_coverage.iter().chain(&statement.seat_coverage).any(|coverage| coverage.days > 0);
+    if is_chosen || has_data {
+        return Ok((url, statement));
+    }
+
+    let url = request(visit, PeriodPreset::ThisMonth);
+    let statement: Statement = visit.api.get(url.clone()).await?;
+    Ok((url, statement))
+}
+
+/// Returns an API request. The page's `for` parameter is `stack:NAME`, `type:NAME`, `workers:NAME`, `by:index` or empty.
+fn request(visit: &Visit, default: PeriodPreset) -> Url {
+    let mut url = period::add_to(Url::api("statement"), visit, default).with("cost", visit.param("cost").trim());
     let groups = visit.param("groups").split(',').map(str::trim).filter(|group| !group.is_empty());
     url.pairs.extend(groups.map(|group| ("group".to_owned(), group.to_owned())));
 
@@ -42,8 +57,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
     let mut page = Page::new("statement", "Statement");
     page.is_live = false;
-    let statement: Statement = match visit.api.get(request(visit)).await {
-        Ok(statement) => statement,
+    let statement = match load(visit).await {
+        Ok((_, statement)) => statement,
         Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, OPTIONS, inputs))),
     };
     let Statement { from, to, .. } = statement;

@@ -51,7 +51,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     inputs.extend(period::inputs(visit, shown));
     let days =
         Section::new("By day").presets(period::presets(visit, shown)).block(Form::get(visit.here(), inputs, "Show"));
-    let page = Page::new("usage", "Usage").actions(visit.actions(&["true-up"], ""));
+    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
 
     let history = match history {
         Ok(history) => history,

@@ -167,9 +167,7 @@ impl Cell {
     /// Shows used bytes against a quota.
     pub(crate) fn volume(used: u64, quota: u64) -> Cell {
         let exact = format!("{} of {} bytes", grouped(used), grouped(quota));
-        // Rounding down could make usage that exceeds the quota look smaller than it.
-        let shown = if used > quota { quantity::at_least(used) } else { quantity::human(used) };
-        Cell { exact, ..Cell::meter(used, quota, &format!("{shown} of {}", quantity::exact(quota))) }
+        Cell { exact, ..Cell::meter(used, quota, &quantity::used_of(used, quota)) }
     }
 
     /// Shows how full a disk is. Unlike a quota, its size is rounded.

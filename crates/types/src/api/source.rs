@@ -223,6 +223,15 @@ pub fn limit_text(limit: u64, unit: &str) -> String {
     if unit == "bytes" { crate::quantity::exact(limit) } else { amount_text(limit, unit) }
 }
 
+/// Formats usage against a limit, such as `40 GB of 100 GB`.
+#[must_use]
+pub fn usage_text(used: u64, limit: u64, unit: &str) -> String {
+    if unit == "bytes" {
+        return crate::quantity::used_of(used, limit);
+    }
+    format!("{} of {}", amount_text(used, unit), limit_text(limit, unit))
+}
+
 #[cfg(test)]
 mod tests {
     use super::amount_text;

@@ -69,6 +69,16 @@ async fn a_page_has_one_primary_action_and_a_menu_for_the_rest() {
 }
 
 #[tokio::test]
+async fn rare_actions_are_not_highlighted() {
+    let desk = Desk::new().await;
+    for (screen, action) in [("journal", "signed-position"), ("seats", "bind-seats"), ("usage", "true-up")] {
+        let page = desk.get(&format!("/ui/{screen}")).await;
+        page.is(200, action);
+        assert!(!page.text.contains("primary\" href"), "{screen}");
+    }
+}
+
+#[tokio::test]
 async fn every_attention_item_has_an_action_that_the_user_may_take() {
     let mut desk = Desk::new().await;
     desk.api("POST", "users", json!({"name": "u", "password": PASSWORD, "roles": ["viewer"]})).await;

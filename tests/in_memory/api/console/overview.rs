@@ -282,3 +282,24 @@ async fn pools_start_with_the_fullest_and_can_be_filtered_by_state() {
     assert_eq!(names("?pools.state=closed").await, "");
     assert_eq!(desk.get("/ui/export/pools.csv?state=over").await.text.lines().count(), 1 + 3);
 }
+
+#[tokio::test]
+async fn a_pool_names_its_slaves_by_label_below_its_chart() {
+    let desk = Desk::new().await;
+    desk.api("PATCH", "slaves/web-1", json!({"label": "frontend"})).await;
+    let page = desk.get("/ui/pool?name=web").await;
+    let (_, below_chart) = page.text.split_once("<figure").expect("a chart");
+    assert!(below_chart.contains("frontend, web-2"), "{}", page.text);
+}
+
+#[tokio::test]
+async fn a_preview_names_the_pools_that_stay_over_their_quota() {
+    let desk = Desk::new().await;
+    let form = desk.get("/ui/do/edit-pool?name=auto_generated_pool_enterprise").await;
+    let preview = desk.send(&form, &[("quota", "50GB")]).await;
+    preview.is(200, "Other pools would still have been over their quota: web on 1 day.");
+
+    let form = desk.get("/ui/do/edit-pool?name=web").await;
+    let preview = desk.send(&form, &[("quota", "5GB")]).await;
+    assert!(preview.text.contains("Would be") && !preview.text.contains("Other pools"), "{}", preview.text);
+}

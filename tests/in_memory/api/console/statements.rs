@@ -72,3 +72,15 @@ async fn a_pool_page_shows_its_entries_and_the_adjustments_that_it_leaves_out() 
         "{file}"
     );
 }
+
+#[tokio::test]
+async fn the_statement_opens_on_last_month_once_that_has_data() {
+    let mut desk = after_two_days().await;
+    desk.get("/ui/statement").await.is(200, "from 2026-11-01 to 2026-11-23");
+    desk.get("/ui/export/statement.csv").await.is(200, "2026-11-01,2026-11-23");
+    desk.get("/ui/statement?period=last-month").await.is(200, "from 2026-10-01 to 2026-10-31");
+
+    desk.cluster.in_memory.set_time(stamp(BEGIN + 10 * 86_400_000));
+    desk.sign_in("admin").await;
+    desk.get("/ui/statement").await.is(200, "from 2026-11-01 to 2026-11-30");
+}

@@ -5,7 +5,7 @@ mod ranking;
 use std::cell::LazyCell;
 
 use quartermaster_types::duration;
-use quartermaster_types::quantity::{at_least, counted, exact};
+use quartermaster_types::quantity::{counted, used_of};
 
 pub use self::ranking::{Shortlist, by_category, worst};
 use super::excess::{Excess, exceeded};
@@ -274,8 +274,8 @@ impl<'a> Cause<'a> {
         let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {
             Cause::PoolOver { pool, quota } => {
-                let used = at_least(pool.used.on(state.calendar.today));
-                format!("pool {} is over its quota: {used} of {} today", pool.name, exact(*quota))
+                let usage = used_of(pool.used.on(state.calendar.today), *quota);
+                format!("pool {} is over its quota: {usage} today", pool.name)
             }
             Cause::Warnings { pool, most } => {
                 format!("slaves of pool {} have {}", pool.name, counted(*most as u64, "warning"))
@@ -284,8 +284,8 @@ impl<'a> Cause<'a> {
                 format!("pool {} has {} in violation", pool.name, counted(*slaves, "slave"))
             }
             Cause::StackOver(stack) => {
-                let used = at_least(stack.used.on(state.calendar.today));
-                format!("stack {} is over its quota: {used} of {} today", stack.id, exact(stack.quota_bytes))
+                let usage = used_of(stack.used.on(state.calendar.today), stack.quota_bytes);
+                format!("stack {} is over its quota: {usage} today", stack.id)
             }
             Cause::Expiring(license, losses) => {
                 ending(license, &format!("expires in {}", distance(license)), losses, false)

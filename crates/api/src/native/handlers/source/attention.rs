@@ -11,7 +11,7 @@ use quartermaster_core::projection::sources::{
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 
-use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, limit_text};
+use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, usage_text};
 use crate::native::views;
 
 /// How long a source must be unreadable before it is listed, so that a single failure is ignored.
@@ -139,9 +139,8 @@ fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<Ranked> {
         NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
         _ => return None,
     };
-    let used = amount_text(usage.used, usage.unit);
-    let limit = limit_text(usage.limit, usage.unit);
-    let text = format!("{} is at {used} of {limit}{}", usage.what, if usage.estimated { " (estimate)" } else { "" });
+    let amounts = usage_text(usage.used, usage.limit, usage.unit);
+    let text = format!("{} is at {amounts}{}", usage.what, if usage.estimated { " (estimate)" } else { "" });
     let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
     Some((rank, about(name, severity, kind, &text, step)))
 }

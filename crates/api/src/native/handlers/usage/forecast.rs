@@ -3,7 +3,7 @@
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::forecast::{Basis, Item, Quota, Trend, forecast};
-use quartermaster_types::quantity::{exact, human};
+use quartermaster_types::quantity::{human, used_of};
 
 use crate::native::handlers::{Call, Result};
 use crate::native::schema;
@@ -19,12 +19,9 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
     let left = span(at.0.saturating_sub(now.0));
     let used_up = |what: &str, quota: Quota| {
-        let [used, pace] = [quota.used_bytes, quota.bytes_per_hour].map(human);
-        let quota = exact(quota.quota_bytes);
-        format!(
-            "{what} {name} has used {used} of {quota} today, and at {pace} per hour the remaining quota will last \
-            {left}."
-        )
+        let usage = used_of(quota.used_bytes, quota.quota_bytes);
+        let pace = human(quota.bytes_per_hour);
+        format!("{what} {name} has used {usage} today, and at {pace} per hour the remaining quota will last {left}.")
     };
     let (kind, text) = match basis {
         Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
