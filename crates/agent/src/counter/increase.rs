@@ -1,7 +1,8 @@
 //! Compares a scrape with the stored values to find the bytes that have not been counted yet.
 //!
 //! A series counts in full only with evidence that it began while the agent was watching: its process started later,
-//! its value fell, or it is new in a known process. Its absence from a response is no such evidence.
+//! its value fell, or it is new in a known process. Its absence from a response is no such evidence. For the
+//! same reason, an empty response is no baseline for a process that has been running for a while.
 
 use super::scrape::{Scrape, Series};
 use crate::dating::SLOT_MS;
@@ -16,6 +17,10 @@ const MAX_JITTER_MS: i64 = 2_500;
 pub(crate) const MAX_MISSING_SERIES: usize = 10_000;
 /// How long a lower value is ignored after a series had conflicting samples. It may just be the other sample.
 const CONFLICT_MS: u64 = 3_600_000;
+
+/// Maximum age of a process whose empty response is a baseline. It has probably shipped nothing yet, and otherwise all of
+/// its bytes are recent.
+const MAX_FRESH_PROCESS_MS: i64 = 5 * 60_000;
 
 /// The relation between the process that responded and the one that responded before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +53,13 @@ pub(crate) fn increase<'a>(
     now_ms: u64,
 ) -> Increase<'a> {
     let continuity = continuity(stored.previous, scrape.process, now_ms);
+    if matches!(continuity, Continuity::First | Continuity::Switched) && !is_baseline(scrape, resets_when_missing) {
+        // As after a failed attempt, only a process that starts from now on counts from zero.
+        let previous =
+            Previous::Failed { at_ms: now_ms, uptime_ms: scrape.process.and_then(|process| process.uptime_ms) };
+        let change = stored.previous.is_none().then_some(CounterChange { previous, series: Vec::new() });
+        return Increase { continuity, since_ms: now_ms, change, bytes: Vec::new() };
+    }
 
     let (mut changed, mut bytes) = (Vec::new(), Vec::new());
     for (id, series) in &scrape.series {
@@ -74,6 +86,12 @@ pub(crate) fn increase<'a>(
         since_ms = since_ms.max(now_ms.saturating_add_signed(process.started_ms - process.scraped_ms));
     }
     Increase { continuity, since_ms, change, bytes }
+}
+
+/// Returns true if the series that a process adds after this response can be counted from zero.
+fn is_baseline(scrape: &Scrape, resets_when_missing: bool) -> bool {
+    let is_fresh = |process: Process| process.scraped_ms - process.started_ms <= MAX_FRESH_PROCESS_MS;
+    !scrape.series.is_empty() || resets_when_missing || scrape.process.is_some_and(is_fresh)
 }
 
 /// Returns what a series is compared with.

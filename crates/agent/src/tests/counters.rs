@@ -16,6 +16,8 @@ use crate::spool::state::Step;
 use crate::tests::fixture::Fixture;
 
 const COUNTER: &str = "[[counter]]\nurl = 'http://localhost:1/metrics'\nmetric = 'b'\n";
+/// The response of a process that has just started, and has no series yet.
+const JUST_STARTED: &str = "process_start_time_seconds 1\n";
 
 fn decide(text: &str) -> Result<Vec<CounterConfig>, String> {
     let settings: AgentSettings = toml::from_str(&format!("state_dir = 'd'\nhost = 'h'\n{text}")).expect("TOML");
@@ -94,6 +96,27 @@ fn the_start_time_distinguishes_restarts_from_clock_steps_and_other_processes() 
 }
 
 #[test]
+fn an_empty_first_scrape_is_no_baseline_unless_the_process_is_new() {
+    const NOW: i64 = 10 * 86_400;
+    let started = |seconds_ago: i64| format!("process_start_time_seconds {}\n", NOW - seconds_ago);
+    for (case, first, later, expected) in [
+        ("nine days old", started(9 * 86_400), started(9 * 86_400), 100),
+        ("no start time", String::new(), String::new(), 100),
+        ("an empty body", String::new(), started(9 * 86_400), 100),
+        ("just started", started(60), started(60), 9_000_100),
+        ("restarted since", started(9 * 86_400), started(-5), 9_000_100),
+    ] {
+        let mut fixture = Fixture::new();
+        for (step, text) in (0..).zip([first, format!("{later}b 9000000\n"), format!("{later}b 9000100\n")]) {
+            scrape_at(&mut fixture, &text, NOW + 10 * step, 10 * step);
+            fixture.now_ms += 10_000;
+            fixture.restart();
+        }
+        assert_eq!(fixture.state().pending_bytes(), expected, "{case}");
+    }
+}
+
+#[test]
 fn an_overtaken_scrape_is_not_mistaken_for_a_reset() {
     let (mut fixture, counter, began) = (Fixture::new(), counter(), Instant::now());
     let late = Scrape::parse("b 90\n", &counter.settings, 0, None).unwrap();
@@ -106,7 +129,7 @@ fn an_overtaken_scrape_is_not_mistaken_for_a_reset() {
 #[test]
 fn teams_become_valid_slave_names_up_to_a_limit() {
     let mut fixture = Fixture::new();
-    added(&mut fixture, "");
+    added(&mut fixture, JUST_STARTED);
     let mut text = format!("b{{t=\" web@x/*\\n1\",app=\"nginx\"}} 1\nb{{t=\"{}\"}} 2\nb 4\n", "é".repeat(200));
     added(&mut fixture, &text);
     text.extend((0..10 * MAX_TEAMS).map(|team| format!("b{{t=\"{team}\"}} 8\n")));
@@ -121,7 +144,7 @@ fn teams_become_valid_slave_names_up_to_a_limit() {
 #[test]
 fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scraped() {
     let mut fixture = Fixture::new();
-    added(&mut fixture, "");
+    added(&mut fixture, JUST_STARTED);
     added(&mut fixture, "b{t=\"a\"} 5\n");
     fixture.send_all();
     for (is_down, is_tracked, heartbeat, reports) in
@@ -168,7 +191,7 @@ fn a_returning_series_counts_its_increase_unless_it_is_known_to_reset() {
 #[test]
 fn two_counters_with_the_same_labels_are_a_problem_and_never_look_like_a_reset() {
     let mut fixture = Fixture::new();
-    added(&mut fixture, "");
+    added(&mut fixture, JUST_STARTED);
     let problem = scrape_at(&mut fixture, "b{t=\"a\"} 10\nb{t=\"a\"} 50\n", 0, 0).unwrap();
     assert!(problem.contains("duplicated") && problem.ends_with("b{t=\"a\"}"), "{problem}");
 
@@ -223,7 +246,7 @@ fn an_increase_is_spread_over_the_time_since_the_previous_scrape() {
 #[test]
 fn the_state_stops_growing_while_names_come_and_go() {
     let mut fixture = Fixture::new();
-    added(&mut fixture, "");
+    added(&mut fixture, JUST_STARTED);
     let mut sizes = Vec::new();
     for round in 0..25 {
         fixture.now_ms += 1_000;

@@ -87,10 +87,12 @@ fn history(faults: Vec<Fault>, hidden_start_times: f64) -> impl Strategy<Value =
     prop::collection::vec(round, 1..25)
 }
 
-/// Returns the counted and the shipped bytes of each team after each round.
-fn run(rounds: &[Round]) -> Vec<[(u64, u64); TEAMS]> {
+/// Returns the counted and the shipped bytes of each team after each round. The exporter has shipped 9 MB for each team
+/// before the agent starts, and its first responses may hide them.
+fn run(empty_responses: usize, rounds: &[Round]) -> Vec<[(u64, u64); TEAMS]> {
     let (mut fixture, counter) = (Fixture::new(), counter());
-    let mut exporter = Exporter { now: 1_700_000_000, started: 1_600_000_000, ..Exporter::default() };
+    let mut exporter =
+        Exporter { now: 1_700_000_000, started: 1_600_000_000, values: [9_000_000; TEAMS], ..Exporter::default() };
     let baseline = Round {
         seconds: 0,
         restarts_exporter: false,
@@ -98,9 +100,10 @@ fn run(rounds: &[Round]) -> Vec<[(u64, u64); TEAMS]> {
         hides_start_time: false,
         series: [(0, Fault::None); TEAMS],
     };
+    let empty = Round { series: [(0, Fault::Hidden); TEAMS], ..baseline.clone() };
 
     let mut totals = Vec::new();
-    for round in std::iter::once(&baseline).chain(rounds) {
+    for round in std::iter::repeat_n(&empty, empty_responses).chain([&baseline]).chain(rounds) {
         if round.restarts_agent {
             fixture.restart();
         }
@@ -127,24 +130,24 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn usage_never_exceeds_what_was_shipped(rounds in history([harmless_faults(), vec![Fault::Reset]].concat(), 0.2)) {
-        for (counted, shipped) in run(&rounds).concat() {
+    fn usage_never_exceeds_what_was_shipped(empty in 0..3_usize, rounds in history([harmless_faults(), vec![Fault::Reset]].concat(), 0.2)) {
+        for (counted, shipped) in run(empty, &rounds).concat() {
             prop_assert!(counted <= shipped, "counted {counted} of {shipped} bytes");
         }
     }
 
     #[test]
-    fn usage_is_exact_without_faults(rounds in history(vec![Fault::None], 0.0)) {
-        for (counted, shipped) in run(&rounds).concat() {
+    fn usage_is_exact_without_faults(empty in 0..3_usize, rounds in history(vec![Fault::None], 0.0)) {
+        for (counted, shipped) in run(empty, &rounds).concat() {
             prop_assert_eq!(counted, shipped);
         }
     }
 
     #[test]
-    fn usage_catches_up_after_hidden_and_repeated_series(mut rounds in history(harmless_faults(), 0.2)) {
+    fn usage_catches_up_after_hidden_and_repeated_series(empty in 0..3_usize, mut rounds in history(harmless_faults(), 0.2)) {
         rounds.push(Round { series: [(0, Fault::None); TEAMS], ..rounds[0].clone() });
         rounds.iter_mut().for_each(|round| round.restarts_exporter = false);
-        for (counted, shipped) in run(&rounds).pop().expect("a round") {
+        for (counted, shipped) in run(empty, &rounds).pop().expect("a round") {
             prop_assert_eq!(counted, shipped);
         }
     }

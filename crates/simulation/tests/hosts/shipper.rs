@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crate::books::Usage;
 
 pub(crate) const TEAMS: [&str; 2] = ["web", "shop"];
+/// The age up to which an empty response is a baseline.
+const FRESH_SECONDS: u64 = 300;
 
 #[derive(Default)]
 pub(crate) struct Shipper {
@@ -12,6 +14,7 @@ pub(crate) struct Shipper {
     totals: BTreeMap<&'static str, u64>,
     unscraped: BTreeMap<&'static str, u64>,
     scraped_ms: Option<u64>,
+    has_baseline: bool,
     /// The increases that the agent has been shown.
     pub(crate) seen: Vec<Usage>,
 }
@@ -34,11 +37,17 @@ impl Shipper {
 
     pub(crate) fn scrape(&mut self, now_ms: u64) -> String {
         let increases = std::mem::take(&mut self.unscraped);
-        // The first scrape is only a baseline.
-        if let Some(previous_ms) = self.scraped_ms.replace(now_ms) {
+        let previous_ms = self.scraped_ms.replace(now_ms);
+
+        // A process that started after a scrape counts from zero. An older one first needs a baseline.
+        self.has_baseline |= previous_ms.is_some_and(|previous_ms| self.started_ms >= previous_ms);
+        if let Some(previous_ms) = previous_ms
+            && self.has_baseline
+        {
             let from_ms = previous_ms.max(self.started_ms);
             self.seen.extend(increases.into_iter().map(|(team, bytes)| Usage::new(team, bytes, from_ms, now_ms)));
         }
+        self.has_baseline |= !self.totals.is_empty() || now_ms / 1_000 - self.started_ms / 1_000 <= FRESH_SECONDS;
 
         let mut text = format!("process_start_time_seconds {}\n", self.started_ms / 1_000);
         text.extend(self.totals.iter().map(|(team, bytes)| format!("log_bytes_total{{team=\"{team}\"}} {bytes}\n")));
