@@ -162,6 +162,7 @@ impl Pair {
             CreatePool { pool, stack: stack.into(), quota, members, description: "".into(), owner: None, policy: None };
         if self.accepts("admin", Command::CreatePool(create)) {
             self.model.pools.push(Pool { name, stack, own, deleted: false, created: self.model.now });
+            self.model.move_known_slaves(slave);
         }
     }
 

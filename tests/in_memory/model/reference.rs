@@ -287,9 +287,21 @@ impl Model {
                 deleted: false,
                 created: self.now,
             });
+            self.move_known_slaves("*");
         }
         self.licenses.push(License { added: self.now, ..license });
         self.serve();
+    }
+
+    /// Places the known slaves that match a new member of a pool, without waiting for their next report.
+    pub(crate) fn move_known_slaves(&mut self, member: &str) {
+        let matches =
+            |slave: &&str| member.strip_suffix('*').map_or(*slave == member, |prefix| slave.starts_with(prefix));
+        let slaves: Vec<&'static str> = self.open().places.keys().copied().filter(matches).collect();
+        for slave in slaves {
+            let pool = self.pool_of(slave);
+            self.open().places.insert(slave, pool);
+        }
     }
 
     pub(crate) fn remove(&mut self, license: usize) {

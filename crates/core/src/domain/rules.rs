@@ -207,6 +207,8 @@ predicates! {
     RULES_11 {
         /// Late usage for a slave that the account may not report for does not make its day unknown.
         ignores_foreign_late_usage,
+        /// A change of a pool's members takes effect on its day, even for slaves that do not report on that day.
+        dates_moves_by_edit,
         /// A job that returns a seat unused keeps its place in the queue, and causes no seats to be withheld.
         keeps_places_of_unused_seats,
         /// Users who change their own password keep the seats that they took with an API token that is still valid.

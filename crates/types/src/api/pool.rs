@@ -57,7 +57,7 @@ pub struct Pool {
     pub warning_days: Vec<Date>,
     /// True if the pool has enough warnings to be in violation.
     pub in_violation: bool,
-    /// Number of slaves whose last report was counted in this pool.
+    /// Number of slaves whose last report was counted in this pool, or that have been moved here since.
     pub slave_count: u64,
     /// Number of the pool's slaves that are in violation.
     pub violating_slaves: u64,

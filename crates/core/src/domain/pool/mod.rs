@@ -496,6 +496,7 @@ pub(super) fn created(state: &mut State, fresh: &NewPool<'_>) {
     state.pools.histories.insert(fresh.uid, history);
     update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
     state.pools.by_name.insert(pool.name.clone(), pool);
+    placement::members_changed(state, &Members::default(), fresh.members);
 }
 
 pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Members, description: &Name) {
@@ -505,6 +506,7 @@ pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Mem
     let before = std::mem::replace(&mut pool.members, members.clone());
     let stack = pool.stack.clone();
     update_indexes(state, name, &stack, &before, members);
+    placement::members_changed(state, &before, members);
 }
 
 pub(super) fn deleted(state: &mut State, name: &Name) {

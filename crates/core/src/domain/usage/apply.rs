@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::day::PoolUsage;
 use super::report::{CountedReport, ReportRef};
-use super::{id_hash, late, sequence};
+use super::{id_hash, late, placement, sequence};
 use crate::codec::dictionary::CodedText;
 use crate::domain::accounting::forgotten;
 use crate::domain::license::stack::DayCounter;
@@ -200,7 +200,10 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
     if change.is_new_in_pool {
         state.placements.pool_users.insert((pool, SlaveId::from(slave).into()));
     }
-    if !change.changed_pool {
+    // Only the first report of a day in each pool is compared with the history, which keeps the others fast.
+    let has_moved =
+        change.changed_pool || (change.is_new_in_pool && placement::is_outdated(state, change.placement, pool));
+    if !has_moved {
         return;
     }
 

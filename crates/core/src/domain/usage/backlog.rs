@@ -149,15 +149,8 @@ impl<'a> BatchCounter<'_, 'a> {
 
 /// Returns the pool that the slave was in on the report's day, or its current pool if that is not known.
 fn pool_of(state: &State, sent: &BacklogReport) -> Option<PoolUid> {
-    let existed = |uid: PoolUid| {
-        state.pools.names.contains_key(&uid) || state.pools.deleted_on.get(&uid).is_some_and(|day| *day >= sent.day)
-    };
-    if let Some(past) = placement::pool_on(state, &sent.report.slave, sent.day)
-        && past.is_none_or(existed)
-    {
-        return past;
-    }
-    placement::pool_of(state, &sent.report.slave, &sent.report.pool).map(|pool| pool.uid)
+    let Report { slave, pool: requested, .. } = &sent.report;
+    placement::billed_pool(state, slave, requested, sent.day)
 }
 
 fn result_event(state: &State, actor: &Actor, sent: &BacklogReport, mut counted: CountedReport<'_>) -> Event {

@@ -1,12 +1,17 @@
 //! Assigns slaves to pools and keeps a history of the assignments, which is used to compute warnings.
 
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use crate::domain::license::MAX_WINDOW_DAYS;
 use crate::domain::name::{Map, Name, Set, SlaveId};
-use crate::domain::pool::{Pool, PoolUid};
-use crate::domain::slave::Placement;
+use crate::domain::pool::{Members, Pool, PoolUid};
+use crate::domain::rules::Rules;
 use crate::domain::slave::table::SlaveKey;
+use crate::domain::slave::{Placement, pattern};
 use crate::domain::state::State;
 use crate::domain::time::{Day, WrongDays};
 
@@ -33,6 +38,9 @@ pub struct Histories {
 
 /// Maximum number of steps in a history. If a slave moves more often, the oldest steps are dropped.
 const MAX_STEPS: usize = 64;
+/// Maximum number of slaves that one change of a pool moves by pattern, which bounds the time to apply it. Any others
+/// move with their next report.
+pub const MAX_MOVED_BY_PATTERN: usize = 20_000;
 
 /// Returns the pool that a slave belongs to. A pool that lists the slave's GUID takes precedence, followed by the pool
 /// with the longest matching pattern, the requested pool if it is a catch-all pool, and then any catch-all pool. Among
@@ -204,4 +212,78 @@ impl Histories {
 pub fn pool_on(state: &State, slave: &str, day: Day) -> Option<Option<PoolUid>> {
     let slave = state.slaves.get(slave)?;
     state.placements.histories.get(slave.placement)?.on(day)
+}
+
+/// Returns the pool that a slave's usage on a day belongs to. This is its current pool, unless the history has that day.
+#[must_use]
+pub(super) fn billed_pool(state: &State, slave: &str, requested: &str, day: Day) -> Option<PoolUid> {
+    let existed = |uid: PoolUid| {
+        state.pools.names.contains_key(&uid) || state.pools.deleted_on.get(&uid).is_some_and(|deleted| *deleted >= day)
+    };
+    if let Some(past) = pool_on(state, slave, day)
+        && past.is_none_or(existed)
+    {
+        return past;
+    }
+    pool_of(state, slave, requested).map(|pool| pool.uid)
+}
+
+/// Returns the pool in which a slave's missing usage for a day would be counted if it arrived now.
+#[must_use]
+pub fn expected_pool(state: &State, slave: &str, day: Day) -> Option<PoolUid> {
+    let requested = state.slaves.get(slave).map_or("", |slave| &slave.requested_pool);
+    billed_pool(state, slave, requested, day)
+}
+
+/// Adds today's pool to the history of each slave that a change of members affects. Otherwise, the backlog of an agent
+/// that is stopped would be billed to the old pool until the day of its next report.
+pub(in crate::domain) fn members_changed(state: &mut State, before: &Members, after: &Members) {
+    if !state.rules.dates_moves_by_edit() {
+        return;
+    }
+
+    let today = state.calendar.today;
+    for id in affected_slaves(state, before, after) {
+        let Some(slave) = state.slaves.get(&id) else { continue };
+        let old_number = slave.placement;
+        let pool = pool_of(state, &id, &slave.requested_pool).map(|pool| pool.uid);
+
+        let number = state.placements.histories.continue_with(Some(old_number), today, pool);
+        if number != old_number
+            && let Some(slave) = state.slaves.get_mut(&id)
+        {
+            Arc::make_mut(slave).placement = number;
+        }
+    }
+}
+
+/// Returns the ids that were added to a pool or removed from it, and the slaves that match such a pattern.
+fn affected_slaves(state: &State, before: &Members, after: &Members) -> BTreeSet<SlaveId> {
+    let removed = before.named.iter().filter(|member| !after.named.contains(*member));
+    let added = after.named.iter().filter(|member| !before.named.contains(*member));
+
+    let mut slaves = BTreeSet::new();
+    let mut prefixes = Vec::new();
+    for member in removed.chain(added) {
+        match pattern::prefix(member) {
+            Some(prefix) => prefixes.push(prefix),
+            None => _ = slaves.insert(member.clone()),
+        }
+    }
+    if before.all != after.all {
+        prefixes.push("");
+    }
+
+    let matching = prefixes.into_iter().flat_map(|prefix| {
+        let later = state.slaves.range(Bound::Included(prefix), Bound::Unbounded);
+        later.take_while(move |slave| slave.id.starts_with(prefix))
+    });
+    slaves.extend(matching.take(MAX_MOVED_BY_PATTERN).map(|slave| slave.id.clone()));
+    slaves
+}
+
+/// Returns true if a history ends in another pool than this one because of [`members_changed`].
+pub(super) fn is_outdated(state: &State, history: Option<u64>, pool: Option<PoolUid>) -> bool {
+    let history = history.and_then(|number| state.placements.histories.get(number));
+    state.rules.dates_moves_by_edit() && history.is_some_and(|history| history.last() != pool)
 }
