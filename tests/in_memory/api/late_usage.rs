@@ -79,7 +79,7 @@ async fn bills_and_renewals_follow_late_usage_but_warnings_and_gates_do_not() {
         lines(&found["records"][0]["events"], &["event", "day", "bytes"]),
         ["late_usage_reported 2026-11-22 600"]
     );
-    assert_eq!(attention(&estate).await, ["late usage has changed days that were final: 2026-11-22"]);
+    assert_eq!(attention(&estate).await, ["late usage of 1.1 KB has changed days that were final: 2026-11-22"]);
     estate.run_until(18 * DAY);
     assert!(attention(&estate).await.is_empty());
 }
@@ -154,13 +154,16 @@ async fn an_adjustment_settles_the_refusals_of_its_own_pool_and_day() {
 }
 
 #[tokio::test]
-async fn a_final_statement_warns_of_a_silent_slave_until_it_returns() {
-    let estate = after_holiday().await;
-    let holiday = "statement?from=2026-11-22&to=2026-11-25";
-    assert!(estate.get(holiday).await["notes"].to_string().contains("One slave stopped reporting"));
+async fn status_omits_late_usage_that_hardly_changes_a_bill() {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web@*").await;
+    estate.ask(200, "POST usage", report(1, START, 1_000_000)).await;
+    estate.run_until(10 * DAY);
 
-    submit(&estate, "admin", json!({"report": report(2, START, 20)})).await;
-    assert_eq!(estate.get(holiday).await["notes"], json!([]));
+    submit(&estate, "admin", json!({"report": report(2, "2026-11-24T10:00:00Z", 999)})).await;
+    assert_eq!(attention(&estate).await, [""; 0]);
+    submit(&estate, "admin", json!({"report": report(3, "2026-11-24T11:00:00Z", 25)})).await;
+    assert_eq!(attention(&estate).await, ["late usage of 1 KB has changed days that were final: 2026-11-24"]);
 }
 
 #[tokio::test]

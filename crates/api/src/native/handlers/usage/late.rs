@@ -1,9 +1,11 @@
 //! `POST /usage/late`: accepts a backlog that may reach into final days, and tells the operator about its effects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_core::domain::accounting::late_usage;
+use quartermaster_core::domain::accounting::late_usage::{self, Counted};
+use quartermaster_core::domain::accounting::volume;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::slave::MAX_REPORTS_PER_INTENT;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
@@ -12,6 +14,7 @@ use quartermaster_core::domain::usage::report::CountedReport;
 use quartermaster_presentation::health::{Advice as _, item};
 use quartermaster_replica::{Consistency, Reply};
 use quartermaster_system::zone::Zone;
+use quartermaster_types::quantity::human;
 
 use super::{next_report, record_metrics, result, translate, with_agent_headers};
 use crate::discovery::{NODES, node_urls};
@@ -26,6 +29,9 @@ use crate::shedding;
 
 /// How long a change to a final day stays among the items that need attention.
 const LISTED_MS: u64 = 7 * 86_400_000;
+/// Late usage is negligible if its pool reported this many times as much in the [`COMPARED_DAYS`] up to its last day.
+const NEGLIGIBLE_RATIO: u64 = 1_000;
+const COMPARED_DAYS: u32 = 31;
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::Backlog>().await?;
@@ -89,9 +95,10 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
     let today = state.calendar.today;
     let mut items = Vec::new();
 
-    let counted = late_usage::counted(state, Day(0), today).map(|late| (late.target.day, late.at));
-    if let Some((days, command)) = recent(state, counted) {
-        let text = format!("late usage has changed days that were final: {days}");
+    let counted = significant_changes(state);
+    if let Some((days, command)) = recent(state, counted.iter().map(|late| (late.target.day, late.at))) {
+        let bytes = human(total(&counted));
+        let text = format!("late usage of {bytes} has changed days that were final: {days}");
         let step = "correct any bill that you have already sent for these days";
         items.push(item(Severity::Info, Topic::Stack, "late_usage", text).next(step, &command));
     }
@@ -103,6 +110,35 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
         items.push(item(Severity::Warn, Topic::Stack, "late_usage_refused", text).next(step, &command));
     }
     items
+}
+
+/// Returns the late usage that arrived within [`LISTED_MS`], except in pools whose bill it hardly changes. For example, a
+/// machine that was switched off spreads its first few lines over the days of its absence.
+fn significant_changes(state: &State) -> Vec<&Counted> {
+    let listed = state.now.minus_ms(LISTED_MS)..=state.now;
+    let mut by_pool: BTreeMap<Option<PoolUid>, Vec<&Counted>> = BTreeMap::new();
+    for late in late_usage::counted(state, Day(0), state.calendar.today).filter(|late| listed.contains(&late.at)) {
+        by_pool.entry(late.target.pool).or_default().push(late);
+    }
+
+    let mut volumes = BTreeMap::new();
+    let mut significant = Vec::new();
+    for (pool, changes) in by_pool {
+        let last_day = changes.iter().map(|late| late.target.day).max().unwrap_or_default();
+        let mut reported: u64 = 0;
+        for day in (0..COMPARED_DAYS).map(|age| last_day.back(age)) {
+            let volume = volumes.entry(day).or_insert_with(|| volume::on(state, day).unwrap_or_default());
+            reported = reported.saturating_add(volume.bytes_of(pool));
+        }
+        if total(&changes).saturating_mul(NEGLIGIBLE_RATIO) > reported {
+            significant.extend(changes);
+        }
+    }
+    significant
+}
+
+fn total(changes: &[&Counted]) -> u64 {
+    changes.iter().map(|late| late.bytes.unsigned_abs()).fold(0, u64::saturating_add)
 }
 
 /// Lists the days that have changed within [`LISTED_MS`], and returns the command that shows their statement.
