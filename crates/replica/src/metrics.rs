@@ -154,6 +154,7 @@ names! {
     POOL_VIOLATION = "quartermaster_pool_violation";
     POOL_GATE = "quartermaster_pool_gate_until_timestamp_seconds";
     AGENT_PROBLEM = "quartermaster_agent_problem";
+    MISSING_DATA = "quartermaster_slave_missing_data";
     SLAVES = "quartermaster_slaves";
     SEATS_LIMIT = "quartermaster_seats_limit";
     SEATS_IN_USE = "quartermaster_seats_in_use";
@@ -318,6 +319,11 @@ pub const ALL: &[Metric] = &[
         AGENT_PROBLEM,
         "1 while an agent on a host is silent, or its counter or gate fails; absent otherwise.",
         &["host", "problem"],
+    ),
+    scraped(
+        MISSING_DATA,
+        "1 while a slave lacks data for a recent day: `silent`, `unreadable` or `gap`; absent otherwise.",
+        &["pool", "slave", "reason"],
     ),
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")

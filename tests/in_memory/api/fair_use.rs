@@ -61,6 +61,11 @@ fn closed_gate(name: &str) -> Value {
     json!({"host": name, "id": name, "gates": [gate]})
 }
 
+fn gap(slave: &str) -> Value {
+    let notice = json!({"slave": slave, "kind": "gap", "subject": "/log", "from": "1970-01-01T00:00:00Z", "to": "9999-01-01T00:00:00Z"});
+    json!({"notices": [notice]})
+}
+
 fn survey() -> Value {
     let meters = [json!({"name": "m", "unit": "seats", "daily": false, "used": 1})];
     let holders = json!({"interval_ms": 30_000, "hosts": {}});
@@ -76,6 +81,7 @@ fn without_permission(round: u64, token: &Value) -> Vec<Attempt> {
         ("POST usage/late", none(), late_usage("idx1", round + 1), 200),
         ("POST headroom", none(), json!({"slaves": ["idx1"]}), 200),
         ("POST agents", none(), closed_gate("idx1"), 204),
+        ("POST notices", none(), gap("idx1"), 200),
         ("POST sources/{name}/readings", victim(), reading(&[]), 403),
         ("POST sources/{name}/readings", victim(), survey(), 403),
         ("DELETE sessions/{id}", round.to_string(), json!({}), 403),
@@ -94,6 +100,7 @@ fn with_permission(round: u64) -> Vec<Attempt> {
         ("POST usage", none(), json!({"slave": "idx7", "sequence": round, "rows": rows}), 200),
         ("POST usage/late", none(), late_usage("idx7", round + 1_000), 200),
         ("POST agents", none(), closed_gate("idx7"), 204),
+        ("POST notices", none(), gap("idx7"), 200),
     ];
     if round.is_multiple_of(20) {
         attempts.push(("POST sources/{name}/readings", own(), large_reading(round), 204));

@@ -20,6 +20,7 @@ mod limits;
 mod lock_outs;
 mod logins;
 mod manual;
+mod missing_data;
 mod moves;
 mod openapi;
 mod owners;

@@ -84,6 +84,10 @@ impl Run {
             }
         }
 
+        // A silent slave would make every verdict on volume unknown.
+        let signs_of_life: Vec<_> = USERS.iter().map(|user| report(user, run.reports + 1, 0)).collect();
+        run.accepts(Command::ReportUsage { reports: signs_of_life.into() });
+
         run.check_volume();
         run
     }

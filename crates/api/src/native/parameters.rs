@@ -74,6 +74,7 @@ pub(super) const FROM_TIME: Parameter = parameter(
     Text,
     "The earliest date or time, such as 2026-11-30T23:59. The time zone defaults to the cluster's.",
 );
+pub(super) const HOST_NAME: Parameter = parameter("host", Text, "The name of the host that the slave runs on.");
 pub(super) const INSTEAD_OF: Parameter =
     parameter("instead_of", Text, "In a replay, exclude the installed license with this id.");
 pub(super) const LICENSE_STATE: Parameter = enum_filter("state", || LicenseState::WORDS.to_vec());

@@ -302,6 +302,14 @@ pub static ROUTES: &[Route] = &[
     async_route("DELETE", "/api/v1/slaves/{guid}", EDIT_POOLS, |call| Box::pin(slave::forget(call)))
         .operation("forgetSlave", "Remove a decommissioned slave")
         .versioned(),
+    sync_route("GET", "/api/v1/slaves/{guid}/identity", REPORT_USAGE, slave::notice::identity)
+        .operation("getSlaveIdentity", "Show when your slave last reported, and whether it should take its host's name")
+        .response(one::<schema::SlaveIdentity>())
+        .query(&[HOST_NAME]),
+    async_route("POST", "/api/v1/notices", REPORT_USAGE, |call| Box::pin(slave::notice::report(call)))
+        .operation("reportNotices", "Report that your slaves' usage is incomplete, repeated or under another name")
+        .request(one::<schema::NoticeReport>())
+        .response(one::<schema::NoticeReceipt>()),
     sync_route("GET", "/api/v1/sources", VIEW, source::list)
         .operation("listSources", "List the other license servers that agents monitor")
         .response(page::<schema::Source>())

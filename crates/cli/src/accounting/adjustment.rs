@@ -1,7 +1,7 @@
 //! `usage adjust`: corrects the usage of a day.
 
 use clap::{ArgGroup, Args};
-use quartermaster_client::types::{Date, NewAdjustment, Statement, UsageAdjustment};
+use quartermaster_client::types::{Date, MissingReason, NewAdjustment, Statement, UsageAdjustment};
 use quartermaster_client::{Client, ClientError, Period, StatementScope};
 use quartermaster_types::quantity::{self, human};
 
@@ -65,6 +65,12 @@ impl Adjust {
         for refused in statement.iter().flat_map(|statement| &statement.excluded_adjustments) {
             if refused.late && refused.pool == adjustment.pool {
                 context.out.say(&format!("settled refused usage of {} ({})", refused.change(), plain(&refused.reason)));
+            }
+        }
+
+        for entry in statement.iter().flat_map(|statement| &statement.missing_data) {
+            if entry.reason != MissingReason::Silent && entry.pool == adjustment.pool {
+                context.out.say(&format!("settled the missing data of slave {} on this day", plain(&entry.slave)));
             }
         }
 

@@ -1,6 +1,7 @@
 //! The commands for statements, renewals and adjustments.
 
 pub(super) mod adjustment;
+mod missing_data;
 pub(super) mod period;
 pub(super) mod renewal;
 pub(super) mod statement;

@@ -59,6 +59,7 @@ fn tables(renewals: &Renewals) -> Vec<String> {
             .map(|it| verdict(&format!("Today's quota of {}", it.stack), it.verdict.as_ref()))
             .collect(),
     ];
+    all.push(super::missing_data::table(&renewals.missing_data));
     all.extend(renewals.seat_types.iter().map(seats));
     all
 }

@@ -8,6 +8,7 @@ use quartermaster_client::{Request, StatementScope};
 use quartermaster_types::quantity::human;
 
 use super::adjustment::with_reported;
+use super::missing_data;
 use super::period::{self, PeriodOptions};
 use crate::print::{Kind, format_cell, grid, plain};
 use crate::{Context, Failure};
@@ -71,6 +72,8 @@ fn tables(statement: &Statement) -> Vec<String> {
     }
     all.push(adjustments("ADJUSTMENT", &statement.adjustments));
     all.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
+    all.push(missing_data::table(&statement.missing_data));
+    all.push(missing_data::overlaps(&statement.possible_overlaps));
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());
         all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));

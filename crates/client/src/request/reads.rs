@@ -12,8 +12,8 @@ use serde_json::Value;
 use crate::types::{
     Agent, Attention, Cents, Cluster, Forecast, Group, Headroom, HeadroomQuery, IdTokenRequest, Identity,
     JournalRecord, Key, KnownRight, License, Message, OidcStatus, Page, Pool, Renewals, Rights, Role, Seat, SeatType,
-    Settings, SignedPosition, Slave, Source, SourceFeature, SourceHolder, Stack, Statement, Token, UsageHours, User,
-    UserGroup, WatchedLicense,
+    Settings, SignedPosition, Slave, SlaveIdentity, Source, SourceFeature, SourceHolder, Stack, Statement, Token,
+    UsageHours, User, UserGroup, WatchedLicense,
 };
 use crate::{Client, ClientError, Period, Request, StatementScope};
 
@@ -223,6 +223,11 @@ reads! {
     /// Returns the slave with this GUID.
     fn slave(guid: &str) -> Slave {
         Request::get(["slaves", guid])
+    }
+
+    /// Returns when an agent's own slave last reported, and whether it should take the name of its host.
+    fn slave_identity(guid: &str, host: Option<&str>) -> SlaveIdentity {
+        Request::get(["slaves", guid, "identity"]).maybe("host", host)
     }
 
     /// Returns all sources, which are the other license servers that agents monitor.

@@ -12,9 +12,10 @@ use crate::types::{
     AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group,
     GroupLinks, IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves,
     NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding,
-    NewTicket, NewToken, NewUser, NewUserGroup, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights,
-    SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges,
-    SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
+    NewTicket, NewToken, NewUser, NewUserGroup, NoticeReceipt, NoticeReport, PeopleMove, Pool, PoolChanges,
+    ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
+    SettingsChanges, Slave, SlaveChanges, SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup,
+    UserGroupChanges,
 };
 use crate::{BacklogReport, Client, ClientError, Report, Request};
 
@@ -212,6 +213,11 @@ writes! {
     /// Reports an agent's problems and the gates that it enforces.
     fn check_in_agent(check_in: &AgentCheckIn) {
         Request::post(["agents"]).json(check_in)
+    }
+
+    /// Reports what an agent knows to be wrong with its slaves' usage.
+    fn report_notices(report: &NoticeReport) -> NoticeReceipt {
+        Request::post(["notices"]).json(report)
     }
 
     /// Forgets the agents on a host.

@@ -5,6 +5,7 @@ mod cluster;
 mod features;
 mod journal;
 pub(super) mod licenses;
+mod missing_data;
 mod people;
 mod period;
 pub(super) mod period_form;

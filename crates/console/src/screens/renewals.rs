@@ -52,7 +52,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(picker.presets(period::presets_with_observed(visit, (from, to))))
         .section((!separate.is_empty() || renewals.contracts.is_empty()).then(|| licenses(visit, &separate)))
         .section((!renewals.contracts.is_empty()).then(|| contracts(visit, &renewals.contracts)))
-        .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)));
+        .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
+        .section(super::missing_data::section(&renewals.missing_data));
 
     let today = visit.clock.days_ago(0);
     let charted = (from.max(Date(today.0 - chrono::Days::new((MAX_DAYS - 1).into()))), to.min(today));

@@ -7,7 +7,7 @@ use quartermaster_types::api::{
 use quartermaster_types::quantity::human;
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
-use super::{period, pools};
+use super::{missing_data, period, pools};
 use crate::api::Result;
 use crate::url::Url;
 use crate::view::{Block, Cell, Choice, Control, Input, Page, Section, Table, Tone, grouped};
@@ -68,6 +68,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .notice(period_form::notes(&statement.notes, [&statement.volume_coverage, &statement.seat_coverage]))
         .section(period_form::picker(visit, Some((from, to)), OPTIONS, inputs))
         .section(statement.volume_coverage.as_ref().map(|_| volume(visit, &statement)))
+        .section(missing_data::section(&statement.missing_data))
+        .section(missing_data::overlaps(&statement.possible_overlaps))
         .section(adjustments("Adjustments", &statement.adjustments))
         .section(adjustments("Not included", &statement.excluded_adjustments));
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::account::oidc::OidcEvent;
 use super::account::user::{Right, Token, User};
 use super::accounting::adjustment::Adjustment;
+use super::accounting::notice::NoticeEvent;
 use super::cluster::backup::BackupEvent;
 use super::cluster::node::{NodeAddress, Ticket};
 use super::cluster::policy::{Choice, Policy};
@@ -231,6 +232,8 @@ pub enum Event {
     UsageAdjusted(Arc<Adjustment>),
     /// A usage report for a final day was counted or refused.
     LateUsageReported(Box<LateUsageReported>),
+    /// An agent's notice was stored or withdrawn.
+    Notice(Box<NoticeEvent>),
 }
 
 /// A usage report and its result.

@@ -109,6 +109,7 @@ fn decide_command<'a>(
         Command::RestoreCluster(restore) => cluster::restore::restore(state, restore),
         Command::Gate(command) => gate::decide(state, actor, command),
         Command::AdjustUsage(request) => accounting::adjustment::adjust(state, request),
+        Command::ReportNotices(request) => accounting::notice::report(state, &actor.user, request),
         Command::Source(command) => source::decide(state, actor, command),
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
@@ -163,9 +164,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::TokensUsed { ids } => account::token_use::recorded(state, ids),
         Event::LockedOut { user, address, until } => account::locked_out(state, user, address, *until),
         Event::LocksEnded { locks } => account::locks_ended(state, locks),
-        Event::AdminReset { request } => {
-            state.accounts.admin_resets.insert(*request);
-        }
+        Event::AdminReset { request } => _ = state.accounts.admin_resets.insert(*request),
         Event::UserUnlocked { name } => state.accounts.locks.unlock(name, state.heads.seq),
         Event::TicketCreated { ticket } => cluster::node::ticket_created(state, ticket),
         Event::TicketsEnded { nodes } => cluster::node::tickets_ended(state, nodes),
@@ -178,6 +177,7 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::UserGroupDeleted { name } => account::user_group::deleted(state, name),
         Event::Gate(event) => gate::evolve(state, event),
         Event::UsageAdjusted(adjustment) => accounting::adjustment::adjusted(state, adjustment),
+        Event::Notice(event) => accounting::notice::evolve(state, event),
         Event::Source(event) => source::evolve(state, event),
         Event::RefusalsCounted(count) => fair_use::repeats::counted(state, count),
         Event::Job(event) => job::evolve(state, event),
@@ -199,6 +199,7 @@ fn day_closed(state: &mut State, closed: &event::DayClosed) {
     usage::day::closed(state, closed);
     accounting::adjustment::forget_old(state);
     accounting::late_usage::forget_old(state);
+    accounting::notice::forget_old(state);
     accounting::forgotten::forget_old(state);
     seat::day_closed(state, closed.day);
 }

@@ -5,6 +5,7 @@ use smallvec::{SmallVec, smallvec};
 
 use self::Relation::{Affected, Context, Main, Mentioned};
 use super::account::oidc::OidcEvent;
+use super::accounting::notice::NoticeEvent;
 use super::cluster::backup::BackupEvent;
 use super::cluster::policy::Policy;
 use super::event::{DayTotals, Event, ReportCounted};
@@ -160,6 +161,7 @@ impl Event {
             Event::Source(event) => of_source(event),
             Event::Oidc(event) => of_oidc(event),
             Event::Gate(event) => of_gate(event),
+            Event::Notice(event) => of_notice(event),
 
             Event::SettingsChanged { .. }
             | Event::RulesAdopted { .. }
@@ -295,5 +297,12 @@ fn of_gate(event: &GateEvent) -> Objects<'_> {
         }
         // An expired slave is no longer in the state, so an explanation would have nothing to show.
         GateEvent::Swept { expired, .. } => expired.iter().map(|slave| (Mentioned, Object::Slave(slave))).collect(),
+    }
+}
+
+fn of_notice(event: &NoticeEvent) -> Objects<'_> {
+    match event {
+        NoticeEvent::Stored { notice, .. } => only(Object::Slave(&notice.key.slave)),
+        NoticeEvent::Withdrawn { key } => only(Object::Slave(&key.slave)),
     }
 }

@@ -97,6 +97,7 @@ impl<'a> Object<'a> {
             | Command::Source(_)
             | Command::Gate(_)
             | Command::AdjustUsage(_)
+            | Command::ReportNotices(_)
             | Command::ReportLateUsage { .. } => None,
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use quartermaster_types::api::DayState;
 
 use super::day_state;
+use super::missing_data::{self, Shortfall};
 use super::statement::{Period, SeatDays};
 use crate::domain::accounting::demand::{self, DayDemand};
 use crate::domain::accounting::seats::Unit;
@@ -79,6 +80,7 @@ pub struct Past<'a> {
     /// The statistics of each seat type, for the days on which it had any activity.
     pub seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
     pub seat_time: SeatDays,
+    pub missing_data: Vec<Shortfall<'a>>,
 }
 
 impl<'a> Past<'a> {
@@ -87,7 +89,8 @@ impl<'a> Past<'a> {
         let records = Records::new(state, period);
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
-        Past { state, period, records, stacks, seats: seat_days(state, period), seat_time }
+        let missing_data = missing_data::in_period(state, period).collect();
+        Past { state, period, records, stacks, seats: seat_days(state, period), seat_time, missing_data }
     }
 
     /// Returns the milliseconds at each number of held seats.

@@ -11,6 +11,7 @@ use quartermaster_types::quantity::{at_least, counted, human};
 use super::allowance::Allowance;
 use super::demand::{Past, StackDay};
 use super::expiry::{Coverage, Loss};
+use super::missing_data;
 use crate::domain::accounting::late_usage;
 use crate::domain::license::License;
 use crate::domain::name::Name;
@@ -108,12 +109,24 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
     if let Some(refused) = late_usage::refused(past.state, past.period.from, past.period.to).next() {
         doubts.push(format!("Late usage for {} was refused, so demand may have been higher", refused.day));
     }
+    doubts.extend(missing_data_doubt(past, stack));
     if findings.short_days == 0 {
         doubts.extend(fixed_pools_doubt(past, stack, days, quota));
     }
 
     findings.doubt = (!doubts.is_empty()).then(|| doubts.join(". "));
     findings.verdict(past)
+}
+
+/// Names the slaves whose data a stack lacks. A slave that was in no pool may belong to any stack.
+fn missing_data_doubt(past: &Past<'_>, stack: &str) -> Option<String> {
+    let state = past.state;
+    let of_stack = past.missing_data.iter().filter(|shortfall| {
+        let pool = shortfall.pool(state).and_then(|uid| state.pools.histories.get(&uid));
+        pool.is_none_or(|pool| pool.stack == stack)
+    });
+    let slaves = missing_data::slaves_text(of_stack.map(|shortfall| shortfall.slave.as_str()))?;
+    Some(format!("Data of {slaves} is missing, so demand may have been higher"))
 }
 
 /// Names today's fixed-size pools if they leave the `MAX` pool less than it has used. That does not prove a shortage,

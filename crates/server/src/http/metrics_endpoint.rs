@@ -30,7 +30,7 @@ use quartermaster_types::api::MemberRole;
 
 use super::health::Probe;
 use super::seat_releases::SeatReleases;
-use super::{ServerState, gate_metrics, source_metrics};
+use super::{ServerState, gate_metrics, missing_data_metrics, source_metrics};
 
 /// The content type of Prometheus' text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -90,6 +90,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
             licenses(&mut text, &state);
             source_metrics::write(&mut text, &state);
             gate_metrics::write(&mut text, &state);
+            missing_data_metrics::write(&mut text, &state);
             runs_out(&mut text, &forecast(&state, &view.usage));
             shortfalls(&mut text, &state);
             volumes(&mut text, &state);

@@ -13,6 +13,7 @@ pub mod health;
 pub mod limits;
 pub mod listener;
 pub mod metrics_endpoint;
+mod missing_data_metrics;
 mod response_body;
 mod seat_releases;
 mod source_metrics;

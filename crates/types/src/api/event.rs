@@ -118,6 +118,12 @@ events! {
         slave: String, sequence: Option<u64>, epoch: String, status: String, reason: Option<String>, day: Date,
         pool: Option<String>, bytes: u64, rows: Vec<EventRow>,
     }
+    /// An agent reported something that is wrong with a slave's usage.
+    NoticeStored {
+        slave: String, notice: super::NoticeKind, subject: String, from: Date, to: Date, bytes: u64, detail: String,
+    }
+    /// An agent's notice no longer applies.
+    NoticeWithdrawn { slave: String, subject: String }
     /// A source's licenses or limits changed.
     SourceDescribed { source: String, licenses: Vec<SourceLicense>, meters: Vec<SourceMeter> }
     /// An agent read a source, or failed to read it. For a status program, only the values that changed are listed.

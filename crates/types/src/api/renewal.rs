@@ -80,6 +80,9 @@ pub struct Renewals {
     pub seat_types: Vec<SeatDemand>,
     /// The demand for each stack's volume.
     pub stacks: Vec<VolumeDemand>,
+    /// The slaves that lack data in the period.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_data: Vec<super::MissingData>,
 }
 
 /// A license of the cluster or of a source that is due for renewal.

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Date, PeriodCoverage, UsageAdjustment};
+use super::{Date, MissingData, PeriodCoverage, PossibleOverlap, UsageAdjustment};
 
 /// The share that stands for the whole, in parts per million.
 pub const WHOLE_PPM: u64 = 1_000_000;
@@ -101,6 +101,12 @@ pub struct Statement {
     /// adjustments that name no index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded_adjustments: Vec<UsageAdjustment>,
+    /// The slaves that lack data in the period. They do not affect `final` or `complete`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_data: Vec<MissingData>,
+    /// The bytes that an agent may have counted twice after it lost its state, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub possible_overlaps: Vec<PossibleOverlap>,
 }
 
 /// The volume of a pool in a period.

@@ -47,6 +47,21 @@ async fn the_screens_and_their_files_follow_the_form() {
 }
 
 #[tokio::test]
+async fn both_screens_show_missing_data_as_text() {
+    let desk = after_two_days().await;
+    let noon = "2026-11-22T12:00:00Z";
+    let gap =
+        json!({"slave": "web-1", "kind": "gap", "subject": "/log/<b>", "from": noon, "to": noon, "detail": "deleted"});
+    desk.api("POST", "notices", json!({"notices": [gap]})).await;
+
+    for screen in ["statement", "renewals"] {
+        let page = desk.get(&format!("/ui/{screen}?from=2026-11-22&to=2026-11-22")).await;
+        page.is(200, "was not counted: deleted");
+        assert!(!page.text.contains("/log/<b>"), "{}", page.text);
+    }
+}
+
+#[tokio::test]
 async fn the_renewal_view_starts_at_the_first_observed_day() {
     let desk = after_two_days().await;
     desk.get("/ui/renewals").await.is(200, "needed from 2026-11-22 to 2026-11-22");

@@ -85,6 +85,7 @@ pub(super) fn event(event: Event, state: &State) -> ApiEvent {
         Event::SlaveForgotten { slave } => ApiEvent::SlaveForgotten { slave: slave.into() },
         Event::UsageAdjusted(adjusted) => ApiEvent::UsageAdjusted { adjustment: usage_adjustment(&adjusted) },
         Event::Gate(event) => gate::event(*event, state),
+        Event::Notice(event) => super::notice::event(*event),
         Event::Source(event) => source::event(event),
         Event::RefusalsCounted(counted) => {
             let first = refusal_messages::refusal(&counted.refusal);

@@ -6,6 +6,7 @@
 mod event;
 mod gate;
 mod job;
+mod notice;
 mod oidc;
 mod seat;
 mod source;

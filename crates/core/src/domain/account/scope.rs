@@ -38,6 +38,12 @@ pub fn allows(state: &State, own: &str, slave: &str) -> bool {
     pattern::matches(own, slave) || (state.rules.normalizes_guids() && is_same(own, slave))
 }
 
+/// Returns true if an account's scope includes a slave.
+#[must_use]
+pub fn may_report_for(state: &State, user: &str, slave: &str) -> bool {
+    own_slave(state, user).is_none_or(|own| allows(state, &own, slave))
+}
+
 /// Returns true if an account with this [`own_slave`] can report for more than one slave.
 pub(in crate::domain) fn is_fleet(own: Option<&SlaveId>) -> bool {
     own.is_none_or(|own| pattern::prefix(own).is_some())

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::volume::{self, Volume};
-use super::{Accounting, MAX_DAYS, late_usage};
+use super::{Accounting, MAX_DAYS, late_usage, notice};
 use crate::domain::engine::origin::MAX_REASON_CHARS;
 use crate::domain::event::Event;
 use crate::domain::name::{Name, check_range, check_text, shortened};
@@ -154,6 +154,7 @@ fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<
 
 pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment>) {
     late_usage::settle(state, adjustment.target.day, adjustment.target.pool);
+    notice::settle(state, adjustment.target.day, adjustment.target.pool);
 
     if adjustment.bytes == 0 {
         state.accounting.adjustments.remove(&adjustment.target);

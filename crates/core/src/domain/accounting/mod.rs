@@ -6,6 +6,7 @@ pub(super) mod forgotten;
 pub mod late_usage;
 pub(super) mod legacy;
 pub mod lost;
+pub mod notice;
 pub mod seats;
 pub mod volume;
 
@@ -15,6 +16,7 @@ use adjustment::{Adjustment, Target};
 use demand::{DayDemand, OpenDemand};
 use forgotten::Forgotten;
 use late_usage::LateUsage;
+use notice::Notices;
 use seats::{OpenDay, SeatTime, Unit};
 use serde::{Deserialize, Serialize};
 use volume::Volume;
@@ -50,6 +52,9 @@ pub struct Accounting {
     // These are empty before rules version 10.
     pub(super) late_usage: LateUsage,
     forgotten: Forgotten,
+
+    // This is empty before rules version 11.
+    pub(super) notices: Notices,
 }
 
 /// A piece of [`Accounting`] in a checkpoint. New variants go at the end.
@@ -110,6 +115,7 @@ impl Accounting {
         self.demand.redate(wrong);
         self.lost.redate(wrong);
         self.late_usage.redate(wrong);
+        self.notices.redate(wrong);
         adjustment::redate(self, wrong);
     }
 }

@@ -215,4 +215,6 @@ kinds! {
         "An adjustment requires the `manage_cluster` right, and cannot make usage negative.";
     ReportLateUsage, "report_late_usage", Bulk,
         "Usage for a final day is counted once toward that day's statement, and causes no warning.";
+    ReportNotices, "report_notices", Bulk,
+        "An agent can report missing data only for the slaves that it may report usage for.";
 }

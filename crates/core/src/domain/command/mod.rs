@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::account::user::{Actor, UserCommand};
 use super::accounting::adjustment::AdjustUsage;
+use super::accounting::notice::ReportNotices;
 use super::cluster::backup::{BackupCommand, ChangeSchedule};
 use super::cluster::node::{NodeCommand, TicketCommand};
 use super::cluster::policy::{Choice, Policy};
@@ -192,4 +193,6 @@ pub enum Command {
     ReportLateUsage {
         reports: Vec<BacklogReport>,
     },
+    /// Stores or withdraws what an agent knows to be wrong with its slaves' usage.
+    ReportNotices(ReportNotices),
 }

@@ -55,6 +55,7 @@ impl RefusedRequest {
             Command::DeletePool { pool } => RefusedRequest::new(pool, &[]),
             Command::ReportUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
             Command::ReportLateUsage { reports } => RefusedRequest::new("", &[("reports", Some(reports.len() as u64))]),
+            Command::ReportNotices(_) => RefusedRequest::default(),
             Command::EditSlave(edit) => RefusedRequest::new(&edit.slave, &[]),
             Command::ForgetSlave { slave } => RefusedRequest::new(slave, &[]),
             Command::AdjustUsage(request) => RefusedRequest::new(request.pool.as_deref().unwrap_or_default(), &[]),

@@ -114,6 +114,7 @@ impl Command {
             Command::ForgetSlave { .. } => undated(Kind::ForgetSlave, POOLS),
             Command::ReportUsage { .. } => dated(Kind::ReportUsage, REPORT),
             Command::ReportLateUsage { .. } => dated(Kind::ReportLateUsage, REPORT).since(RULES_10, "late usage"),
+            Command::ReportNotices(_) => dated(Kind::ReportNotices, REPORT).since(RULES_11, "reporting notices"),
             Command::AdjustUsage(_) => dated(Kind::AdjustUsage, CLUSTER).since(RULES_9, "adjusting usage"),
 
             Command::Ticket(command) => ticket(command),

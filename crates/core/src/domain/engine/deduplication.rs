@@ -107,8 +107,8 @@ fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
 
 /// Returns true for the commands that agents send on a schedule.
 const fn is_report(kind: CommandKind) -> bool {
-    use CommandKind::{CheckInAgent, DescribeSource, ReadSource, ReportLateUsage, ReportUsage};
-    matches!(kind, ReportUsage | ReportLateUsage | CheckInAgent | ReadSource | DescribeSource)
+    use CommandKind::{CheckInAgent, DescribeSource, ReadSource, ReportLateUsage, ReportNotices, ReportUsage};
+    matches!(kind, ReportUsage | ReportLateUsage | ReportNotices | CheckInAgent | ReadSource | DescribeSource)
 }
 
 /// Remembers that this record holds the reply for its intent and idempotency key. The new entries are dated with

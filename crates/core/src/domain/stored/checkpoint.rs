@@ -147,6 +147,8 @@ enum Chunk {
     LateUsage(Vec<accounting::late_usage::Entry>),
     /// The idempotency keys of reports (since rules version 10).
     ReportKeys(Vec<(Name, Name, KeyReply, Moment)>),
+    /// The notices of agents (since rules version 11).
+    Notices(Vec<Arc<accounting::notice::StoredNotice>>),
 }
 
 /// Seat data without the large collections.
@@ -182,6 +184,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     });
     let gates = chunked(state.gates.entries(), |part| Chunk::Gates(part.collect()));
     let late_usage = chunked(state.accounting.late_usage.entries(), |part| Chunk::LateUsage(part.collect()));
+    let notices = chunked(state.accounting.notices.entries(), |part| Chunk::Notices(part.collect()));
 
     std::iter::once_with(|| Chunk::Frame(Box::new(frame(state))))
         .chain(slave_chunks(state))
@@ -202,6 +205,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         .chain(limit_chunks(state))
         .chain(gates)
         .chain(late_usage)
+        .chain(notices)
         .chain(std::iter::once(Chunk::End))
 }
 
@@ -487,6 +491,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Gates(entries) => Arc::make_mut(&mut state.gates).load(entries),
         Chunk::Accounting(part) => state.accounting.load(part),
         Chunk::LateUsage(entries) => entries.into_iter().for_each(|entry| state.accounting.late_usage.load(entry)),
+        Chunk::Notices(notices) => notices.into_iter().for_each(|notice| state.accounting.notices.insert(notice)),
         Chunk::Source(name, source) => drop(state.sources.insert(name, source)),
         Chunk::SourceVerdict(name, verdict) => Arc::make_mut(state.sources.entry(name).or_default()).verdict = verdict,
         Chunk::UserSources(sources) => state.accounts.sources.extend(sources),

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::domain::account::user::UserCommand;
 use crate::domain::accounting::adjustment::AdjustUsage;
+use crate::domain::accounting::notice::ReportNotices;
 use crate::domain::cluster::InitCluster;
 use crate::domain::cluster::backup::{BackupCommand, ChangeSchedule};
 use crate::domain::cluster::node::{NodeCommand, TicketCommand};
@@ -71,6 +72,7 @@ pub(in crate::domain) enum StoredCommand {
     AdjustUsage(Box<AdjustUsage>),
     InstallInstead { license: Box<License>, replaced: Vec<LicenseId> },
     ReportLateUsage { reports: Vec<BacklogReport> },
+    ReportNotices(ReportNotices),
 }
 
 /// The stored form of [`GateCommand`], and of pool commands with a gate policy. New variants go at the end.
@@ -135,6 +137,7 @@ conversions! {
         MoveSlaves(inner),
         Source(inner),
         AdjustUsage(inner),
+        ReportNotices(inner),
         ReportLateUsage { reports };
 
     [StoredCommand::CreatePool(PoolCreation { pool, stack, quota, members, description })]

@@ -15,6 +15,7 @@ use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::counted;
 
 use super::account::token_attention;
+use super::accounting::missing_data;
 use super::gate::agent;
 use super::pool::misnamed;
 use super::source::attention;
@@ -48,12 +49,14 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     items.extend(no_license(state));
     items.extend(limited_accounts(state));
     items.extend(misnamed::attention(state, MAX_PER_KIND));
+    items.extend(misnamed::host_attention(state, MAX_PER_KIND));
     items.extend(late::attention(state));
     items.extend(messages::items(state));
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         outlook::add(&mut items, state, usage);
         items.extend(silent_slaves(state));
+        items.extend(missing_data::attention(state, MAX_PER_KIND));
         items.extend(agent::attention(state, MAX_PER_KIND));
         items.extend(agent::outdated(state));
     }

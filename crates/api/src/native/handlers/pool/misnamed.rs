@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use quartermaster_core::domain::accounting::notice::{self, NoticeKey, NoticeKind};
 use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
+use quartermaster_core::projection::host_name::other_pool;
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
@@ -49,6 +51,43 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
     if rest > 0 {
         let text = format!("more slaves that a pool lists only by label or in another spelling: {rest}");
         items.push(warning(text).next("compare the slaves' ids with the pools", "slave list").summarizes(rest));
+    }
+    items
+}
+
+/// Returns an item for each of the first `limit` hosts that a pool names but that report under another id, and one for
+/// the rest.
+pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+    let warning = |text: String| item(Severity::Warn, Topic::Slave, "host_name_mismatch", text);
+    let mut items = Vec::new();
+    let mut rest = 0;
+    for stored in notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::HostName) {
+        let NoticeKey { slave, subject: host, .. } = &stored.notice.key;
+        let Some(pool) = other_pool(state, slave, host) else { continue };
+
+        // A slave that has the host name as its label is already listed.
+        if state.slaves.get(slave).is_some_and(|slave| slave.label == *host && intended_pool(state, slave).is_some()) {
+            continue;
+        }
+        if items.len() == limit {
+            rest += 1;
+            continue;
+        }
+
+        let text = format!(
+            "pool {} matches the host {host}, but gets none of its usage: it reports as slave {slave}",
+            pool.name
+        );
+        let step = format!(
+            "set `slave` to {host} in the agent's configuration on that host, check that its user may report for that \
+             name, and restart the agent"
+        );
+        items.push(warning(text).next(&step, ""));
+    }
+
+    if rest > 0 {
+        let text = format!("more hosts that report under an id in another pool: {rest}");
+        items.push(warning(text).next("correct the others to see them", "").summarizes(rest));
     }
     items
 }

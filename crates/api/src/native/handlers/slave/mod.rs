@@ -1,5 +1,7 @@
 //! Handlers for slaves and messages.
 
+pub(in crate::native) mod notice;
+
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Name, hex};

@@ -1,5 +1,6 @@
 //! The renewal view as CSV.
 
+use super::super::missing_data;
 use super::super::sheet::{self, Cell, Sheet, maybe, percent, text, value};
 use crate::native::schema::{ExpiringLicense, Percentiles, PeriodCoverage, Renewals, Verdict, hours_text};
 use crate::response::Response;
@@ -40,6 +41,7 @@ const COLUMNS: &[&str] = &[
     "reason",
     "observed_days",
     "denied_users",
+    "missing_data",
 ];
 
 pub(super) fn response(renewals: &Renewals) -> Response {
@@ -56,6 +58,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             value("peak", stack.peak_bytes),
             value("days_over", stack.days_over),
             value("idle_days", stack.idle_days),
+            missing_data::cell(&renewals.missing_data),
         ];
         let head = head(&renewals.volume_coverage, "stack", &stack.stack);
         sheet.row(&[head, cells, percentiles(stack.percentiles.as_ref()), verdict(stack.verdict.as_ref())].concat());

@@ -15,7 +15,7 @@ use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::{self, has_unmet_demand};
 
 use super::period::{self, Gaps, bad, count};
-use super::sheet;
+use super::{missing_data, sheet};
 use crate::native::handlers::{Call, Result};
 use crate::native::schema::{
     Percentiles, PeriodPreset, Renewals, SeatDemand, SeatLevel, Sufficiency, VolumeDemand, WHOLE_PPM,
@@ -50,7 +50,9 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         licenses,
         seat_types: types.iter().map(|name| seat_demand(&past, name, &past.levels(name))).collect(),
         stacks: past.stacks.iter().map(|(id, days)| volume_demand(&past, id, days)).collect(),
+        missing_data: Vec::new(),
     };
+    renewals.missing_data = missing_data::list(state, &past.missing_data, &mut renewals.notes);
 
     if !past.stacks.is_empty() {
         renewals.notes.extend(period::late_reports_note(state, period));

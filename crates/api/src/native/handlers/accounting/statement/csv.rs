@@ -1,7 +1,10 @@
 //! A statement as CSV. Totals are omitted, so that the rows of each kind can be summed.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::missing_data;
 use super::super::sheet::{Cell, Sheet, coverage, maybe, percent, text, value};
-use crate::native::schema::{Cents, Statement, hours_text};
+use crate::native::schema::{Cents, MissingData, Statement, hours_text};
 use crate::response::Response;
 
 const COLUMNS: &[&str] = &[
@@ -30,6 +33,8 @@ const COLUMNS: &[&str] = &[
     "adjustment_bytes",
     "reason",
     "sessions",
+    "missing_data",
+    "overlap_bytes",
 ];
 
 pub(super) fn response(statement: &Statement) -> Response {
@@ -49,12 +54,53 @@ fn charge(kind: &str, name: &str, share_ppm: u64, cost_cents: Option<u64>) -> [C
     ]
 }
 
+/// The missing and the overlapping usage of each row.
+struct Caveats<'a> {
+    missing_by_pool: BTreeMap<Option<&'a str>, Vec<&'a MissingData>>,
+    overlap_by_pool: BTreeMap<Option<&'a str>, u64>,
+    /// The entries whose pool has no row. They appear in every row, so that the file cannot look complete.
+    unassigned: Vec<&'a MissingData>,
+    /// The cells of an index, which any slave may have written to.
+    common_cells: [Cell; 2],
+}
+
+impl<'a> Caveats<'a> {
+    fn of(statement: &'a Statement) -> Caveats<'a> {
+        let rows: BTreeSet<Option<&str>> = statement.pools.iter().map(|pool| pool.name.as_deref()).collect();
+        let mut missing_by_pool: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut unassigned = Vec::new();
+        for entry in &statement.missing_data {
+            if rows.contains(&entry.pool.as_deref()) {
+                missing_by_pool.entry(entry.pool.as_deref()).or_default().push(entry);
+            } else {
+                unassigned.push(entry);
+            }
+        }
+
+        let mut overlap_by_pool = BTreeMap::new();
+        for overlap in &statement.possible_overlaps {
+            let sum: &mut u64 = overlap_by_pool.entry(overlap.pool.as_deref()).or_default();
+            *sum = sum.saturating_add(overlap.bytes);
+        }
+
+        let overlap = overlap_by_pool.values().copied().reduce(u64::saturating_add);
+        let common_cells = [missing_data::cell(&statement.missing_data), maybe("overlap_bytes", overlap)];
+        Caveats { missing_by_pool, overlap_by_pool, unassigned, common_cells }
+    }
+
+    fn cells(&self, pool: Option<&'a str>) -> [Cell; 2] {
+        let missing = self.missing_by_pool.get(&pool).into_iter().flatten().chain(&self.unassigned);
+        [missing_data::cell(missing.copied()), maybe("overlap_bytes", self.overlap_by_pool.get(&pool))]
+    }
+}
+
 fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
     let coverage = coverage(statement.volume_coverage.as_ref());
     let bytes = |used: u64, reported: Option<u64>| {
         [value("used_bytes", used), value("reported_bytes", reported.unwrap_or(used))]
     };
 
+    let caveats = Caveats::of(statement);
     for pool in &statement.pools {
         let charge =
             charge("pool", pool.name.as_deref().unwrap_or(Statement::NO_POOL), pool.share_ppm, pool.cost_cents);
@@ -65,12 +111,23 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
             value("days_over", pool.days_over),
             text("owner", pool.owner.as_deref().unwrap_or_default()),
         ];
-        sheet.row(&[&coverage[..], &charge, &bytes(pool.used_bytes, pool.reported_bytes), &details].concat());
+        sheet.row(
+            &[
+                &coverage[..],
+                &charge,
+                &bytes(pool.used_bytes, pool.reported_bytes),
+                &details,
+                &caveats.cells(pool.name.as_deref()),
+            ]
+            .concat(),
+        );
     }
 
     for index in &statement.indexes {
         let charge = charge("index", index.label(), index.share_ppm, index.cost_cents);
-        sheet.row(&[&coverage[..], &charge, &bytes(index.used_bytes, index.reported_bytes)].concat());
+        sheet.row(
+            &[&coverage[..], &charge, &bytes(index.used_bytes, index.reported_bytes), &caveats.common_cells].concat(),
+        );
     }
 
     let included = statement.adjustments.iter().map(|one| (one, if one.late { "late_usage" } else { "adjustment" }));

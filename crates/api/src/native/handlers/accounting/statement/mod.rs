@@ -81,6 +81,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         indexes: Vec::new(),
         adjustments: Vec::new(),
         excluded_adjustments: Vec::new(),
+        missing_data: Vec::new(),
+        possible_overlaps: Vec::new(),
     };
 
     let mut gaps = Gaps::new(&call.view().state, query.period);

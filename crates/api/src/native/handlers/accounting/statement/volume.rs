@@ -5,22 +5,38 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
-use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::placement::expected_pool;
 use quartermaster_core::projection::breakdown::{Breakdown, By};
+use quartermaster_core::projection::missing_data::{in_period, overlaps, slaves_text};
 use quartermaster_core::projection::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
-use quartermaster_system::zone::Zone;
+use quartermaster_types::quantity::human;
 
-use super::super::period::{day_of, late_reports_note};
+use super::super::missing_data;
+use super::super::period::late_reports_note;
 use super::{Call, Gaps, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
-use crate::native::schema::{Date, Statement, StatementIndex, StatementPool};
+use crate::native::schema::{PossibleOverlap, Statement, StatementIndex, StatementPool};
 use crate::native::views::accounting::{counted_usage, refused_usage, usage_adjustment};
 
-/// A slave that was already silent this many days before a period has probably been retired.
-const RETIRED_AFTER_DAYS: u32 = 31;
+/// Selects the pools whose details a statement lists.
+struct PoolFilter<'a> {
+    state: &'a State,
+    stack: Option<&'a str>,
+    /// The only pools that the caller may see.
+    owned: Option<&'a BTreeSet<Name>>,
+}
+
+impl PoolFilter<'_> {
+    fn includes(&self, pool: Option<PoolUid>) -> bool {
+        let history = pool.and_then(|pool| self.state.pools.histories.get(&pool));
+        let current = pool.and_then(|pool| self.state.pools.names.get(&pool));
+        self.stack.is_none_or(|stack| history.is_some_and(|pool| pool.stack.eq_ignore_ascii_case(stack)))
+            && self.owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
+    }
+}
 
 pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
     let state = &*call.view().state;
@@ -29,7 +45,11 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
     let breakdown = Breakdown { state, usage: &call.view().usage, by, pools: None };
     let period = Period { from: query.period.from.max(breakdown.kept_from()), ..query.period };
 
-    list_adjustments(statement, state, period, query.stack, owned.as_ref());
+    let filter = PoolFilter { state, stack: query.stack, owned: owned.as_ref() };
+    list_adjustments(statement, period, &filter);
+    list_missing_data(statement, period, &filter);
+    list_overlaps(statement, period, &filter);
+
     if by == By::Pool {
         statement.pools = pools(state, query, owned.as_ref())?;
     } else {
@@ -48,9 +68,6 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
     if !rows.is_empty() || statement.seat_types.is_empty() {
         let mut coverage = gaps.of_volume(period.from);
         coverage.is_final &= statement.excluded_adjustments.is_empty();
-        if coverage.is_final && owned.is_none() {
-            statement.notes.extend(silent_slaves_note(state, period));
-        }
         statement.volume_coverage = Some(coverage);
     }
 
@@ -65,25 +82,6 @@ pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gap
         notes.push(format!("The cost was split among the pools only. {for_seats}"));
     }
     Ok(())
-}
-
-/// Warns that a final period can still change, because a stopped agent submits its backlog when it returns.
-fn silent_slaves_note(state: &State, period: Period) -> Option<String> {
-    if !state.rules.has_late_usage() {
-        return None;
-    }
-
-    let zone = Zone::named(&state.settings.zone);
-    let days = period.from.back(RETIRED_AFTER_DAYS)..period.to;
-    let last_days = state.slaves.values().map(|slave| day_of(Date(zone.local(slave.last_report.into()).date())));
-    let slaves = match last_days.filter(|day| days.contains(day)).count() {
-        0 => return None,
-        1 => "One slave".to_owned(),
-        count => format!("{count} slaves"),
-    };
-    Some(format!(
-        "{slaves} stopped reporting before the period ended, so volume may be missing. See `slave list --state silent`."
-    ))
 }
 
 /// An owner gets only the rows of their current pools, because an earlier pool of the same name may have belonged to
@@ -133,28 +131,47 @@ fn indexes(breakdown: Breakdown<'_>, period: Period, cost: Option<u64>) -> Vec<S
     rows.collect()
 }
 
-fn list_adjustments(
-    statement: &mut Statement,
-    state: &State,
-    period: Period,
-    stack: Option<&str>,
-    owned: Option<&BTreeSet<Name>>,
-) {
-    let is_listed = |pool: Option<PoolUid>| {
-        let history = pool.and_then(|pool| state.pools.histories.get(&pool));
-        let current = pool.and_then(|pool| state.pools.names.get(&pool));
-        stack.is_none_or(|stack| history.is_some_and(|pool| pool.stack.eq_ignore_ascii_case(stack)))
-            && owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)))
-    };
-
+fn list_adjustments(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
+    let state = filter.state;
     for day in period.recent_days(state) {
-        let late = late_usage::counted(state, day, day).filter(|one| is_listed(one.target.pool));
+        let late = late_usage::counted(state, day, day).filter(|one| filter.includes(one.target.pool));
         statement.adjustments.extend(late.map(|one| counted_usage(state, one)));
 
-        let manual = adjustment::between(state, day, day).filter(|one| is_listed(one.target.pool));
+        let manual = adjustment::between(state, day, day).filter(|one| filter.includes(one.target.pool));
         statement.adjustments.extend(manual.map(usage_adjustment));
 
-        let refused = late_usage::refused(state, day, day).filter(|one| is_listed(one.pool));
+        let refused = late_usage::refused(state, day, day).filter(|one| filter.includes(one.pool));
         statement.excluded_adjustments.extend(refused_usage(state, refused));
+    }
+}
+
+fn list_missing_data(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
+    let state = filter.state;
+    let shortfalls: Vec<_> =
+        in_period(state, period).filter(|shortfall| filter.includes(shortfall.pool(state))).collect();
+    statement.missing_data = missing_data::list(state, &shortfalls, &mut statement.notes);
+}
+
+fn list_overlaps(statement: &mut Statement, period: Period, filter: &PoolFilter<'_>) {
+    let state = filter.state;
+    for ((day, slave), bytes) in overlaps(state, period) {
+        let pool = expected_pool(state, slave, day);
+        if filter.includes(pool) {
+            let pool = missing_data::name_of(state, pool);
+            statement.possible_overlaps.push(PossibleOverlap {
+                slave: slave.to_string(),
+                pool,
+                day: day.into(),
+                bytes,
+            });
+        }
+    }
+
+    let listed = &statement.possible_overlaps;
+    if let Some(slaves) = slaves_text(listed.iter().map(|overlap| overlap.slave.as_str())) {
+        let bytes = human(listed.iter().map(|overlap| overlap.bytes).fold(0, u64::saturating_add));
+        statement
+            .notes
+            .push(format!("Up to {bytes} of {slaves} may be counted twice, because of a new state directory."));
     }
 }
