@@ -36,6 +36,27 @@ SEED_COUNT = 120
 
 MUTANTS = [
     Mutant(
+        "a clone keeps the id of its template",
+        "crates/agent/src/agent/identity.rs",
+        "if differs && names_a_machine(&host) {",
+        "if false && differs && names_a_machine(&host) {",
+        [["--test", "hosts", "fleet::pools_get"]],
+    ),
+    Mutant(
+        "a repeated notice reopens the days that were settled",
+        "crates/core/src/domain/accounting/notice.rs",
+        ".map(|stored| stored.settled.clone())",
+        ".map(|_| BTreeSet::new())",
+        [["--test", "in_memory", "missing_data::"]],
+    ),
+    Mutant(
+        "an empty first scrape is a baseline",
+        "crates/agent/src/counter/increase.rs",
+        "!scrape.series.is_empty() || resets_when_missing",
+        "true || resets_when_missing",
+        [["--lib", "tests::exporter::"]],
+    ),
+    Mutant(
         "the first problems by name are listed instead of the worst",
         "crates/core/src/projection/messages/ranking.rs",
         "        self.candidates.sort_by_key(|candidate| Reverse(candidate.urgency));\n",

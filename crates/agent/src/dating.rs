@@ -87,10 +87,18 @@ impl<'a> Divider<'a> {
 
     /// Returns the start of the day or quarter of an hour that includes a time.
     fn start_of(&self, at_ms: u64) -> Option<u64> {
-        let Some(zone) = self.zone else { return Some(at_ms - at_ms % SLOT_MS) };
-        let midnight = zone.moment(zone.local(Timestamp::from_millis(at_ms)).date().into())?;
-        Some(midnight.millis().min(at_ms))
+        self.zone.map_or(Some(at_ms - at_ms % SLOT_MS), |zone| midnight_ms(zone, at_ms))
     }
+}
+
+/// Returns the start of the day that includes a time. Without a zone, this is a day in UTC.
+pub(crate) fn day_start_ms(zone: Option<&Zone>, at_ms: u64) -> u64 {
+    zone.and_then(|zone| midnight_ms(zone, at_ms)).unwrap_or(at_ms - at_ms % DAY_MS)
+}
+
+fn midnight_ms(zone: &Zone, at_ms: u64) -> Option<u64> {
+    let midnight = zone.moment(zone.local(Timestamp::from_millis(at_ms)).date().into())?;
+    Some(midnight.millis().min(at_ms))
 }
 
 #[cfg(test)]

@@ -47,4 +47,4 @@ pub use scan::missing::{MissingData, MissingKind};
 pub use source::schedule::Schedule;
 pub use source::status::{flexnet, output as status_output, rlm};
 pub use source::{Checked, check_sources};
-pub use status::{AgentStatus, GateStatus, PoolStatus, status};
+pub use status::{AgentStatus, GateStatus, MissingPath, PoolStatus, status};

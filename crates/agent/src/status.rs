@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use quartermaster_types::api::{QuotaState, Timestamp};
+use quartermaster_types::api::{MissingReason, QuotaState, Timestamp};
 
 use crate::budget::record::{GateState, Record};
 use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
 use crate::machine::now_ms;
 use crate::meter::backlog::Backlog;
+use crate::scan::missing::{MissingData, MissingKind, MissingList};
 use crate::spool;
 use crate::spool::disk::Disk;
 use crate::spool::kept::Kept;
@@ -51,6 +52,38 @@ pub struct AgentStatus {
     pub gate_problem: Option<String>,
     /// The counters.
     pub counters: Vec<CounterStatus>,
+    /// The watched paths whose usage is not counted.
+    pub missing_data: Vec<MissingPath>,
+}
+
+/// A watched path whose usage is not counted.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct MissingPath {
+    /// The file or directory.
+    pub path: String,
+    /// Whether it is unreadable, or has a gap.
+    pub reason: MissingReason,
+    /// The earliest time at which the missing bytes were written.
+    pub from: Timestamp,
+    /// The latest such time that is known.
+    pub to: Timestamp,
+    /// The cause.
+    pub problem: String,
+    /// What an operator can do.
+    pub remedy: &'static str,
+}
+
+impl MissingPath {
+    fn new(data: MissingData) -> MissingPath {
+        MissingPath {
+            reason: if data.kind == MissingKind::Gap { MissingReason::Gap } else { MissingReason::Unreadable },
+            from: Timestamp::from_millis(data.from_ms),
+            to: Timestamp::from_millis(data.to_ms),
+            remedy: data.remedy(),
+            path: data.path,
+            problem: data.reason,
+        }
+    }
 }
 
 /// A pool's usage on the current license day.
@@ -105,6 +138,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
     });
     let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
     let left_out_bytes = Backlog::open(disk.clone()).left_out_bytes();
+    let missing_data = MissingList::open(&disk).all().into_iter().map(MissingPath::new).collect();
     let (kept_reports, kept_bytes) = Kept::open(disk, 0, 0).totals();
     Ok(AgentStatus {
         pools: pools.collect(),
@@ -113,6 +147,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         quotas_problem: record.check_problem.clone(),
         gate_problem: record.file_problem.clone().or_else(|| record.command_problem.clone()),
         counters: serde_json::from_slice(&counters).unwrap_or_default(),
+        missing_data,
         kept_reports,
         kept_bytes,
         next_sequence: state.next,

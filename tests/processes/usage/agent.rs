@@ -151,3 +151,32 @@ fn an_unreadable_password_file_is_reported_as_one_error() {
     agent.append("a.log", 500);
     agent.once().exits(2).prints_to_stderr(&format!("error: {}: ", password.display())).does_not_print("error: error:");
 }
+
+#[test]
+fn an_unreadable_directory_is_named_on_the_host_and_in_the_cluster_until_it_is_billed() {
+    let cluster = Cluster::licensed(1);
+    let mut agent = Agent::new(&cluster);
+    agent.append("a.log", 100);
+    agent.once().succeeds();
+    agent.append("a.log", 200);
+
+    // Unlike missing permissions, a link to itself also stops root.
+    let hidden = cluster.path("hidden");
+    fs::rename(&agent.logs, &hidden).expect("renamed");
+    std::os::unix::fs::symlink(&agent.logs, &agent.logs).expect("a link");
+    let path = agent.logs.display().to_string();
+    for output in [agent.once(), agent.status("table")] {
+        output.succeeds().prints(&path).prints("let the agent's user read it");
+    }
+    for command in ["status --all", "statement --period recent", "renewals --period recent"] {
+        cluster.run(command).succeeds().prints("cannot read");
+    }
+    let metrics = || cluster.request(0, "GET", "/metrics", b"").expect("a response").text();
+    assert!(metrics().contains(&format!("slave=\"{}\",reason=\"unreadable\"}} 1", Agent::SLAVE)));
+
+    fs::remove_file(&agent.logs).expect("removed");
+    fs::rename(&hidden, &agent.logs).expect("renamed");
+    agent.once().succeeds().does_not_print("usage is missing");
+    assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
+    assert!(!metrics().contains("quartermaster_slave_missing_data{"));
+}

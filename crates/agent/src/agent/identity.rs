@@ -1,32 +1,60 @@
-//! Chooses the ids of the agent and of its own slave.
+//! Chooses the ids of the agent and of its own slave, and lets the slave's id follow a new host name.
 
+use std::time::Duration;
+
+use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_types::api::{HostMatch, SlaveIdentity};
+use tokio::time::timeout;
 
-use crate::config::AgentConfig;
+use super::{Agent, with_lock};
+use crate::config::{AgentConfig, hostname};
 use crate::error::AgentError;
-use crate::machine::{fresh_id, random};
+use crate::machine::{fresh_id, now_ms, random};
+use crate::meter::Meter;
 use crate::spool::disk::Disk;
 use crate::spool::{self, Spool};
 
 /// The file with the agent's id. It exists only if the slave is named after the host, which several agents can share.
 const ID: &str = "id";
+/// The interval at which an agent whose id is not its host name asks whether that matters.
+pub(super) const HOST_CHECK_INTERVAL: Duration = Duration::from_mins(5);
+/// Maximum time for which the agent waits for that answer. Measuring must not wait for a cluster that is down.
+const MAX_ANSWER_WAIT: Duration = Duration::from_secs(5);
+/// The time since its last report after which `--once` sends an empty one.
+const MAX_IDLE_MS: u64 = 15 * 60_000;
 
-/// Opens the spool, and returns it with the id under which the agent checks in.
-pub(super) fn open_spool(config: &AgentConfig) -> Result<(Spool, String), AgentError> {
+/// Opens the state directory. Returns its meter, and the id under which the agent checks in.
+pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentError> {
     let disk = Disk::new(&config.state_dir);
     let failed = |error| AgentError::new(format!("cannot use {}: {error}", config.state_dir.display()));
 
+    let is_new = spool::is_new(&disk);
+    let last_write_ms = spool::modified_ms(&disk);
     let mut slave = config.slave.as_deref();
-    if slave.is_none() && spool::is_new(&disk) && names_a_machine(&config.host) {
+    if slave.is_none() && is_new && names_a_machine(&config.host) {
         slave = Some(&config.host);
         disk.replace(ID, fresh_id().as_bytes()).map_err(failed)?;
     }
-
     let id = disk.read(ID).map_err(failed)?;
+
     let spool = Spool::open(disk, slave, || random().to_string().to_uppercase())?;
-    let id = id.map_or_else(|| spool.state().slave.clone(), |id| String::from_utf8_lossy(&id).into_owned());
-    Ok((spool, id))
+    let mut meter = Meter::new(spool, config.watches.clone(), config.pool.clone(), config.spool_bytes);
+    if is_new {
+        meter.notices.begin(now_ms());
+    }
+    if meter.spool.was_lost {
+        let slave = meter.state().slave.clone();
+        let now_ms = now_ms();
+        let times_ms = last_write_ms.unwrap_or(now_ms).min(now_ms)..=now_ms;
+        meter.notices.add_gap(&slave, "its usage", times_ms, "the agent's spool was damaged or deleted");
+    }
+    meter.configure_slave(config.slave.as_deref(), &config.host, is_new).map_err(failed)?;
+    meter.retire_former_slaves(now_ms())?;
+
+    let id = id.map_or_else(|| meter.state().slave.clone(), |id| String::from_utf8_lossy(&id).into_owned());
+    Ok((meter, id))
 }
 
 /// Returns false for invalid names, and for placeholders. More machines may share one than a slave can have epochs.
@@ -34,4 +62,55 @@ fn names_a_machine(host: &str) -> bool {
     let short = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let is_placeholder = matches!(short.as_str(), "localhost" | "localhost4" | "localhost6" | "(none)");
     !is_placeholder && !host.contains(['$', '*']) && check_new_name(NEWEST_RULES, "slave", host).is_ok()
+}
+
+impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
+    /// Takes the host name as the slave's id if that is safe, and otherwise leaves a notice for `status`. No report may be
+    /// under way.
+    pub(super) async fn check_host_name(&self) -> Result<(), AgentError> {
+        let host = self.configured_host.clone().unwrap_or_else(hostname);
+        let name = host.clone();
+        let differs = with_lock(&self.meter, move |meter| meter.differs_from_host(&name)).await?;
+
+        let mut host_match = HostMatch::Keep;
+        if differs && names_a_machine(&host) {
+            let Some(identity) = self.ask_for_identity(Some(&host)).await? else { return Ok(()) };
+            host_match = identity.host_match;
+        }
+
+        // A gate's entries are named after the slave, so a pipeline would no longer find its own.
+        let has_gate = self.gate.is_some();
+        self.with_meter(move |meter| {
+            if host_match == HostMatch::Follow && meter.is_named_after_host() && !has_gate {
+                meter.follow_host(&host, now_ms())?;
+            }
+            let slave = meter.state().slave.clone();
+            let is_mismatch = host_match != HostMatch::Keep && slave != host;
+            meter.notices.set_host_name(&slave, is_mismatch.then_some(host.as_str()), now_ms());
+            Ok(())
+        })
+        .await
+    }
+
+    /// Sends an empty report if the slave has been idle, so that a host that runs `--once` from a timer does not look
+    /// silent. A failure is not an error, because no usage is at stake.
+    pub(super) async fn show_sign_of_life(&self) -> Result<(), AgentError> {
+        let identity = self.ask_for_identity(None).await?;
+        if identity.and_then(|identity| identity.idle_ms).is_none_or(|idle_ms| idle_ms < MAX_IDLE_MS) {
+            return Ok(());
+        }
+
+        self.with_meter(|meter| meter.seal(now_ms(), false)).await?;
+        if let Err(error) = self.send_all().await {
+            tracing::debug!(%error, "cannot send an empty report");
+        }
+        Ok(())
+    }
+
+    /// Returns `None` if the cluster does not respond in time, or is too old.
+    async fn ask_for_identity(&self, host: Option<&str>) -> Result<Option<SlaveIdentity>, AgentError> {
+        let slave = with_lock(&self.meter, |meter| meter.state().slave.clone()).await?;
+        let response = timeout(MAX_ANSWER_WAIT, self.connection.lock().await.identity(&slave, host)).await;
+        Ok(response.ok().and_then(Result::ok))
+    }
 }

@@ -4,6 +4,7 @@ mod backlog;
 mod check_in;
 mod counters;
 mod identity;
+mod notices;
 mod probes;
 mod quotas;
 
@@ -47,6 +48,8 @@ pub struct Agent<C> {
     counters: Counters,
     budget: Arc<Mutex<Budget>>,
     gate: Option<GateConfig>,
+    /// The `host` setting; `None` if the agent uses the machine's current name.
+    configured_host: Option<String>,
     /// The fields that all check-ins share.
     identity: AgentCheckIn,
     metrics_listen: Option<SocketAddr>,
@@ -64,13 +67,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// rejected and its file has changed.
     ///
     /// # Errors
-    /// Fails if the directory cannot be used, is in use by another agent, or belongs to another slave.
+    /// Fails if the directory cannot be used, or is in use by another agent.
     pub fn open(config: AgentConfig, connect: C) -> Result<Agent<C>, AgentError> {
         let directory = config.state_dir.display();
         std::fs::create_dir_all(&config.state_dir)
             .map_err(|error| AgentError::new(format!("cannot create {directory}: {error}")))?;
-        let (spool, id) = identity::open_spool(&config)?;
-        let state = spool.state();
+        let (mut meter, id) = identity::open_meter(&config)?;
+        let state = meter.state();
         tracing::info!(
             slave = state.slave,
             epoch = state.epoch,
@@ -80,10 +83,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             "agent started"
         );
         let identity = check_in::identity(&config, &id);
-        let disk = spool.disk().clone();
+        let disk = meter.spool.disk().clone();
         let measures = !config.watches.is_empty() || !config.counters.is_empty();
         let sources = Reader::all(config.sources)?;
-        let mut meter = Meter::new(spool, config.watches, config.pool, config.spool_bytes);
         let team_host = config.counters.iter().find(|counter| counter.has_teams()).map(|counter| &*counter.label.host);
         let budget = Budget::open(disk.clone(), config.gate.clone(), team_host, now_ms())?;
         let counters = Counters::open(config.counters.clone(), &disk)?;
@@ -95,6 +97,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             counters,
             budget: Arc::new(Mutex::new(budget)),
             gate: config.gate,
+            configured_host: (!config.is_default_host).then_some(config.host),
             identity,
             metrics_listen: config.metrics_listen,
             reported: Notify::new(),
@@ -113,6 +116,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     pub async fn run(&self, stop: impl Future<Output = ()>) -> Result<(), AgentError> {
         let listener = probes::listen(self.metrics_listen).await?;
         self.ask_for_zone().await?;
+        Box::pin(self.check_host_name()).await?;
         let work = async {
             self.measure().await?;
             tokio::select! {
@@ -129,6 +133,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             ended = self.scrape_loop() => return ended,
             ended = Box::pin(self.quota_loop()), if self.measures => return ended,
             ended = Box::pin(self.check_in_loop()), if self.checks_in() => return ended,
+            ended = Box::pin(self.notice_loop()), if self.measures => return ended,
             () = Box::pin(self.serve_probes(listener)) => {}
             () = watch::run(&self.sources, &self.disk, &self.connection) => {}
         }
@@ -137,6 +142,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             let counted = self.count_all().await;
             if self.identity.ephemeral {
                 self.last_check_in().await?;
+            }
+            if counted.is_ok() {
+                Box::pin(self.send_notices()).await?;
             }
             counted
         };
@@ -155,13 +163,28 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// updated, or the spool failed.
     pub async fn once(&self) -> Result<(), AgentError> {
         self.ask_for_zone().await?;
+        Box::pin(self.check_host_name()).await?;
         let scraped = match self.scrape_all().await? {
             0 => Ok(()),
             failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
         };
-        let counted = self.count_all().await.and(scraped).and(Box::pin(self.check_quotas_once()).await);
+        let counted = Box::pin(self.count_once()).await.and(scraped).and(Box::pin(self.check_quotas_once()).await);
         self.last_check_in().await?;
         counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
+    }
+
+    /// Counts everything. Then shows that an idle slave is alive, and tells the cluster what is missing.
+    async fn count_once(&self) -> Result<(), AgentError> {
+        let first_sequence = with_lock(&self.meter, |meter| meter.state().next).await?;
+        let counted = self.count_all().await;
+
+        let is_idle =
+            with_lock(&self.meter, move |meter| meter.is_slave && meter.state().next == first_sequence).await?;
+        if counted.is_ok() && is_idle {
+            self.show_sign_of_life().await?;
+        }
+        self.send_notices_once().await?;
+        counted
     }
 
     async fn count_all(&self) -> Result<(), AgentError> {
@@ -229,12 +252,17 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let mut pace = Pace::with_random(|| random().as_bytes()[0]);
         let mut last_error = String::new();
         let mut next_heartbeat = Instant::now();
+        let mut next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
         self.connection.lock().await.client().map_err(AgentError::Client)?;
         loop {
             let refused = self.connection.lock().await.wait();
             if let Some(wait) = refused {
                 sleep(wait.min(CREDENTIAL_CHECK_INTERVAL)).await;
                 continue;
+            }
+            if Instant::now() >= next_host_check {
+                Box::pin(self.check_host_name()).await?;
+                next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
             }
             // Idle teams are left out of early reports, and of those that work off a backlog.
             let heartbeat = Instant::now() >= next_heartbeat;

@@ -54,7 +54,7 @@ const LOG: &str = "info";
 #[serde(default, deny_unknown_fields)]
 #[command(next_help_heading = "Agent settings")]
 pub struct AgentSettings {
-    /// Slave id [default: the host name at the first start, kept in the state directory]
+    /// Slave id; changing it keeps the offsets [default: the id in the state directory, or else the host name]
     #[arg(long, value_name = "ID")]
     pub slave: Option<String>,
     /// Directory for the agent's state, including usage that has not been reported yet; each agent needs its own.
@@ -202,6 +202,8 @@ pub struct AgentConfig {
     pub state_dir: PathBuf,
     /// The host name.
     pub host: String,
+    /// True if `host` is this machine's name, which can change while the agent runs.
+    pub is_default_host: bool,
     /// The address for probes and metrics.
     pub metrics_listen: Option<SocketAddr>,
     /// True if the agent leaves the cluster's list of agents when it stops.
@@ -309,6 +311,7 @@ impl AgentSettings {
                 self.watch.len()
             ));
         }
+        let is_default_host = self.host.is_none();
         let host = self.host.unwrap_or_else(hostname);
         let label = Label { host, index: self.index.unwrap_or_default(), ..Label::default() };
         let existing = self.existing;
@@ -319,6 +322,7 @@ impl AgentSettings {
             slave: self.slave,
             state_dir,
             host: label.host.clone(),
+            is_default_host,
             metrics_listen: self.metrics_listen,
             ephemeral: self.ephemeral,
             pool: self.pool,
@@ -424,7 +428,7 @@ fn is_name(name: &str) -> bool {
 }
 
 /// This machine's host name; empty if it is unknown.
-fn hostname() -> String {
+pub(crate) fn hostname() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 

@@ -3,6 +3,8 @@
 
 pub(crate) mod backlog;
 pub(crate) mod counters;
+mod identity;
+mod notices;
 pub(crate) mod resending;
 pub(crate) mod sending;
 pub(crate) mod teams;
@@ -14,6 +16,8 @@ use crate::config::Watch;
 use crate::dating::{Divider, SLOT_MS, Usage};
 use crate::error::AgentError;
 use crate::meter::backlog::Backlog;
+use crate::meter::identity::Identity;
+use crate::meter::notices::Notices;
 use crate::meter::resending::Resending;
 use crate::meter::sending::MAX_REQUEST_BYTES;
 use crate::scan::missing::MissingData;
@@ -30,8 +34,15 @@ use crate::spool::state::{AgentState, Label, OpenReport, Step};
 /// Maximum size of the rows in one write to the spool, in bytes.
 const MAX_ROUND_BYTES: u64 = 32 << 20;
 
-/// The time of a report, and its bytes by label.
-type DatedRows = (u64, BTreeMap<Label, u64>);
+/// The usage of one slave that shares an origin and a quarter of an hour, and can therefore be in one report.
+struct DatedRows {
+    at_ms: u64,
+    origin: Origin,
+    rows: BTreeMap<Label, u64>,
+}
+
+/// A slave's usage, by origin and by the number of the quarter of an hour.
+type RowGroups = BTreeMap<(Origin, u64), DatedRows>;
 
 /// The result of measuring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +67,8 @@ pub(crate) struct Meter {
     pub(crate) has_answer: bool,
     pub(crate) resending: Option<Resending>,
     pub(crate) backlog: Backlog,
+    identity: Identity,
+    pub(crate) notices: Notices,
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
@@ -68,7 +81,7 @@ pub(crate) struct Meter {
     /// True if the cluster is known to accept check-ins.
     pub(crate) is_tracked: bool,
     /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
-    is_slave: bool,
+    pub(crate) is_slave: bool,
     full: bool,
 }
 
@@ -82,6 +95,8 @@ impl Meter {
             has_answer: false,
             resending: None,
             backlog: Backlog::open(spool.disk().clone()),
+            identity: Identity::open(spool.disk()),
+            notices: Notices::open(spool.disk().clone()),
             is_slave: !files.is_empty(),
             tailer: Tailer::new(files, logs.clone(), &spool),
             spool,
@@ -132,6 +147,7 @@ impl Meter {
         steps.extend(self.report_usage(&round.usage, now_ms));
         let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
+        self.note_first_scans(&round.usage, now_ms);
         let committed = self.spool.commit(steps);
         self.make_room();
         match committed {
@@ -165,31 +181,49 @@ impl Meter {
     }
 
     /// Returns the steps that date usage, and add it to the reports of its slaves.
+    ///
+    /// A report has one time and one origin. Each usage is therefore divided among the days on which it can have been
+    /// written, and the shares are grouped by slave, origin and quarter of an hour. Each group becomes a sealed report,
+    /// except that a slave's newest watched usage stays open, so that the next scans can add to it.
+    ///
+    /// For example, a log has grown by 3,000 bytes between Monday at 18:00 and now, Wednesday at 00:00:05. Monday had 6 of
+    /// those 30 hours, so it gets a sealed report of 599 bytes, and Tuesday one of 2,400. The last byte opens Wednesday's.
     fn report_usage(&self, all: &[Usage], now_ms: u64) -> Vec<Step> {
-        let divider = Divider::new(self.backlog.zone(), all, |label| weight(label, u64::MAX), now_ms);
-        let mut slaves: BTreeMap<Option<&String>, BTreeMap<(Origin, u64), DatedRows>> = BTreeMap::new();
-        for usage in all {
-            let reports = slaves.entry(usage.owner.as_ref()).or_default();
-            for (at_ms, bytes) in divider.shares(usage) {
-                let (_, rows) = reports.entry((usage.origin, at_ms / SLOT_MS)).or_insert((at_ms, BTreeMap::new()));
-                let sum = rows.entry(usage.label.clone()).or_default();
-                *sum = sum.saturating_add(bytes);
-            }
-        }
-
         let mut steps = Vec::new();
-        for (owner, reports) in slaves {
-            steps.extend(owner.into_iter().flat_map(|slave| self.enroll(slave, now_ms)));
+        for (owner, groups) in self.date_usage(all, now_ms) {
+            if let Some(team) = owner {
+                steps.extend(self.enroll(team, now_ms));
+            }
+
+            // Only the first group can continue the report that is open now.
             let mut open = self.state().of(owner).and_then(|slave| slave.open.as_ref());
-            let mut reports = reports.into_iter().peekable();
-            while let Some(((origin, _), (at_ms, rows))) = reports.next() {
+            let count = groups.len();
+            for (index, DatedRows { at_ms, origin, rows }) in groups.into_values().enumerate() {
                 steps.extend(self.report_rows(open.take(), origin, rows, at_ms).into_iter().map(|step| step.of(owner)));
-                if reports.peek().is_some() || origin != Origin::Watched {
+
+                let stays_open = index + 1 == count && origin == Origin::Watched;
+                if !stays_open {
                     steps.push(Step::Sealed { at_ms }.of(owner));
                 }
             }
         }
         steps
+    }
+
+    /// Divides usage among its days, and groups the shares by slave. A slave's groups are ordered by origin and time.
+    fn date_usage<'a>(&self, all: &'a [Usage], now_ms: u64) -> BTreeMap<Option<&'a String>, RowGroups> {
+        let divider = Divider::new(self.backlog.zone(), all, |label| weight(label, u64::MAX), now_ms);
+        let mut slaves: BTreeMap<_, RowGroups> = BTreeMap::new();
+        for usage in all {
+            let groups = slaves.entry(usage.owner.as_ref()).or_default();
+            for (at_ms, bytes) in divider.shares(usage) {
+                let empty = DatedRows { at_ms, origin: usage.origin, rows: BTreeMap::new() };
+                let group = groups.entry((usage.origin, at_ms / SLOT_MS)).or_insert(empty);
+                let sum = group.rows.entry(usage.label.clone()).or_default();
+                *sum = sum.saturating_add(bytes);
+            }
+        }
+        slaves
     }
 
     /// Returns the steps that add rows to a slave's open report. They start the next report if that one becomes too large,

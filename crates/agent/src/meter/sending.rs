@@ -190,6 +190,7 @@ impl Meter {
                 && sent_before.is_some_and(|sent| sequence > *sent);
             match verdict(result, report, is_first) {
                 Verdict::Counted => {
+                    self.note_existing_content(owner, report, now_ms);
                     kept.extend(self.to_keep(owner, report, now_ms));
                     steps.push(Step::Counted { epoch, sequence }.of(owner));
                 }
@@ -205,7 +206,13 @@ impl Meter {
                 Verdict::SetAside if self.set_aside(report, result)? => {
                     if batch.lists_refusals() {
                         kept.extend(self.to_keep(owner, report, now_ms));
+                    } else {
+                        self.note_refusal(owner, report, result.reason.as_deref().unwrap_or_default(), now_ms);
                     }
+                    steps.push(Step::SetAside { epoch, sequence }.of(owner));
+                }
+                // The account may no longer report for a former id, and an empty report is not worth waiting for.
+                Verdict::Wait if report.rows.is_empty() && self.identity.is_former(&report.slave) => {
                     steps.push(Step::SetAside { epoch, sequence }.of(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {
@@ -218,23 +225,34 @@ impl Meter {
             tracing::error!(reports, reason, "the cluster rejected reports; will retry");
         }
         if !*repeated {
-            // Every report has a result, so the remaining ones were definitely not counted.
-            for (owner, before) in &batch.sent_before {
-                let owner = owner.as_ref();
-                steps.push(Step::Sent(*before).of(owner));
-                if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
-                    log_copy(slave, taken);
-                    steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.of(owner));
-                    outcome = ResponseOutcome::Retry;
-                }
+            steps.extend(self.reset_uncounted(batch, &taken));
+            if !taken.is_empty() {
+                outcome = ResponseOutcome::Retry;
             }
         }
+        self.notices.save();
         self.keep(cluster.as_ref(), kept, now_ms);
         if let Err(error) = self.spool.commit(steps) {
             return self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry);
         }
         self.backlog.settle(self.spool.state(), total(left_out.into_iter()));
+        self.retire_former_slaves(now_ms)?;
         Ok(outcome)
+    }
+
+    /// Returns the steps that mark a request's remaining reports as unsent, because their results show that they were not
+    /// counted. A slave whose sequences another copy of this state has `taken` begins a new epoch.
+    fn reset_uncounted(&self, batch: &Batch, taken: &BTreeMap<Option<&String>, BTreeSet<u64>>) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (owner, before) in &batch.sent_before {
+            let owner = owner.as_ref();
+            steps.push(Step::Sent(*before).of(owner));
+            if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
+                log_copy(slave, taken);
+                steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.of(owner));
+            }
+        }
+        steps
     }
 
     /// Writes a report that will never be counted to a file for inspection. Returns false if that file is full.
@@ -291,8 +309,7 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
         epoch = slave.epoch,
         sequences = ?taken,
         "another copy of this agent's state has used these sequence numbers; resending the reports in a new epoch. If \
-             both copies are running, give one of them its own slave id and an empty state_dir, and start it with \
-             --existing skip"
+             both copies are running, set `slave` to another id for one of them"
     );
 }
 

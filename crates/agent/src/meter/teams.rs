@@ -84,7 +84,10 @@ impl Meter {
     /// most recently active ones come first.
     pub(crate) fn pending_by_slave(&self) -> Vec<(String, u64)> {
         let state = self.state();
-        let slaves = state.slaves().filter(|(owner, slave)| owner.is_some() || self.is_slave || slave.next > 1);
+        let slaves = state.slaves().filter(|(owner, slave)| match owner {
+            Some(name) => !self.identity.is_former(name),
+            None => self.is_slave || slave.next > 1,
+        });
         let mut pending: Vec<_> = slaves.map(|(_, slave)| (slave.slave.clone(), slave.own_pending_bytes())).collect();
         pending.sort_by_cached_key(|(slave, _)| Reverse(self.active_ms.get(slave).copied().unwrap_or(u64::MAX)));
 

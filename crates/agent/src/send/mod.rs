@@ -12,7 +12,7 @@ use std::time::Duration;
 use quartermaster_client::{
     ApiError, Client, ClientError, Delivery, Fallback, LeftClusters, NextReading, Reports, Request,
 };
-use quartermaster_types::api::{AgentCheckIn, Headroom};
+use quartermaster_types::api::{AgentCheckIn, Headroom, NoticeReceipt, NoticeReport, SlaveIdentity};
 use tokio::sync::Mutex;
 
 use crate::machine::now_ms;
@@ -131,6 +131,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     /// Tells the cluster about the agent's problems and gates.
     pub(crate) async fn check_in(&mut self, check_in: &AgentCheckIn) -> Result<(), ClientError> {
         self.ask(async |client| client.check_in_agent(check_in).await).await
+    }
+
+    /// Tells the cluster what is wrong with the slaves' usage.
+    pub(crate) async fn report_notices(&mut self, report: &NoticeReport) -> Result<NoticeReceipt, ClientError> {
+        self.ask(async |client| client.report_notices(report).await).await
+    }
+
+    /// Asks when a slave last reported, and whether it should take the name of its host.
+    pub(crate) async fn identity(&mut self, slave: &str, host: Option<&str>) -> Result<SlaveIdentity, ClientError> {
+        self.ask(async |client| client.slave_identity(slave, host).await).await
     }
 
     /// Sends a request that is safe to repeat, first to the configured nodes and then to the other members.

@@ -68,6 +68,8 @@ pub(crate) struct Spool {
     unsure: bool,
     /// The time of the last write before this process opened the spool; `None` if the spool is new, or that is unknown.
     pub(crate) inherited_ms: Option<u64>,
+    /// True if this process found the spool damaged or missing, and has replaced it.
+    pub(crate) was_lost: bool,
     _lock: Lock,
 }
 
@@ -78,8 +80,7 @@ enum Read {
 }
 
 impl Spool {
-    /// Opens the directory's spool, or creates one. If `slave` is given, the spool must belong to it. `fresh` generates
-    /// the id of a slave that has none.
+    /// Opens the directory's spool, or creates one for `slave`. `fresh` generates the id of a slave that has none.
     pub(crate) fn open(disk: Disk, slave: Option<&str>, fresh: impl Fn() -> String) -> Result<Spool, AgentError> {
         let lock = lock(&disk)?;
         let failed = |error: io::Error| AgentError::new(format!("cannot use {}: {error}", disk.path("").display()));
@@ -88,19 +89,27 @@ impl Spool {
             None => known.is_some().then(|| "the file is missing".to_owned()),
             Some(bytes) => match read(&bytes)? {
                 Read::Good { state, base, end } => {
-                    check_owner(&disk, &state, slave)?;
                     if bytes.len() as u64 > end {
                         let cut = bytes.len() as u64 - end;
                         tracing::warn!(bytes = cut, "ignoring an incomplete last write in the spool");
                     }
-                    if known.is_none() {
+                    if known.as_deref() != Some(state.slave.trim()) {
                         write_slave(&disk, &state.slave).map_err(failed)?;
                     }
                     let file = disk.open(NAME).map_err(failed)?;
                     let newest_ms = state.sealed.back().map(|report| report.at_ms);
                     let inherited_ms = disk.modified_ms(NAME).max(newest_ms);
-                    let mut spool =
-                        Spool { disk, state: *state, file, end, base, unsure: false, inherited_ms, _lock: lock };
+                    let mut spool = Spool {
+                        disk,
+                        state: *state,
+                        file,
+                        end,
+                        base,
+                        unsure: false,
+                        inherited_ms,
+                        was_lost: false,
+                        _lock: lock,
+                    };
                     if spool.state.sent.is_none() {
                         let sent = Step::Sent(spool.state.next - 1);
                         spool.commit(vec![sent]).map_err(AgentError::new)?;
@@ -126,7 +135,17 @@ impl Spool {
         let file = disk.replace(NAME, &bytes).map_err(failed)?;
         write_slave(&disk, &state.slave).map_err(failed)?;
         let end = bytes.len() as u64;
-        Ok(Spool { disk, state, file, end, base: end, unsure: false, inherited_ms: None, _lock: lock })
+        Ok(Spool {
+            disk,
+            state,
+            file,
+            end,
+            base: end,
+            unsure: false,
+            inherited_ms: None,
+            was_lost: lost.is_some(),
+            _lock: lock,
+        })
     }
 
     pub(crate) const fn state(&self) -> &AgentState {
@@ -180,8 +199,25 @@ impl Spool {
         if self.state.pending_weight() > MAX_FRAME_WEIGHT {
             return Ok(());
         }
-        let bytes = encode_state(&self.state);
-        match self.disk.replace(NAME, &bytes) {
+        self.replace_file(&encode_state(&self.state))
+    }
+
+    /// Continues under another slave id; see [`AgentState::change_slave`]. The file is rewritten, because older versions
+    /// could not read a new kind of step.
+    pub(crate) fn change_slave(&mut self, slave: &str) -> io::Result<()> {
+        if self.state.pending_weight() > MAX_FRAME_WEIGHT {
+            return Err(io::Error::other("too many reports are pending; keep the old id until they have been sent"));
+        }
+
+        let mut state = self.state.clone();
+        state.change_slave(slave.to_owned(), fresh_id());
+        self.replace_file(&encode_state(&state))?;
+        self.state = state;
+        write_slave(&self.disk, slave)
+    }
+
+    fn replace_file(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self.disk.replace(NAME, bytes) {
             Ok(file) => {
                 self.file = file;
                 (self.end, self.base) = (bytes.len() as u64, bytes.len() as u64);
@@ -199,6 +235,11 @@ impl Spool {
 /// Returns true if no agent has used the directory yet.
 pub(crate) fn is_new(disk: &Disk) -> bool {
     !disk.path(NAME).exists() && !disk.path(SLAVE).exists()
+}
+
+/// Returns the time of the last write to the spool.
+pub(crate) fn modified_ms(disk: &Disk) -> Option<u64> {
+    disk.modified_ms(NAME)
 }
 
 /// Reads the state of a directory without locking it, so that an agent may be using it; `None` if there is no spool.
@@ -231,18 +272,6 @@ fn lock(disk: &Disk) -> Result<Lock, AgentError> {
     let file = disk.open(LOCK).map_err(|error| failed(&error))?;
     flock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|error| failed(&error))?;
     Ok(Lock(file))
-}
-
-/// Refuses a spool of another slave: reports that were sent as one slave would count again as another.
-fn check_owner(disk: &Disk, state: &AgentState, slave: Option<&str>) -> Result<(), AgentError> {
-    match slave.filter(|slave| *slave != state.slave) {
-        None => Ok(()),
-        Some(slave) => Err(AgentError::new(format!(
-            "{} holds the spool of slave {}: use a separate state directory for slave {slave}",
-            disk.path("").display(),
-            state.slave
-        ))),
-    }
 }
 
 fn write_slave(disk: &Disk, slave: &str) -> io::Result<()> {

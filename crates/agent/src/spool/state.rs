@@ -366,6 +366,23 @@ impl AgentState {
         }
     }
 
+    /// Begins a new epoch under another slave id, and keeps all offsets. What has been measured stays with the old id, which
+    /// becomes one of the other slaves: a report that was sent as one slave would count again as another.
+    pub(crate) fn change_slave(&mut self, slave: String, epoch: String) {
+        if let Some(at_ms) = self.open.as_ref().map(|open| open.at_ms) {
+            self.seal(at_ms);
+        }
+
+        let old_slave = std::mem::replace(&mut self.slave, slave);
+        let old_epoch = std::mem::replace(&mut self.epoch, epoch);
+        let former = AgentState {
+            next: std::mem::replace(&mut self.next, 1),
+            sent: self.sent.replace(0),
+            ..AgentState::new(old_slave.clone(), old_epoch, false)
+        };
+        self.others.entry(old_slave).or_insert(former).sealed.append(&mut self.sealed);
+    }
+
     fn renumber(&mut self, epoch: String, after: u64) {
         let before = std::mem::replace(&mut self.epoch, epoch);
         (self.next, self.sent) = (1, Some(0));

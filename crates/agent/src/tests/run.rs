@@ -51,8 +51,8 @@ impl Node {
 }
 
 fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
-    if request.line().starts_with("POST /api/v1/headroom") {
-        // This is how the releases without that route respond.
+    if !request.line().starts_with("POST /api/v1/usage") {
+        // This is how a release responds that lacks the routes for headroom, notices and identities.
         return Reaction::respond(404, r#"{"error":{"code":"unknown_path","done":"no"}}"#);
     }
 

@@ -61,12 +61,10 @@ fn damage_anywhere_else_begins_a_new_epoch_and_counts_nothing_twice() {
 }
 
 #[test]
-fn a_spool_of_another_slave_or_another_version_is_left_alone() {
+fn a_spool_that_is_in_use_is_left_alone() {
     let mut fixture = filled();
     fixture.kill();
     let disk = crate::spool::disk::Disk::new(&fixture.state_dir());
-    let other = crate::spool::Spool::open(disk.clone(), Some("somebody else"), || "x".to_owned());
-    assert!(other.expect_err("another slave").to_string().contains("a separate state directory"));
     let before = peek(&disk).expect("readable");
     assert_eq!(status(&fixture.state_dir()).expect("a status").pending_bytes, 60);
 

@@ -126,6 +126,14 @@ const COUNTERS: [Field; 5] = [
     ("PROBLEM", "/problem", Kind::Plain),
 ];
 
+const MISSING_DATA: [Field; 5] = [
+    ("Missing data", "/path", Kind::Plain),
+    ("From", "/from", Kind::ExactTime),
+    ("To", "/to", Kind::ExactTime),
+    ("Problem", "/problem", Kind::Plain),
+    ("Remedy", "/remedy", Kind::Plain),
+];
+
 const AGENTS: [Field; 7] = [
     ("HOST", pointer!(Agent.host), Kind::Plain),
     ("LAST SEEN", pointer!(Agent.last_seen), Kind::Time),
@@ -143,6 +151,11 @@ fn describe(status: &Value) -> String {
         if let Some(items) = status[list].as_array().filter(|items| !items.is_empty()) {
             text = format!("{text}\n{}", print::table(items, columns));
         }
+    }
+
+    // A table would drop its last columns in a narrow terminal, and with them the remedy.
+    for path in status["missing_data"].as_array().into_iter().flatten() {
+        text = format!("{text}\n{}", print::lines(path, &MISSING_DATA));
     }
     text
 }

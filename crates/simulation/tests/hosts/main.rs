@@ -5,6 +5,7 @@
 //! has looked, and the [`invariants`] compare the cluster with them.
 
 mod books;
+mod fleet;
 mod host;
 mod invariants;
 mod logs;

@@ -1,0 +1,145 @@
+//! Changes the id of the agent's own slave, after its host was cloned or renamed or its `slave` setting has changed.
+//!
+//! The former id stays in the spool until its reports are counted. Its last report is an empty one in a transient epoch,
+//! which tells the cluster not to expect any more. If another machine still uses that id, its next report undoes this.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
+use serde::{Deserialize, Serialize};
+
+use crate::error::AgentError;
+use crate::machine::fresh_id;
+use crate::meter::Meter;
+use crate::spool::disk::Disk;
+use crate::spool::state::Step;
+
+/// The file in the state directory. Older versions ignore it.
+const NAME: &str = "identity";
+
+/// Where the slave's id came from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum IdSource {
+    /// The id was generated, or an older version chose it.
+    #[default]
+    Unknown,
+    HostName {
+        slave: String,
+    },
+    /// `host` is the name that the host had when this setting was first used.
+    Setting {
+        slave: String,
+        host: String,
+    },
+}
+
+/// The history of the slave's id.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Identity {
+    source: IdSource,
+    /// The former ids that are still in the spool.
+    former: BTreeSet<String>,
+}
+
+impl Identity {
+    pub(super) fn open(disk: &Disk) -> Identity {
+        disk.read_json(NAME).unwrap_or_default()
+    }
+
+    pub(super) fn is_former(&self, slave: &str) -> bool {
+        self.former.contains(slave)
+    }
+}
+
+impl Meter {
+    /// Applies the `slave` setting. `is_new` is true if no agent has used the state directory before.
+    pub(crate) fn configure_slave(&mut self, setting: Option<&str>, host: &str, is_new: bool) -> io::Result<()> {
+        let Some(slave) = setting else {
+            if is_new && self.state().slave == host {
+                return self.set_slave(host, IdSource::HostName { slave: host.to_owned() });
+            }
+            return Ok(());
+        };
+
+        let source = match &self.identity.source {
+            IdSource::Setting { slave: known, .. } if known == slave => self.identity.source.clone(),
+            _ => IdSource::Setting { slave: slave.to_owned(), host: host.to_owned() },
+        };
+        self.set_slave(slave, source)
+    }
+
+    /// Returns true if the id differs from the host name, and no operator has chosen it for a host of that name.
+    pub(crate) fn differs_from_host(&self, host: &str) -> bool {
+        let is_chosen = matches!(&self.identity.source, IdSource::Setting { host: known, .. } if known == host);
+        self.is_slave && self.state().slave != host && !is_chosen
+    }
+
+    /// Returns true if this version took the id from the host name.
+    pub(crate) fn is_named_after_host(&self) -> bool {
+        matches!(&self.identity.source, IdSource::HostName { slave } if *slave == self.state().slave)
+    }
+
+    /// Takes a new host name as the id. No request may be under way, because its response would go to the wrong slave.
+    pub(crate) fn follow_host(&mut self, host: &str, now_ms: u64) -> Result<(), AgentError> {
+        let source = IdSource::HostName { slave: host.to_owned() };
+        self.set_slave(host, source).or_else(|error| self.give_up_or_wait(&error))?;
+        self.retire_former_slaves(now_ms)
+    }
+
+    fn set_slave(&mut self, slave: &str, source: IdSource) -> io::Result<()> {
+        let old = self.state().slave.clone();
+        if old != slave {
+            // An indexer in a usage log can have the same id, and must stay. The entry is saved first, because a crash
+            // in between then leaves one that is harmless.
+            if !self.state().others.contains_key(&old) {
+                self.update_identity(|identity| _ = identity.former.insert(old.clone()))?;
+            }
+            self.spool.change_slave(slave)?;
+            tracing::warn!(from = old, to = slave, "the slave id has changed; usage measured so far keeps the old id");
+        }
+        self.update_identity(|identity| identity.source = source)
+    }
+
+    /// Sends the last report of each former id that has no others pending, and forgets the id once that is counted.
+    pub(crate) fn retire_former_slaves(&mut self, now_ms: u64) -> Result<(), AgentError> {
+        if self.identity.former.is_empty() {
+            return Ok(());
+        }
+
+        let state = self.state();
+        let mut steps = Vec::new();
+        for (name, former) in self.identity.former.iter().filter_map(|name| state.others.get_key_value(name)) {
+            if !former.sealed.is_empty() {
+                continue;
+            }
+            let has_never_reported = former.next == 1;
+            if has_never_reported || former.epoch.starts_with(EPOCH_PREFIX) || *name == state.slave {
+                steps.push(Step::ForgottenSlave(name.clone()));
+            } else {
+                let epoch = format!("{EPOCH_PREFIX}{}", fresh_id());
+                steps.push(Step::Renumbered { epoch, after: former.next }.of(Some(name)));
+                steps.push(Step::Sealed { at_ms: now_ms }.of(Some(name)));
+            }
+        }
+
+        let written = self.spool.commit(steps).and_then(|()| {
+            let mut remaining = self.identity.former.clone();
+            remaining.retain(|name| self.state().others.contains_key(name));
+            self.update_identity(|identity| identity.former = remaining)
+        });
+        written.or_else(|error| self.give_up_or_wait(&error))
+    }
+
+    fn update_identity(&mut self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {
+        let mut identity = self.identity.clone();
+        change(&mut identity);
+        if identity != self.identity {
+            self.spool.disk().replace(NAME, &serde_json::to_vec(&identity)?)?;
+            self.identity = identity;
+        }
+        Ok(())
+    }
+}

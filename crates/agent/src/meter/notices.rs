@@ -1,0 +1,338 @@
+//! Keeps what the agent has to tell the cluster besides usage: missing data, existing content that an earlier agent may
+//! have counted, and a host name that differs from the slave's id.
+//!
+//! A notice is saved before it is sent, so that it can be withdrawn after a restart. Sending one twice is harmless, and
+//! all of them are sent again to a cluster that was restored.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use quartermaster_client::Report;
+use quartermaster_core::domain::accounting::MAX_DAYS;
+use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
+use quartermaster_core::projection::sources::one_line;
+use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp};
+use quartermaster_types::quantity::counted;
+use serde::{Deserialize, Serialize};
+
+use crate::dating::{DAY_MS, SLOT_MS, Usage, day_start_ms};
+use crate::meter::Meter;
+use crate::scan::missing::{MissingData, MissingKind};
+use crate::spool::disk::Disk;
+use crate::spool::origin::Origin;
+use crate::spool::state::{SealedReport, total};
+
+/// The file in the state directory. Older versions ignore it.
+const NAME: &str = "notices";
+/// The age from which a notice that has been sent is no longer kept for a restored cluster.
+const MAX_SENT_AGE_MS: u64 = 35 * DAY_MS;
+/// Maximum number of unreadable paths that each have their own notice.
+const MAX_SEPARATE_PATHS: usize = 20;
+/// The interval at which a host name is repeated, so that it does not expire.
+const HOST_NAME_INTERVAL_MS: u64 = DAY_MS / 2;
+/// The interval at which notices that can be withdrawn are sent again. A clone inherits them, and withdraws those that
+/// do not apply to itself although they may still apply to the original.
+const REPEAT_INTERVAL_MS: u64 = 3_600_000;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    notice: SlaveNotice,
+    is_sent: bool,
+    /// For existing content, the last report that it includes.
+    sequence: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Stored {
+    /// The cluster that has the entries that are marked as sent.
+    cluster: String,
+    /// The time at which the state directory was created, unless an older version did that.
+    created_ms: Option<u64>,
+    /// The earliest time at which the existing content of watched files can have been written.
+    existing_since_ms: Option<u64>,
+    entries: Vec<Entry>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Notices {
+    disk: Disk,
+    stored: Stored,
+    saved: Stored,
+    /// The time at which this process last repeated its notices.
+    repeated_ms: Option<u64>,
+}
+
+impl Notices {
+    pub(super) fn open(disk: Disk) -> Notices {
+        let stored: Stored = disk.read_json(NAME).unwrap_or_default();
+        Notices { disk, saved: stored.clone(), stored, repeated_ms: None }
+    }
+
+    /// Records that the state directory is new, and so cannot know what has been counted.
+    pub(crate) fn begin(&mut self, now_ms: u64) {
+        self.stored.created_ms = Some(now_ms);
+        self.save();
+    }
+
+    /// Adds a counted report to its day's notice, if it has content from before the state directory was created.
+    fn note_counted(&mut self, slave: &str, report: &SealedReport, period: ContentPeriod) {
+        let is_same_day = |entry: &&Entry| {
+            let SlaveNotice { slave: known, kind, subject, to, .. } = &entry.notice;
+            (known.as_str(), *kind, subject) == (slave, NoticeKind::ExistingContent, &report.epoch)
+                && (period.day_start_ms..=period.to_ms).contains(&to.millis())
+        };
+        let known_from_ms = self.stored.entries.iter().rfind(is_same_day).map(|entry| entry.notice.from.millis());
+        let from_ms = known_from_ms.map_or(period.from_ms, |known_ms| known_ms.min(period.from_ms));
+
+        // After a crash, the same report is acknowledged again.
+        let entry = self.entry(notice(slave, NoticeKind::ExistingContent, &report.epoch, from_ms, period.to_ms));
+        if report.sequence > entry.sequence {
+            entry.notice.bytes = entry.notice.bytes.saturating_add(report.bytes());
+            entry.sequence = report.sequence;
+            entry.is_sent = false;
+        }
+    }
+
+    /// Adds a gap for usage that was lost outside of a scan.
+    pub(crate) fn add_gap(&mut self, slave: &str, subject: &str, times_ms: RangeInclusive<u64>, cause: &str) {
+        let gap = notice(slave, NoticeKind::Gap, subject, *times_ms.start(), *times_ms.end());
+        self.put(SlaveNotice { detail: shortened(cause), ..gap });
+        self.save();
+    }
+
+    /// Sets the host name that the cluster should compare with the slave's pool, or withdraws it.
+    pub(crate) fn set_host_name(&mut self, slave: &str, host: Option<&str>, now_ms: u64) {
+        let to_ms = now_ms - now_ms % HOST_NAME_INTERVAL_MS;
+        let current = host.map(|host| notice(slave, NoticeKind::HostName, host, 0, to_ms));
+        self.replace(NoticeKind::HostName, current.into_iter().collect());
+        self.save();
+    }
+
+    /// Marks notices as sent, unless they have changed in the meantime.
+    pub(crate) fn mark_sent(&mut self, sent: &[SlaveNotice]) {
+        for entry in self.stored.entries.iter_mut().filter(|entry| sent.contains(&entry.notice)) {
+            entry.is_sent = true;
+        }
+        self.save();
+    }
+
+    fn set_missing_data(&mut self, slave: &str, all: &[MissingData]) {
+        let mut unreadable = Vec::new();
+        for mut current in summarize(slave, all) {
+            if current.kind == NoticeKind::Unreadable {
+                unreadable.push(current);
+                continue;
+            }
+
+            // A gap stays with the id that the slave had at the time.
+            let mut known = self.stored.entries.iter().map(|entry| &entry.notice);
+            let is_same = |known: &&SlaveNotice| {
+                known.kind == NoticeKind::Gap && known.from == current.from && known.subject == current.subject
+            };
+            if let Some(known) = known.find(is_same) {
+                current.slave.clone_from(&known.slave);
+            }
+            self.put(current);
+        }
+        self.replace(NoticeKind::Unreadable, unreadable);
+    }
+
+    /// Sets the current notices of a kind, and withdraws the others.
+    fn replace(&mut self, kind: NoticeKind, current: Vec<SlaveNotice>) {
+        for entry in self.stored.entries.iter_mut().filter(|entry| entry.notice.kind == kind) {
+            if !entry.notice.withdrawn && !current.iter().any(|notice| has_same_key(notice, &entry.notice)) {
+                entry.notice.withdrawn = true;
+                entry.is_sent = false;
+            }
+        }
+        for notice in current {
+            self.put(notice);
+        }
+    }
+
+    fn put(&mut self, notice: SlaveNotice) {
+        let entry = self.entry(notice.clone());
+        if entry.notice != notice {
+            entry.notice = notice;
+            entry.is_sent = false;
+        }
+    }
+
+    /// Returns the entry with this notice's key. If there is none, adds the notice.
+    fn entry(&mut self, notice: SlaveNotice) -> &mut Entry {
+        let entries = &mut self.stored.entries;
+        let index = entries.iter().rposition(|entry| has_same_key(&entry.notice, &notice)).unwrap_or_else(|| {
+            entries.push(Entry { notice, is_sent: false, sequence: 0 });
+            entries.len() - 1
+        });
+        &mut entries[index]
+    }
+
+    /// Marks the notices that can be withdrawn as unsent, at startup and after each [`REPEAT_INTERVAL_MS`].
+    fn repeat_if_due(&mut self, now_ms: u64) {
+        if self.repeated_ms.is_some_and(|at_ms| now_ms.abs_diff(at_ms) < REPEAT_INTERVAL_MS) {
+            return;
+        }
+
+        self.repeated_ms = Some(now_ms);
+        for Entry { notice, is_sent, .. } in &mut self.stored.entries {
+            if !notice.withdrawn && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName) {
+                *is_sent = false;
+            }
+        }
+    }
+
+    /// Drops old entries, except for those that the next call would add and send again.
+    fn forget_old(&mut self, missing_data: &[MissingData], now_ms: u64) {
+        self.stored.entries.retain(|Entry { notice, is_sent, .. }| {
+            let max_age_ms = if *is_sent { MAX_SENT_AGE_MS } else { u64::from(MAX_DAYS) * DAY_MS };
+            now_ms.saturating_sub(notice.to.millis()) <= max_age_ms
+                || missing_data.iter().any(|data| data.from_ms == notice.from.millis())
+        });
+    }
+
+    /// Writes the file if it has changed.
+    pub(super) fn save(&mut self) {
+        if self.stored == self.saved {
+            return;
+        }
+        match self.disk.replace(NAME, &serde_json::to_vec(&self.stored).unwrap_or_default()) {
+            Ok(_) => self.saved.clone_from(&self.stored),
+            Err(error) => tracing::warn!(%error, "cannot write {}", self.disk.path(NAME).display()),
+        }
+    }
+}
+
+/// When a report's existing content was written, and the day on which it is billed.
+#[derive(Debug, Clone, Copy)]
+struct ContentPeriod {
+    from_ms: u64,
+    day_start_ms: u64,
+    to_ms: u64,
+}
+
+impl Meter {
+    /// Returns the notices that the cluster does not have yet.
+    pub(crate) fn unsent_notices(&mut self, now_ms: u64) -> Vec<SlaveNotice> {
+        let missing_data = self.missing_data();
+        let notices = &mut self.notices;
+        if notices.stored.entries.is_empty() && missing_data.is_empty() {
+            return Vec::new();
+        }
+
+        if notices.stored.cluster != self.cluster.id() {
+            self.cluster.id().clone_into(&mut notices.stored.cluster);
+            notices.stored.entries.iter_mut().for_each(|entry| entry.is_sent = false);
+        }
+
+        notices.set_missing_data(&self.spool.state().slave, &missing_data);
+        notices.repeat_if_due(now_ms);
+        notices.forget_old(&missing_data, now_ms);
+        notices.save();
+        notices.stored.entries.iter().filter(|entry| !entry.is_sent).map(|entry| entry.notice.clone()).collect()
+    }
+
+    /// Notes the age of the existing content that a scan has found in a state directory of this version.
+    pub(super) fn note_first_scans(&mut self, usage: &[Usage], now_ms: u64) {
+        let notices = &mut self.notices;
+        if notices.stored.created_ms.is_none() || usage.is_empty() {
+            return;
+        }
+
+        let existing = usage.iter().filter(|part| part.origin != Origin::Watched).map(|part| part.from_ms);
+        notices.stored.existing_since_ms = existing.chain(notices.stored.existing_since_ms).min();
+
+        // With `existing = "count"`, the very first scan reports content of any age as if it were new.
+        let state = self.spool.state();
+        let undated = total(usage.iter().filter(|part| part.origin == Origin::Watched).map(|part| part.bytes));
+        if undated > 0 && state.scanned_watches.is_empty() {
+            let entry = notices.entry(notice(&state.slave, NoticeKind::ExistingContent, &state.epoch, 0, now_ms));
+            entry.notice.bytes = entry.notice.bytes.saturating_add(undated);
+            entry.is_sent = false;
+        }
+        notices.save();
+    }
+
+    /// Notes a gap on the day of a report that was refused for good. Late usage needs none, because the cluster lists it.
+    pub(super) fn note_refusal(&mut self, owner: Option<&String>, request: &Report, reason: &str, now_ms: u64) {
+        let Some(report) = self.pending(owner, request).filter(|report| report.bytes() > 0) else { return };
+        let day_ms = day_start_ms(self.backlog.zone(), if request.time.is_some() { report.at_ms } else { now_ms });
+
+        let source = request.rows.iter().find_map(|row| row.source.as_deref()).unwrap_or("its usage");
+        let cause =
+            format!("the cluster refused a report ({reason}); see refused.ndjson in the agent's state directory");
+        self.notices.add_gap(&request.slave, source, day_ms..=day_ms, &cause);
+    }
+
+    /// Notes a counted report if it has content that predates the state directory.
+    pub(super) fn note_existing_content(&mut self, owner: Option<&String>, request: &Report, now_ms: u64) {
+        let Stored { created_ms: Some(created_ms), existing_since_ms, .. } = self.notices.stored else { return };
+        let Some(report) = self.pending(owner, request) else { return };
+        if Origin::of(&report.rows) == Origin::Watched || report.at_ms > created_ms + SLOT_MS {
+            return;
+        }
+
+        // A report from files covers up to a day, and one from a usage log a quarter of an hour. A report without a time
+        // can be of any age, and counts toward the current day.
+        let is_dated = request.time.is_some();
+        let zone = self.backlog.zone();
+        let since_ms = match existing_since_ms {
+            _ if !is_dated => 0,
+            Some(since_ms) if owner.is_none() => since_ms.max(day_start_ms(zone, report.at_ms)),
+            _ => report.at_ms - report.at_ms % SLOT_MS,
+        };
+        let to_ms = if is_dated { report.at_ms } else { now_ms };
+        let period = ContentPeriod { from_ms: since_ms, day_start_ms: day_start_ms(zone, to_ms), to_ms };
+        let report = report.clone();
+        self.notices.note_counted(&request.slave, &report, period);
+    }
+}
+
+fn notice(slave: &str, kind: NoticeKind, subject: &str, from_ms: u64, to_ms: u64) -> SlaveNotice {
+    SlaveNotice {
+        slave: slave.to_owned(),
+        kind,
+        subject: shortened(subject),
+        from: Timestamp::from_millis(from_ms),
+        to: Timestamp::from_millis(to_ms),
+        ..SlaveNotice::default()
+    }
+}
+
+fn has_same_key(left: &SlaveNotice, right: &SlaveNotice) -> bool {
+    left.from == right.from && left.slave == right.slave && left.subject == right.subject
+}
+
+fn shortened(text: &str) -> String {
+    one_line(text).chars().take(MAX_NOTICE_CHARS).collect()
+}
+
+/// Returns one notice for all paths of a kind that have been missing since the same scan. A few unreadable paths get one
+/// each, so that the days that were settled for one of them do not depend on the others.
+fn summarize(slave: &str, all: &[MissingData]) -> Vec<SlaveNotice> {
+    let has_few_unreadable =
+        all.iter().filter(|data| data.kind == MissingKind::Unreadable).count() <= MAX_SEPARATE_PATHS;
+    let mut groups: BTreeMap<_, Vec<&MissingData>> = BTreeMap::new();
+    for data in all {
+        let is_gap = data.kind == MissingKind::Gap;
+        let separate_path = (has_few_unreadable && !is_gap).then_some(&data.path);
+        groups.entry((data.from_ms, is_gap, separate_path)).or_default().push(data);
+    }
+
+    let mut notices = Vec::new();
+    for ((from_ms, is_gap, _), paths) in groups {
+        let first = paths[0];
+        let kind = if is_gap { NoticeKind::Gap } else { NoticeKind::Unreadable };
+        let detail = match paths.len() - 1 {
+            0 => first.reason.clone(),
+            others => format!("{} (and {}; see `agent status`)", first.reason, counted(others as u64, "other path")),
+        };
+
+        // Only the day matters, so a file that keeps growing changes its notice only once per quarter of an hour.
+        let to_ms = paths.iter().map(|data| data.to_ms).max().unwrap_or(from_ms);
+        let notice = notice(slave, kind, &first.path, from_ms, (to_ms - to_ms % SLOT_MS).max(from_ms));
+        notices.push(SlaveNotice { detail: shortened(&detail), ..notice });
+    }
+    notices
+}
