@@ -356,8 +356,8 @@ MUTANTS = [
     Mutant(
         "who leaves a group that ran the cluster is not counted among the accounts",
         "crates/core/src/domain/account/user_group.rs",
-        "&[joined, left].concat()",
-        "joined",
+        "license::recount(state, &users, |state| {",
+        "license::recount(state, joined, |state| {",
         [["--test", "rules", "accounts"]],
     ),
     Mutant(

@@ -103,7 +103,7 @@ const LISTS: [(&str, &[&str]); 17] = [
         "sessions",
         names!(Seat:
             seat product state user address client workers reservation since waited_ms last_beat ends next_beat_in_ms
-            position estimate_ms held_ms
+            position estimate_ms held_ms reason limit_of
         ),
     ),
     ("users", names!(User: name roles groups disabled slave created lock_outs)),

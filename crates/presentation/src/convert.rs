@@ -86,7 +86,7 @@ pub fn term(term: &Term) -> schema::Term {
     }
 }
 
-/// Converts a seat type's rules to their API form.
+/// Converts a seat type's rules to their API form, without the order, which is stored separately.
 pub fn seat_rules(rules: &SeatRules) -> schema::SeatRules {
     let names = |names: &Set<Principal>| names.iter().map(ToString::to_string).collect();
     schema::SeatRules {
@@ -99,6 +99,7 @@ pub fn seat_rules(rules: &SeatRules) -> schema::SeatRules {
         place_ms: rules.place_ms,
         borrow_seats: rules.borrow_seats,
         borrow_ms: rules.borrow_ms,
+        order: None,
     }
 }
 

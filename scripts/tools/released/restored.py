@@ -40,6 +40,8 @@ LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
 DIFFERS = [
     (r"/api/v1/(usage/days|seats/.*/history).*", r".*\.states?", "the rest of the backup's day is unknown"),
     (r"/api/v1/pools.*", r".*\.gate", "the restored cluster has the newest rules, under which pools have gates"),
+    (r"/api/v1/seats/[^/]+", r"\.(rules\.order|limits)", "it has the newest rules, under which queues have an order and limits"),
+    (LEASES, r".*\.keeps_places", "it has the newest rules, under which a job that returns an unused seat keeps its place"),
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
     (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has gone on"),
     (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),

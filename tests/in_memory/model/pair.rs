@@ -182,7 +182,10 @@ impl Pair {
     pub(super) fn set_lease(&mut self, ms: u64) {
         let (lease_ms, place_ms, borrow_seats, borrow_ms) = (Some(ms), Some(ms), Some(3), Some(90 * DAY));
         let changes = Box::new(ChangeSeatRules { lease_ms, place_ms, borrow_seats, borrow_ms, ..Default::default() });
-        assert!(self.accepts("admin", Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes })));
+        assert!(self.accepts(
+            "admin",
+            Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes, order: None })
+        ));
         (self.model.lease, self.model.most_borrowed) = (ms, 3);
     }
 

@@ -111,7 +111,7 @@ impl Run {
 
         let lease_ms = Some(self.dice.pick(&[DAY_MS / 8, DAY_MS, 3 * DAY_MS]));
         let changes = Box::new(ChangeSeatRules { lease_ms, ..ChangeSeatRules::default() });
-        assert!(self.accepts(Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes })));
+        assert!(self.accepts(Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes, order: None })));
     }
 
     fn step(&mut self) {

@@ -124,7 +124,7 @@ impl Customer {
     pub(super) fn allow_borrows(&self, lease_ms: u64) {
         let (lease_ms, borrow_seats, borrow_ms) = (Some(lease_ms), Some(100), Some(90 * DAY));
         let changes = Box::new(ChangeSeatRules { lease_ms, borrow_seats, borrow_ms, ..ChangeSeatRules::default() });
-        assert!(self.seat(SeatCommand::SetRules { seat_type: "solver".into(), changes }));
+        assert!(self.seat(SeatCommand::SetRules { seat_type: "solver".into(), changes, order: None }));
     }
 
     /// Returns the id of the seat or of the place in the queue, unless the checkout is refused.

@@ -411,7 +411,7 @@ pub static ROUTES: &[Route] = &[
         .response(page::<schema::SeatType>())
         .query(&[LIMIT, AFTER, ALL]),
     sync_route("GET", "/api/v1/seats/{type}", AUTHENTICATED, seat::get_type)
-        .operation("getSeatType", "Show a seat type with its rules and reservations")
+        .operation("getSeatType", "Show a seat type with its rules, limits and reservations")
         .versioned()
         .response(one::<schema::SeatType>()),
     async_route("PATCH", "/api/v1/seats/{type}", MANAGE_SEATS, |call| Box::pin(seat::set_rules(call)))
@@ -424,6 +424,20 @@ pub static ROUTES: &[Route] = &[
         .versioned()
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
+    async_route("PUT", "/api/v1/seats/{type}/limits/{for}", MANAGE_SEATS, |call| Box::pin(seat::sharing::limit(call)))
+        .operation("limitSeats", "Limit the tokens of user:NAME or group:NAME; 0 removes the limit")
+        .versioned()
+        .request(one::<schema::NewSeatLimit>())
+        .response(one::<schema::SeatType>()),
+    async_route("POST", "/api/v1/users/{user}/cancel-waiting", AUTHENTICATED, |call| {
+        Box::pin(seat::sharing::cancel_waiting(call))
+    })
+    .operation(
+        "cancelWaiting",
+        "Cancel a user's waiting jobs; for other users, this requires the manage_seats permission",
+    )
+    .request(one::<schema::CancelWaitingRequest>())
+    .response(one::<schema::CancelledWaiting>()),
     async_route("PUT", "/api/v1/seats/{type}/binding", MANAGE_SEATS, |call| Box::pin(seat::binding::bind(call)))
         .operation("bindSeats", "Bind a seat type to a feature of another license server, or change its binding")
         .versioned()

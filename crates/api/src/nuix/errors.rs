@@ -159,8 +159,13 @@ fn refused(refusal: &Refusal) -> Response {
     let refusal_messages::RefusalMessage { status, message, numbers, hint, .. } = refusal_messages::refusal(refusal);
     let none = matches!(refusal, Refusal::NoSuchSeatType { seat_type } if seat_type.is_empty());
     // These hints suggest the queue, which a Nuix login cannot join.
-    let suggests_queue =
-        matches!(refusal, Refusal::NoSeatLeft { .. } | Refusal::NoWorkersLeft { .. } | Refusal::ReadingStale { .. });
+    let suggests_queue = matches!(
+        refusal,
+        Refusal::NoSeatLeft { .. }
+            | Refusal::NoWorkersLeft { .. }
+            | Refusal::ReadingStale { .. }
+            | Refusal::TokenLimit { .. }
+    );
     let message = if none {
         "no license is available".to_owned()
     } else if suggests_queue {
@@ -190,6 +195,7 @@ fn about_licenses(refusal: &Refusal) -> Option<Value> {
         | Refusal::NoSeatLeft { seat_type, .. }
         | Refusal::ReadingStale { seat_type, .. }
         | Refusal::SeatNotAllowed { seat_type, .. }
+        | Refusal::TokenLimit { seat_type, .. }
         | Refusal::SeatsPerUser { seat_type, .. }
         | Refusal::SeatsPerAddress { seat_type, .. }
         | Refusal::ConcurrentUsers { seat_type, .. }

@@ -132,6 +132,7 @@ pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
         | Refusal::NoSeatLeft { .. }
         | Refusal::NoWorkersLeft { .. }
         | Refusal::SeatNotAllowed { .. }
+        | Refusal::TokenLimit { .. }
         | Refusal::SeatsPerUser { .. }
         | Refusal::SeatsPerAddress { .. }
         | Refusal::NoSuchSeat { .. }

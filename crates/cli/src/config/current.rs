@@ -86,6 +86,8 @@ impl Current {
             let one = client.seat_type(&listed.product).await?;
             let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
             let mut seat_type = one.rules.map_or_else(new_seat_type, seat_type);
+            seat_type.limits =
+                one.limits.map(|limits| limits.into_iter().map(|limit| (limit.principal, limit.tokens)).collect());
             if let Some(types::SeatBinding { source, feature, spare, reservations, .. }) = one.binding {
                 seat_type.server_reservations = Some(reservations).filter(|names| !names.is_empty());
                 (seat_type.source, seat_type.feature, seat_type.spare) = (Some(source), Some(feature), Some(spare));
@@ -241,7 +243,8 @@ fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
 
 /// Returns a seat type with the default rules.
 pub(super) fn new_seat_type() -> SeatType {
-    seat_type(quartermaster_presentation::convert::seat_rules(&SeatRules::default()))
+    let rules = seat_type(quartermaster_presentation::convert::seat_rules(&SeatRules::default()));
+    SeatType { order: Some(types::QueueOrder::Arrival), limits: Some(BTreeMap::new()), ..rules }
 }
 
 fn seat_type(rules: types::SeatRules) -> SeatType {
@@ -254,6 +257,7 @@ fn seat_type(rules: types::SeatRules) -> SeatType {
         place: Some(Span(rules.place_ms)),
         borrow_seats: Some(rules.borrow_seats),
         borrow_for: Some(Span(rules.borrow_ms)),
+        order: rules.order,
         priorities: Some(rules.priorities),
         reserve: Some(BTreeMap::new()),
         ..SeatType::default()

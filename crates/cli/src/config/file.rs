@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use quartermaster_types::api::{GroupLink, Percent, TrustRule};
+use quartermaster_types::api::{GroupLink, Percent, QueueOrder, TrustRule};
 use quartermaster_types::text::without_values;
 use serde::{Deserialize, Serialize};
 use toml::de::{DeTable, DeValue};
@@ -107,8 +107,13 @@ pub(super) struct SeatType {
     pub(super) place: Option<Span>,
     pub(super) borrow_seats: Option<u64>,
     pub(super) borrow_for: Option<Span>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) order: Option<QueueOrder>,
     pub(super) priorities: Option<BTreeMap<String, u8>>,
     pub(super) reserve: Option<BTreeMap<String, u64>>,
+    /// The limits in tokens of users and groups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) limits: Option<BTreeMap<String, u64>>,
 }
 
 /// An error in a file. `at` is the path of keys that leads to it, optionally followed by a list item.

@@ -1,10 +1,12 @@
-//! Plans the changes to seat types: their rules, reservations and bindings.
+//! Plans the changes to seat types: their rules, limits, reservations and bindings.
 
 use std::collections::BTreeMap;
 
 use quartermaster_client::Request;
-use quartermaster_client::types::{NewReservation, SeatRulesChanges};
+use quartermaster_client::types::{NewReservation, NewSeatLimit, QueueOrder, SeatRulesChanges};
+use quartermaster_core::domain::seat::MAX_SEATS_PER_TERM;
 use quartermaster_core::domain::seat::rules::{self, MAX_RESERVATIONS, Principal, SeatRules};
+use quartermaster_core::domain::seat::sharing::{MAX_GROUP_LIMITS, MAX_USER_LIMITS};
 use serde_json::json;
 
 use super::bindings;
@@ -32,6 +34,7 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         let missing = || fault(&["seats", name], format!("no license provides seats of type {name}"));
         let before = get(found, name).or(wanted.source.as_ref().map(|_| &defaults)).ok_or_else(missing)?;
         check(goal, name, (before, wanted))?;
+        check_sharing(name, wanted)?;
         check_references(goal, name, before, wanted)?;
 
         // The size of a bound type can change at any time, so the plan does not rely on it.
@@ -45,6 +48,9 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
 fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -> Vec<Step> {
     let rules = SeatType {
         reserve: None,
+        limits: None,
+        // A cluster that reports no order serves by arrival, and cannot be asked to.
+        order: wanted.order.filter(|order| before.order.is_some() || *order != QueueOrder::Arrival),
         source: None,
         feature: None,
         spare: None,
@@ -56,7 +62,29 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -
     if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
         steps.extend(reservations(name, before, wanted, licensed));
     }
+    if let Some(wanted) = &wanted.limits {
+        steps.extend(limits(name, &before.limits.clone().unwrap_or_default(), wanted));
+    }
     steps
+}
+
+/// Returns the steps for limits in tokens. Those that tighten come first, because a job that starts between two steps is
+/// not stopped by the second.
+fn limits(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<String, u64>) -> Vec<Step> {
+    let tokens = |all: &BTreeMap<String, u64>, whom: &str| all.get(whom).copied().unwrap_or_default();
+    let allowance =
+        |all: &BTreeMap<String, u64>, whom: &str| Some(tokens(all, whom)).filter(|n| *n > 0).unwrap_or(u64::MAX);
+    let mut whose: Vec<&String> =
+        before.keys().chain(wanted.keys().filter(|whom| !before.contains_key(*whom))).collect();
+    whose.sort_by_key(|whom| allowance(wanted, whom) > allowance(before, whom));
+
+    let step = |whom: &String| {
+        let [old, new] = [before, wanted].map(|all| json!({ format!("limit {whom}"): tokens(all, whom) }));
+        Step::towards((Kind::Seats, name), (Some(&old), &new), || {
+            Request::limit_seats(name, whom, &NewSeatLimit::new(tokens(wanted, whom)))
+        })
+    };
+    whose.into_iter().filter_map(step).collect()
 }
 
 fn request(name: &str, rules: &SeatType) -> Request {
@@ -72,6 +100,7 @@ fn request(name: &str, rules: &SeatType) -> Request {
         place_ms: rules.place.map(|span| span.0),
         borrow_seats: rules.borrow_seats,
         borrow_ms: rules.borrow_for.map(|span| span.0),
+        order: rules.order,
     };
     Request::set_seat_rules(name, &changes)
 }
@@ -106,7 +135,9 @@ fn principals(of: &SeatType) -> impl Iterator<Item = (&'static str, &String)> {
     let allowed = of.allow.iter().flat_map(|allowed| allowed.0.iter().flatten()).map(|whom| ("allow", whom));
     let denied = of.deny.iter().flatten().map(|whom| ("deny", whom));
     let priorities = of.priorities.iter().flatten().map(|(whom, _)| ("priorities", whom));
-    allowed.chain(denied).chain(priorities).chain(of.reserve.iter().flatten().map(|(whom, _)| ("reserve", whom)))
+    let reserved = of.reserve.iter().flatten().map(|(whom, _)| ("reserve", whom));
+    let limited = of.limits.iter().flatten().map(|(whom, _)| ("limits", whom));
+    allowed.chain(denied).chain(priorities).chain(reserved).chain(limited)
 }
 
 /// Rejects rules that would name a user or group that does not exist at the end. The cluster accepts any name, so a ban
@@ -142,7 +173,7 @@ fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -
     for (key, whom) in principals(wanted) {
         let invalid = || fault(&["seats", name, key, whom], format!("expected user:NAME or group:NAME, found {whom}"));
         let principal = Principal::parse(whom).ok_or_else(invalid)?;
-        listed.deny.extend((key != "reserve").then_some(principal));
+        listed.deny.extend((key != "reserve" && key != "limits").then_some(principal));
     }
     rules::check(&listed).map_err(refused(&["seats", name]))?;
     let usual = SeatRules::default;
@@ -172,6 +203,24 @@ fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -
             &["seats", name, "reserve"],
             format!("a seat type can have at most {MAX_RESERVATIONS} reservations"),
         ));
+    }
+    Ok(())
+}
+
+fn check_sharing(name: &str, wanted: &SeatType) -> Result<(), Fault> {
+    if wanted.order == Some(QueueOrder::Other) {
+        return Err(fault(&["seats", name, "order"], "expected \"arrival\" or \"fair\""));
+    }
+
+    let limits = || wanted.limits.iter().flatten().filter(|(_, tokens)| **tokens > 0);
+    if let Some((whom, _)) = limits().find(|(_, tokens)| **tokens > MAX_SEATS_PER_TERM) {
+        return Err(fault(&["seats", name, "limits", whom], format!("a limit can be at most {MAX_SEATS_PER_TERM}")));
+    }
+    for (kind, max_limits) in [("user", MAX_USER_LIMITS), ("group", MAX_GROUP_LIMITS)] {
+        if limits().filter(|(whom, _)| whom.starts_with(kind)).count() > max_limits {
+            let what = format!("a seat type can have at most {max_limits} limits for {kind}s");
+            return Err(fault(&["seats", name, "limits"], what));
+        }
     }
     Ok(())
 }

@@ -24,6 +24,11 @@ const RESERVATIONS: List = List { option: "--reservation", noun: "reservations",
 
 const AVAILABLE: &str = pointer!(SeatType.available);
 
+const SHARING: [Field; 2] = [
+    ("Order", pointer!(SeatType.rules, SeatRules.order), Kind::Plain),
+    ("Limits in tokens", pointer!(SeatType.limits), Kind::Plain),
+];
+
 const COLUMNS: [Field; 3] = [
     ("OUTSIDE", pointer!(SeatType.binding, SeatBinding.outside), Kind::Plain),
     ("READING AGE", pointer!(SeatType.binding, SeatBinding.age_ms), Kind::Wait),
@@ -161,7 +166,8 @@ fn is_bound(seat_type: &Value) -> bool {
 pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> {
     let binding: &[Field] = if is_bound(seat_type) { &FIELDS } else { &[] };
     let fields = with_fields(context, &TYPE, binding, 5);
-    context.out.one(seat_type, &with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], 4))
+    let fields = with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], 4);
+    context.out.one(seat_type, &[&fields[..], &SHARING].concat())
 }
 
 /// Returns the columns for a page of seat types. Those for bindings only appear if a type has one.

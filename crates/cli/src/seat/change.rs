@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use quartermaster_client::Request;
-use quartermaster_client::types::SeatRulesChanges;
+use quartermaster_client::types::{QueueOrder, SeatRulesChanges};
 use quartermaster_types::duration::millis;
 use quartermaster_types::quantity;
 
@@ -18,6 +19,9 @@ pub(crate) struct Rules {
     name: String,
     #[command(flatten)]
     lists: RuleLists,
+    /// Order of the queue: first come, first served, or the user who holds the fewest tokens first
+    #[arg(long, value_parser = PossibleValuesParser::new(QueueOrder::WORDS).map(|word| QueueOrder::from(word.as_str())))]
+    order: Option<QueueOrder>,
     /// Maximum number of seats and queue entries per user; 0 for no limit
     #[arg(long, value_name = "N", value_parser = quantity::count::<u32>)]
     per_user: Option<u32>,
@@ -71,6 +75,7 @@ impl Rules {
             place_ms: self.queue_lease.map(millis),
             borrow_seats: self.borrow_seats,
             borrow_ms: self.borrow_for.map(millis),
+            order: self.order,
         }
     }
 }

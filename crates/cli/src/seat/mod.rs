@@ -6,6 +6,7 @@ pub mod job_seats;
 mod proof;
 mod rule_lists;
 pub(super) mod run;
+mod sharing;
 mod signals;
 mod take;
 mod vendor;
@@ -41,6 +42,9 @@ Examples:
   quartermaster seat reserve review group:lab 5
   quartermaster seat rules review --per-user 2 --lease 5m --borrow-seats 10
   quartermaster seat rules review --deny user:bob --append
+  quartermaster seat rules review --order fair
+  quartermaster seat limit review group:lab 8
+  quartermaster seat cancel ann --type review
   quartermaster seat bind sim --source eda --feature simulator --spare 1
   quartermaster seat unbind sim
   quartermaster seat borrow 17 --for 48h --out laptop.proof
@@ -56,7 +60,7 @@ pub(super) enum SeatCommand {
     /// List seat types, with the number of licensed, used and available seats
     #[command(visible_alias = "ls")]
     List,
-    /// Show a seat type with its rules and reservations
+    /// Show a seat type with its rules, limits and reservations
     Show {
         /// Seat type
         name: String,
@@ -95,6 +99,8 @@ pub(super) enum SeatCommand {
         #[arg(long)]
         even_borrowed: bool,
     },
+    /// Cancel all waiting jobs of a user; their running jobs continue
+    Cancel(sharing::Cancel),
     /// List your entries in a seat type's queue, or everyone's if you have the `view` permission
     Queue {
         /// Seat type
@@ -111,7 +117,9 @@ pub(super) enum SeatCommand {
         #[arg(value_parser = quantity::count::<u64>)]
         seats: u64,
     },
-    /// Change the access rules, limits and leases of a seat type; omitted options stay unchanged
+    /// Limit the tokens that a user or a group may hold; further jobs wait, and others pass them
+    Limit(sharing::Limit),
+    /// Change the access rules, order and leases of a seat type; omitted options stay unchanged
     Rules(Box<change::Rules>),
     /// Queue for the seats of a FlexNet, RLM or other license server
     Bind(bind::Bind),
@@ -218,7 +226,7 @@ const SESSION: [Field; 12] = [
     ("Waited", pointer!(Seat.waited_ms), Kind::Wait),
 ];
 
-const QUEUE: [Field; 7] = [
+const QUEUE: [Field; 9] = [
     ("POSITION", pointer!(Seat.position), Kind::Plain),
     ("SEAT", pointer!(Seat.seat), Kind::Plain),
     ("USER", pointer!(Seat.user), Kind::Plain),
@@ -226,6 +234,8 @@ const QUEUE: [Field; 7] = [
     ("SINCE", pointer!(Seat.since), Kind::ExactTime),
     ("ESTIMATE", pointer!(Seat.estimate_ms), Kind::Wait),
     ("WORKERS", pointer!(Seat.workers), Kind::Plain),
+    ("REASON", pointer!(Seat.reason), Kind::Plain),
+    ("LIMIT OF", pointer!(Seat.limit_of), Kind::Plain),
 ];
 
 const DAYS: [Field; 12] = [
@@ -251,6 +261,8 @@ impl SeatCommand {
             SeatCommand::Run(_) => Err(Failure::failed("`seat run` must run in its own process")),
             SeatCommand::Take(take) => take.run(context).await,
             SeatCommand::Rules(rules) => rules.run(context).await,
+            SeatCommand::Limit(limit) => limit.run(context).await,
+            SeatCommand::Cancel(cancel) => cancel.run(context).await,
             SeatCommand::Bind(bind) => bind.run(context).await,
             SeatCommand::Unbind { name } => bind::unbind(context, &name).await,
             SeatCommand::List => list(context).await,
@@ -295,7 +307,7 @@ impl SeatCommand {
                         queue["total"]
                     ));
                 }
-                out.if_empty("no queue entries found").list(&queue, &QUEUE)
+                out.if_empty("no queue entries found").list(&queue, &queue_columns(context, &queue))
             }
             SeatCommand::Reserve { name, principal, seats } => reserve(context, &name, &principal, seats).await,
             SeatCommand::Borrow { id, span, out: file } => borrow(context, id, span, file.as_deref()).await,
@@ -321,6 +333,21 @@ fn session_columns(context: &Context) -> [Field; 10] {
     let mut columns = SESSIONS;
     if !context.out.is_csv() {
         columns[SESSIONS.len() - 3..].rotate_right(1);
+    }
+    columns
+}
+
+/// Returns the columns of `seat queue`. A table shows the reason after the user, and the limit only if a job has one.
+fn queue_columns(context: &Context, queue: &Value) -> Vec<Field> {
+    let mut columns = QUEUE.to_vec();
+    if context.out.is_csv() {
+        return columns;
+    }
+
+    columns[3..].rotate_right(2);
+    let mut entries = queue.pointer(print::ITEMS).and_then(Value::as_array).into_iter().flatten();
+    if entries.all(|entry| entry.pointer(pointer!(Seat.limit_of)).is_none()) {
+        columns.retain(|(_, at, _)| *at != pointer!(Seat.limit_of));
     }
     columns
 }

@@ -138,6 +138,7 @@ pub(super) fn failure(error: SeatError) -> Failure {
 
     let hint = match error.refusal() {
         Some(Refusal::NoSeatLeft { .. }) => "use --wait 10m to wait in the queue, or ask a holder to return a seat",
+        Some(Refusal::NoWorkersLeft { limit_of: Some(_), .. }) => return error.into(),
         Some(Refusal::NoWorkersLeft { asked, workers, .. }) if asked > workers => {
             "request fewer, because the type does not have that many; `seat run base hpc=28` sets an amount for each type"
         }

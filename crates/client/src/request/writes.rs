@@ -9,13 +9,13 @@ use bytes::Bytes;
 use serde_json::json;
 
 use crate::types::{
-    AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CheckoutRequest, Cluster, GateOpening, GrantRequest, Group,
-    GroupLinks, IdTokenRequest, Key, License, LoginAnswer, LoginRequest, MemberAddresses, MovedPeople, MovedSlaves,
-    NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader, NewPassword, NewPool, NewReservation, NewSeatBinding,
-    NewTicket, NewToken, NewUser, NewUserGroup, NoticeReceipt, NoticeReport, PeopleMove, Pool, PoolChanges,
-    ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer, SeatRulesChanges, SeatType, Settings,
-    SettingsChanges, Slave, SlaveChanges, SourceReading, Ticket, TokenAnswer, TrustRules, User, UserChanges, UserGroup,
-    UserGroupChanges,
+    AgentCheckIn, BeatRequest, BorrowAnswer, BorrowRequest, CancelWaitingRequest, CancelledWaiting, CheckoutRequest,
+    Cluster, GateOpening, GrantRequest, Group, GroupLinks, IdTokenRequest, Key, License, LoginAnswer, LoginRequest,
+    MemberAddresses, MovedPeople, MovedSlaves, NewAdjustment, NewChoice, NewIdentity, NewKey, NewLeader, NewPassword,
+    NewPool, NewReservation, NewSeatBinding, NewSeatLimit, NewTicket, NewToken, NewUser, NewUserGroup, NoticeReceipt,
+    NoticeReport, PeopleMove, Pool, PoolChanges, ReleaseRequest, Role, RoleRights, SavedBackup, Seat, SeatAnswer,
+    SeatRulesChanges, SeatType, Settings, SettingsChanges, Slave, SlaveChanges, SourceReading, Ticket, TokenAnswer,
+    TrustRules, User, UserChanges, UserGroup, UserGroupChanges,
 };
 use crate::{BacklogReport, Client, ClientError, Report, Request};
 
@@ -273,6 +273,16 @@ writes! {
     /// Reserves seats for a principal, which is written as `user:NAME` or `group:NAME`.
     fn reserve_seats(seat_type: &str, principal: &str, reservation: &NewReservation) -> SeatType {
         Request::put(["seats", seat_type, "reservations", principal]).json(reservation)
+    }
+
+    /// Limits the tokens of a principal, which is written as `user:NAME` or `group:NAME`.
+    fn limit_seats(seat_type: &str, principal: &str, limit: &NewSeatLimit) -> SeatType {
+        Request::put(["seats", seat_type, "limits", principal]).json(limit)
+    }
+
+    /// Cancels the waiting jobs of a user. Their running jobs continue.
+    fn cancel_waiting(user: &str, cancellation: &CancelWaitingRequest) -> CancelledWaiting {
+        Request::post(["users", user, "cancel-waiting"]).json(cancellation)
     }
 
     /// Checks out a seat or joins the queue. The caller must send the heartbeats; [`Client::take_seat`] sends them

@@ -199,10 +199,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             return Err(SeatError::TimedOut { ahead: position.saturating_sub(1) });
         }
 
-        let reason = match &seat.stale_source {
-            Some(source) => format!("; source {source} has no recent reading of this feature"),
-            None => String::new(),
-        };
+        let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
         (self.progress)(&format!("waiting in the queue at position {position}{reason}"), Some(seat));
         Ok(())
     }

@@ -89,9 +89,10 @@ impl Action {
         !self.route().reads()
     }
 
-    /// Returns true if the action applies only to the version that the form was opened with. Reservations are unconditional.
+    /// Returns true if the action applies only to the version that the form was opened with. A reservation or a
+    /// limit in tokens is unconditional.
     pub(super) fn is_conditional(&self) -> bool {
-        self.route().is_versioned && self.operation != "reserveSeats"
+        self.route().is_versioned && !["reserveSeats", "limitSeats"].contains(&self.operation)
     }
 
     pub(super) fn missing_right(&self, visit: &Visit) -> Option<Right> {

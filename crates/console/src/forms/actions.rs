@@ -80,6 +80,12 @@ pub(crate) const SEAT_RULES: &[Field] = &[
         "One user:NAME or group:NAME per line. Leave empty to allow everyone.",
     ),
     field(name!(SeatRules.deny), "Denied", Kind::Names, "One user:NAME or group:NAME per line."),
+    field(
+        name!(SeatRules.order),
+        "Order of the queue",
+        Kind::Order,
+        "Arrival is first come, first served. Fair serves the user who holds the fewest tokens.",
+    ),
     field(name!(SeatRules.per_user), "Seats per user", Kind::NumberOrNull, "Leave empty for no limit."),
     field(name!(SeatRules.per_address), "Seats per address", Kind::NumberOrNull, "Leave empty for no limit."),
     field(name!(SeatRules.lease_ms), "Lease", Kind::Span, "How long a session lasts without a heartbeat, such as 5m."),
@@ -335,9 +341,34 @@ const SEATS: &[Action] = &[
         ..action("reserve-seats", "Reserve seats", "Reserve", "reserveSeats")
     },
     Action {
+        subject: Subject::Item("seats", name!(SeatType.product)),
+        fields: &[
+            field("for", "For", Kind::Principal, "user:NAME or group:NAME. A group's limit is for its members' total."),
+            field(
+                "tokens",
+                "Tokens",
+                Kind::Number,
+                "Licensed seats, or seats of the bound server. 0 removes the limit.",
+            ),
+        ],
+        effect: "Jobs beyond the limit wait, and others pass them. Running jobs are not stopped.",
+        then: Then::Page("seat-type"),
+        ..action("limit-tokens", "Limit a user or group", "Limit tokens", "limitSeats")
+    },
+    Action {
+        subject: Subject::Item("seats", name!(SeatType.product)),
+        fields: &[field("user", "User", Kind::Name, "")],
+        effect: "All jobs of this user that wait for this seat type are cancelled. Running jobs continue.",
+        confirm: Confirm::Preview,
+        body: |seat_type, _| json!({"type": seat_type}).to_string(),
+        then: Then::Page("seat-type"),
+        ..action("cancel-waiting", "Cancel a user's waiting jobs", "Cancel waiting jobs", "cancelWaiting")
+    },
+    Action {
         subject: Subject::SeatRules,
         fields: SEAT_RULES,
-        effect: "The limits apply to new requests. Seats that are already held are not affected.",
+        effect: "The limits apply to new and waiting jobs, and denying a user cancels their waiting jobs. Seats that \
+                 are already held are not affected.",
         then: Then::Page("seat-type"),
         ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
     },

@@ -17,7 +17,7 @@ const MAX_NAMES: usize = 15;
 const MAX_RECORDS: usize = 1_000;
 
 /// The commands that edit a versioned object.
-const EDITS: [&str; 16] = [
+const EDITS: [&str; 17] = [
     "create_pool",
     "edit_pool",
     "move_slaves",
@@ -30,6 +30,7 @@ const EDITS: [&str; 16] = [
     "edit_user_group",
     "set_seat_rules",
     "reserve_seats",
+    "limit_seats",
     "bind_seats",
     "unbind_seats",
     "change_settings",

@@ -2,7 +2,7 @@
 
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_types::api::{KnownRight, Page, Pool, Role, Stack};
+use quartermaster_types::api::{KnownRight, Page, Pool, QueueOrder, Role, Stack};
 use quartermaster_types::duration::{self, millis};
 use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
@@ -64,6 +64,8 @@ pub(super) enum Kind {
     Stack,
     /// One of the choices of the policy that the form is about.
     Choice,
+    /// One of the orders of a queue.
+    Order,
     /// Any of the roles.
     Roles,
     /// Any of the rights.
@@ -131,6 +133,7 @@ impl Field {
             | Kind::User
             | Kind::UserGroup
             | Kind::Principal
+            | Kind::Order
             | Kind::Choice => Ok(text.into()),
             Kind::Names | Kind::NamesOrNull => {
                 Ok(text.lines().map(str::trim).filter(|name| !name.is_empty()).collect())
@@ -210,6 +213,7 @@ impl Field {
             Kind::User => name_control(names(visit, "users").await, "Yourself", values.get(self.name)),
             Kind::UserGroup => name_control(names(visit, "user-groups").await, "No group", values.get(self.name)),
             Kind::Principal => principal_control(visit).await,
+            Kind::Order => Control::words(QueueOrder::WORDS.iter().copied()),
             Kind::Date => Control::Line("date"),
             Kind::Flag => Control::Checkbox,
             Kind::Document => Control::Document,

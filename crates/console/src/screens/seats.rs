@@ -101,6 +101,8 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
             vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]
         });
     let reservations = Table::new(&["For", "In use"], reservations).or("No seats are reserved.");
+    let can_cancel = seats.waiting > 0 && seats.limits.is_some() && visit.may(Right::ManageSeats);
+    let queue_actions: &[&str] = if can_cancel { &["cancel-waiting"] } else { &[] };
     let binding = seats.binding.as_ref();
     let paused = binding.filter(|binding| binding.stale).map(|binding| {
         let why = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
@@ -116,6 +118,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .lead(&seats.description)
         .links(visit.history(name))
         .actions(visit.actions(&["reserve-seats"], name))
+        .actions(visit.actions(queue_actions, name))
         .actions(visit.actions(binding_actions, name))
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
         .section(binding.map(|binding| binding_section(visit, binding)))
@@ -125,7 +128,15 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(denials)
         .section(refusals(visit, name).await)
         .section(Section::new("Limits").half().links(visit.actions(&["limit-seats"], name)).block(Block::facts(rules)))
-        .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations))))
+        .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations)))
+        .section(token_limits(visit, &seats)))
+}
+
+fn token_limits(visit: &Visit, seats: &SeatType) -> Option<Section> {
+    let limits = seats.limits.as_ref().filter(|_| visit.may(Right::View))?;
+    let rows = limits.iter().map(|limit| vec![Cell::text(&limit.principal), Cell::share(limit.used, limit.tokens)]);
+    let table = Table::new(&["For", "In use"], rows).or("No user or group has a limit.");
+    Some(Section::new("Limits in tokens").half().links(visit.actions(&["limit-tokens"], &seats.product)).block(table))
 }
 
 /// Charts the daily peaks of the selected period and, if there were any, its true denials.
@@ -176,7 +187,9 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         let state = match seat.state {
             SeatState::Waiting => {
                 let waited = duration::rough(visit.clock.now.millis().saturating_sub(seat.since.millis()) / 1_000);
-                Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {}", seat.position.unwrap_or(0)))
+                let position = seat.position.unwrap_or(0);
+                let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
+                Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {position}{reason}"))
             }
             SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
             other => Cell::badge(Tone::Good, other.as_str()),

@@ -217,6 +217,7 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
         | SeatEvent::Claimed { id, .. }
         | SeatEvent::Borrowed { id, .. }
         | SeatEvent::LeaseShortened { id }
+        | SeatEvent::Chosen { id }
         | SeatEvent::Finished { id, .. } => smallvec![(Affected, Object::Seat(*id))],
         SeatEvent::Ended { ids, .. } => {
             let Some((first, others)) = ids.split_first() else { return Objects::new() };
@@ -225,7 +226,7 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
             objects
         }
         SeatEvent::Extended { leases, .. } => leases.iter().map(|(id, _)| (Affected, Object::Seat(*id))).collect(),
-        SeatEvent::Reserved { seat_type, principal, .. } => {
+        SeatEvent::Reserved { seat_type, principal, .. } | SeatEvent::LimitSet { seat_type, principal, .. } => {
             let owner = match principal {
                 Principal::User(name) => Object::User(name),
                 Principal::Group(name) => Object::UserGroup(name),
@@ -235,7 +236,13 @@ fn of_seat(event: &SeatEvent) -> Objects<'_> {
         SeatEvent::Bound { seat_type, binding } => {
             smallvec![(Main, Object::SeatType(seat_type)), (Mentioned, Object::Source(&binding.source))]
         }
+        SeatEvent::Dismissed { seat_type, users, .. } => {
+            let mut objects = only(Object::SeatType(seat_type));
+            objects.extend(users.iter().map(|user| (Mentioned, Object::User(user))));
+            objects
+        }
         SeatEvent::RulesSet { seat_type, .. }
+        | SeatEvent::OrderSet { seat_type, .. }
         | SeatEvent::Unbound { seat_type }
         | SeatEvent::ReservationsNamed { seat_type, .. }
         | SeatEvent::CountExpired { seat_type } => only(Object::SeatType(seat_type)),

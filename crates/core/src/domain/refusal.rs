@@ -9,6 +9,7 @@ use super::cluster::policy::{Choice, Policy};
 use super::fair_use::Limit;
 use super::license::LicenseId;
 use super::name::Name;
+use super::seat::rules::Principal;
 use super::time::Moment;
 
 /// Describes why an intent was refused, with the relevant values. New variants go at the end.
@@ -338,4 +339,16 @@ pub enum Refusal {
     SeatTypeLicensed { seat_type: Name },
     /// Another seat type is already bound to the feature.
     FeatureBound { feature: Name, seat_type: Name },
+    /// A limit in tokens of the user, or of one of their groups, has no room for the checkout.
+    TokenLimit {
+        seat_type: Name,
+        user: Name,
+        /// The user or group that has the limit.
+        principal: Principal,
+        limit: u64,
+        /// Number of tokens that count against the limit.
+        held: u64,
+        /// Number of requested tokens. If it exceeds the limit, waiting cannot help.
+        asked: u64,
+    },
 }

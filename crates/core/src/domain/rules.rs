@@ -215,5 +215,8 @@ predicates! {
         keeps_api_seats,
         /// The record of a new password or a disabled user names the seats that end with it.
         records_seats_of_ended_logins,
+        /// The current rules, limits and groups apply to waiting jobs, queues can have a fair order and limits in
+        /// tokens, and a job can wait for the renewal of a license.
+        has_shared_queues,
     }
 }

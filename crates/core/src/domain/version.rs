@@ -12,6 +12,7 @@ use super::refusal::Refusal;
 use super::rules::Rules;
 use super::seat::SeatCommand;
 use super::seat::binding::usable_reservations;
+use super::seat::sharing::Order;
 use super::slave::Slave;
 use super::slave::spelling::known_as;
 use super::state::State;
@@ -130,6 +131,7 @@ impl<'a> Object<'a> {
         match command {
             SeatCommand::SetRules { seat_type, .. }
             | SeatCommand::Reserve { seat_type, .. }
+            | SeatCommand::Limit { seat_type, .. }
             | SeatCommand::Bind { seat_type, .. }
             | SeatCommand::Unbind { seat_type } => Some(Object::SeatType(seat_type)),
             SeatCommand::Checkout { .. }
@@ -137,6 +139,7 @@ impl<'a> Object<'a> {
             | SeatCommand::Claim { .. }
             | SeatCommand::Return { .. }
             | SeatCommand::Release { .. }
+            | SeatCommand::CancelWaiting { .. }
             | SeatCommand::Borrow { .. } => None,
         }
     }
@@ -178,7 +181,12 @@ impl<'a> Object<'a> {
                 let fields = (&*rules, reserved);
                 let bound = state.seats.bindings.types.get(name);
                 let version = bound.map_or_else(|| hash(&fields), |bound| hash(&(&fields, &bound.binding)));
-                with_list(state, version, usable_reservations(state, name))
+                let version = with_list(state, version, usable_reservations(state, name));
+                let version = with_list(state, version, &Vec::from_iter(state.seats.sharing.limits_of(seat_type)));
+                match state.seats.sharing.order_of(name) {
+                    Order::Arrival => version,
+                    order @ Order::Fair => hash(&(version, order)),
+                }
             }
             Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
         })

@@ -6,6 +6,7 @@ use crate::domain::name::Name;
 use crate::domain::rules::Rules;
 use crate::domain::seat::binding::BoundType;
 use crate::domain::seat::history::SeatDay;
+use crate::domain::seat::queue::WaitReason;
 use crate::domain::seat::rules::Principal;
 use crate::domain::seat::state::{Reservation, Tally};
 use crate::domain::seat::types::SeatType;
@@ -47,6 +48,7 @@ pub enum SeatView<'a> {
         position: u64,
         /// The estimated wait, if known.
         estimate_ms: Option<u64>,
+        reason: WaitReason,
     },
 }
 
@@ -71,7 +73,11 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
         free: seat_type.count.saturating_sub(tally.held),
         available: available(&state.seats, seat_type, state.now),
         free_workers: seat_type.workers.saturating_sub(tally.workers),
-        estimate_ms: queue::estimate_ms(&state.seats, &seat_type.name, tally.waiting + 1),
+        estimate_ms: queue::estimate_ms(
+            &state.seats,
+            &seat_type.name,
+            queue::next_position(&state.seats, &seat_type.name),
+        ),
     };
     if view.bound.is_none() {
         return view;
@@ -88,20 +94,16 @@ pub fn seat(state: &State, id: u64) -> Option<SeatView<'_>> {
     session.or_else(|| state.seats.queue_entries.get(&id).map(|found| queue_entry(state, found)))
 }
 
-fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> {
+/// Returns a queue entry with its position, and the reason for its wait.
+#[must_use]
+pub fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> {
     let position = queue::position(&state.seats, entry);
-    SeatView::QueueEntry { entry, position, estimate_ms: queue::estimate_ms(&state.seats, &entry.seat_type, position) }
-}
+    let reason = queue::wait_reason(&state.seats, entry, state.now);
 
-/// Returns the queue of a type in order, each entry with its position.
-pub fn queue_entries<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Item = SeatView<'a>> + 'a {
-    let seats = &state.seats;
-    let seat_type = seat_type.clone();
-    let entries = seats.queue.range((seat_type.clone(), 0, 0)..).take_while(move |(name, ..)| *name == seat_type);
-    entries.zip(1..).filter_map(move |((seat_type, _, id), position)| {
-        let estimate_ms = queue::estimate_ms(seats, seat_type, position);
-        seats.queue_entries.get(id).map(|entry| SeatView::QueueEntry { entry, position, estimate_ms })
-    })
+    // How fast others return their seats says nothing about a job that they pass.
+    let is_passed = matches!(reason, WaitReason::NotAllowed | WaitReason::Limit(_) | WaitReason::TooLarge);
+    let estimate_ms = if is_passed { None } else { queue::estimate_ms(&state.seats, &entry.seat_type, position) };
+    SeatView::QueueEntry { entry, position, estimate_ms, reason }
 }
 
 /// Returns a type's reservations.
@@ -128,7 +130,7 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
     })
 }
 
-/// Returns the seat type and the kind of each rule or reservation that names a user or group.
+/// Returns the seat type and the kind of each rule, limit or reservation that names a user or group.
 #[must_use]
 pub fn mentions<'a>(state: &'a State, principal: &Principal) -> Vec<(&'a Name, &'static str)> {
     let mut found = Vec::new();
@@ -139,6 +141,11 @@ pub fn mentions<'a>(state: &'a State, principal: &Principal) -> Vec<(&'a Name, &
             ("priority", rules.priorities.contains_key(principal)),
         ];
         found.extend(lists.into_iter().filter(|(_, is_named)| *is_named).map(|(kind, _)| (seat_type, kind)));
+    }
+    for seat_type in state.seats.types.keys() {
+        if state.seats.sharing.limit_of(seat_type, principal).is_some() {
+            found.push((seat_type, "limit"));
+        }
     }
     for ((seat_type, holder), reservation) in &state.seats.reservations {
         if holder == principal && reservation.seats > 0 {

@@ -35,7 +35,7 @@ fn site(rules: u32) -> World {
     let year = Some(365 * DAY_MS);
     let changes = Box::new(ChangeSeatRules { lease_ms: year, place_ms: year, ..ChangeSeatRules::default() });
     for command in [
-        Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }),
+        Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes, order: None }),
         Command::InstallLicense { license: Box::new(seats("second", "mesh", 5, 0)), replaced: None },
         Command::InstallLicense { license: Box::new(seats("third", "other", 5, 0)), replaced: None },
         create_user("ci", "seat_holder"),

@@ -158,7 +158,7 @@ impl Model {
         let deny = Some(Set::unit(Principal::Group("denied".into())));
         let changes = Box::new(ChangeSeatRules { lease_ms: Some(366 * DAY_MS), deny, ..ChangeSeatRules::default() });
         for command in [
-            Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }),
+            Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes, order: None }),
             create_user("desk", "helper"),
             create_user("ci", "worker"),
             trust("ci", &[rule("a"), rule("b")]),

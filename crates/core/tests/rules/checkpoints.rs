@@ -45,7 +45,7 @@ fn seats(world: &mut World) {
     let license = quartermaster_testkit::world::seats("seats", "review", 2, 4);
     world.run(world.admin(), Command::InstallLicense { license: Box::new(license), replaced: None });
     let changes = ChangeSeatRules { borrow_seats: Some(1), per_user: Some(Some(9)), ..ChangeSeatRules::default() };
-    let rules = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
+    let rules = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes), order: None };
     let reserve =
         SeatCommand::Reserve { seat_type: "review".into(), principal: Principal::User("admin".into()), seats: 1 };
     let take = |byte: u8| SeatCommand::Checkout {

@@ -29,7 +29,7 @@ pub(crate) fn with_seats(rules: u32, count: u64) -> World {
     );
     let (lease_ms, place_ms, borrow_seats) = (Some(LEASE), Some(PLACE), Some(1));
     let changes = Box::new(ChangeSeatRules { lease_ms, place_ms, borrow_seats, ..Default::default() });
-    assert!(is_done(&run(&mut world, SeatCommand::SetRules { seat_type: "review".into(), changes })));
+    assert!(is_done(&run(&mut world, SeatCommand::SetRules { seat_type: "review".into(), changes, order: None })));
     world
 }
 

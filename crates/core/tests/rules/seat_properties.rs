@@ -178,8 +178,10 @@ impl Holdings {
                 let queued = self.waiting.remove(&session.id);
                 let has_waited = queued.is_some();
                 assert_eq!(has_waited, !self.seen.insert(session.id), "an id is given once");
+                // `queue_model.rs` checks the order under the newer rules.
                 if let Some((seat_type, rank)) = queued
                     && session.reservation.is_none()
+                    && !after.rules.has_shared_queues()
                 {
                     let passed = self.waiting.iter().any(|(id, (queued_for, other))| {
                         *queued_for == seat_type && (*other, *id) < (rank, session.id)
@@ -227,6 +229,10 @@ impl Holdings {
             | SeatEvent::Assessed { .. }
             | SeatEvent::Finished { .. }
             | SeatEvent::LeaseShortened { .. }
+            | SeatEvent::OrderSet { .. }
+            | SeatEvent::LimitSet { .. }
+            | SeatEvent::Chosen { .. }
+            | SeatEvent::Dismissed { .. }
             | SeatEvent::ReservationsNamed { .. }
             | SeatEvent::CountExpired { .. } => {}
         }

@@ -177,7 +177,7 @@ fn a_client_has_one_address_before_and_after_the_upgrade() {
         Command::InstallLicense { license: Box::new(seats("seats", "review", 9, 0)), replaced: None },
     );
     let changes = Box::new(ChangeSeatRules { per_address: Some(Some(2)), ..ChangeSeatRules::default() });
-    world.run(world.admin(), Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes }));
+    world.run(world.admin(), Command::Seat(SeatCommand::SetRules { seat_type: "review".into(), changes, order: None }));
     let take = |address: &str| {
         Command::Seat(SeatCommand::Checkout {
             request: Checkout {

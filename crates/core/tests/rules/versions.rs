@@ -15,8 +15,9 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::binding::Binding;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
+use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::slave::EditSlave;
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10};
 use quartermaster_core::domain::version::Object;
 use quartermaster_testkit::world::{World, license, report};
 
@@ -93,7 +94,7 @@ fn seat_edits(choice: u32) -> Vec<Edit> {
         lease_ms: 90_000 + number, place_ms: 90_000 + number, borrow_seats: number, borrow_ms: 7_200_000 + number,
     });
     let rules = rules.map(|(field, changes)| {
-        (field, SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) })
+        (field, SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes), order: None })
     });
 
     let bind = |seat_type: &str, source: &str, feature: &str, spare, reservations| SeatCommand::Bind {
@@ -101,11 +102,17 @@ fn seat_edits(choice: u32) -> Vec<Edit> {
         binding: Binding { source: source.into(), feature: feature.into(), spare },
         reservations,
     };
+    let order = if choice.is_multiple_of(2) { Order::Arrival } else { Order::Fair };
     let others = [
         (
             "seats",
             SeatCommand::Reserve { seat_type: "review".into(), principal: Principal::User(name(0)), seats: number },
         ),
+        (
+            "tokens",
+            SeatCommand::Limit { seat_type: "review".into(), principal: Principal::User(name(0)), tokens: number },
+        ),
+        ("order", SeatCommand::SetRules { seat_type: "review".into(), changes: Box::default(), order: Some(order) }),
         ("bound source", bind("a", &name(choice), "a", 0, None)),
         ("feature", bind("b", "lm", &name(choice), 0, None)),
         ("spare", bind("c", "lm", "c", number, None)),
@@ -159,7 +166,10 @@ fn site(rules: u32) -> World {
         accept(&mut world, Command::User(UserCommand::PutUserGroup { name, roles: Set::new(), members: Set::new() }));
     }
     for (_, command) in edits(0) {
-        accept(&mut world, command);
+        // Rules 9 also accept the newer edits that only a replica refuses, but not those of a shared queue.
+        if command.spec().since.is_none_or(|since| since.rules <= rules.max(RULES_10)) {
+            accept(&mut world, command);
+        }
     }
     world
 }

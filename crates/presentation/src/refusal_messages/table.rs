@@ -429,7 +429,17 @@ pub fn describe(refusal: &Refusal) -> Description {
             "join the queue with \"queue\": true, or ask for a seat to be returned or released",
         )
         .cli("wait for a seat with --wait, or see who holds the seats", "seat sessions"),
-        Refusal::NoWorkersLeft { r#type, asked, free, workers } => conflict(
+        Refusal::NoWorkersLeft { r#type, asked, workers, limit_of: Some(owner), .. } => conflict(
+            format!("{asked} tokens of {type} were requested, but {owner} is limited to {workers}"),
+            "request fewer, or ask an administrator to raise the limit",
+        )
+        .command("seat show TYPE"),
+        Refusal::SeatsPerUser { r#type, limit, limit_of: Some(owner), .. } => conflict(
+            format!("the limit of {owner} for {type}, which is {limit}, has no room for this request"),
+            "join the queue with \"queue\": true, or try again when another job has ended",
+        )
+        .cli("wait with --wait, or see how much of the limit is used", "seat show TYPE"),
+        Refusal::NoWorkersLeft { r#type, asked, free, workers, limit_of: None } => conflict(
             format!("not enough workers of {type} are available: {asked} requested, {free} of {workers} free"),
             "request fewer workers, allow the number to be clamped, or join the queue with \"queue\": true",
         )
@@ -439,7 +449,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             "ask an administrator to change the seat type's allow or deny list",
         )
         .command("seat show TYPE"),
-        Refusal::SeatsPerUser { r#type, user, limit } => conflict(
+        Refusal::SeatsPerUser { r#type, user, limit, limit_of: None } => conflict(
             format!("user {user} has reached the limit of {limit} held or queued seats of {type}"),
             "return one of them first",
         )

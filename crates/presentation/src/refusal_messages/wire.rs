@@ -73,15 +73,33 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
             Wire::NoSeatLeft { r#type: truncate(seat_type), count: *count, held: *held, kept: *kept, waiting: *waiting }
         }
-        Refusal::NoWorkersLeft { seat_type, asked, free, workers } => {
-            Wire::NoWorkersLeft { r#type: truncate(seat_type), asked: *asked, free: *free, workers: *workers }
-        }
+        Refusal::NoWorkersLeft { seat_type, asked, free, workers } => Wire::NoWorkersLeft {
+            r#type: truncate(seat_type),
+            asked: *asked,
+            free: *free,
+            workers: *workers,
+            limit_of: None,
+        },
         Refusal::SeatNotAllowed { seat_type, user } => {
             Wire::SeatNotAllowed { r#type: truncate(seat_type), user: truncate(user) }
         }
         Refusal::SeatsPerUser { seat_type, user, limit } => {
-            Wire::SeatsPerUser { r#type: truncate(seat_type), user: truncate(user), limit: *limit }
+            Wire::SeatsPerUser { r#type: truncate(seat_type), user: truncate(user), limit: *limit, limit_of: None }
         }
+        // Released clients exit with 75 only for codes that they know. They never retry the first of these.
+        Refusal::TokenLimit { seat_type, principal, limit, held, asked, .. } if asked > limit => Wire::NoWorkersLeft {
+            r#type: truncate(seat_type),
+            asked: *asked,
+            free: limit.saturating_sub(*held),
+            workers: *limit,
+            limit_of: Some(principal.to_string()),
+        },
+        Refusal::TokenLimit { seat_type, user, principal, limit, .. } => Wire::SeatsPerUser {
+            r#type: truncate(seat_type),
+            user: truncate(user),
+            limit: u32::try_from(*limit).unwrap_or(u32::MAX),
+            limit_of: Some(principal.to_string()),
+        },
         Refusal::SeatsPerAddress { seat_type, address, limit } => {
             Wire::SeatsPerAddress { r#type: truncate(seat_type), address: truncate(address), limit: *limit }
         }

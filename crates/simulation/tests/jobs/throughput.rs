@@ -71,7 +71,10 @@ impl Site {
         );
         // There are no heartbeats, so a job that starves for a day loses its place, which fails the test.
         let changes = ChangeSeatRules { lease_ms: Some(DAY_MS), place_ms: Some(DAY_MS), ..ChangeSeatRules::default() };
-        site.submit(Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into() }), None);
+        site.submit(
+            Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into(), order: None }),
+            None,
+        );
 
         for step in [Step::Read { is_slow: false }, Step::Read { is_slow: true }, Step::DesktopArrives] {
             site.within(0..30, step);

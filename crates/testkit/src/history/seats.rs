@@ -109,7 +109,7 @@ pub fn command() -> impl Strategy<Value = Command> {
         2 => (seat_type(), principal(), 0_u64..4)
             .prop_map(|(seat_type, principal, seats)| SeatCommand::Reserve { seat_type, principal, seats }),
         3 => (seat_type(), rules())
-            .prop_map(|(seat_type, changes)| SeatCommand::SetRules { seat_type, changes: Box::new(changes) }),
+            .prop_map(|(seat_type, changes)| SeatCommand::SetRules { seat_type, changes: Box::new(changes), order: None }),
     ];
     seat.prop_map(Command::Seat)
 }
@@ -124,7 +124,7 @@ pub fn history() -> impl Strategy<Value = Vec<Step>> {
         let license =
             Command::InstallLicense { license: Box::new(crate::world::seats("begin", "review", 2, 3)), replaced: None };
         let changes = ChangeSeatRules { borrow_seats: Some(1), ..ChangeSeatRules::default() };
-        let borrowable = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes) };
+        let borrowable = SeatCommand::SetRules { seat_type: "review".into(), changes: Box::new(changes), order: None };
         let first = users.into_iter().chain([license, Command::Seat(borrowable)]);
         let first = first.map(|command| (Who::Admin, None, command));
         Step { clock: 0, intents: first.collect(), again: false }

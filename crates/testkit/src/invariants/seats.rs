@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::account::user::TokenKind;
 use quartermaster_core::domain::license::LicenseStatus;
 use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::queue;
 use quartermaster_core::domain::seat::state::{Seats, Tally};
 use quartermaster_core::domain::state::State;
 
@@ -84,14 +85,13 @@ fn indexes(seats: &Seats) {
     let both = seats.sessions.len() + seats.queue_entries.len();
     assert!(seats.sessions.keys().all(|id| !seats.queue_entries.contains_key(id)), "a seat is held or waited for");
     assert_eq!((seats.by_user.len(), seats.deadlines.len()), (both, both));
-    assert_eq!([seats.queue.len(), seats.queue_by_size.len()], [seats.queue_entries.len(); 2]);
+    let listed: usize = seats.types.keys().map(|seat_type| queue::in_order(seats, seat_type).len()).sum();
+    assert_eq!([listed, seats.queue_by_size.len()], [seats.queue_entries.len(); 2]);
     assert!(seats.evidence.short_leases.iter().all(|id| seats.holder_of(*id).is_some()));
     assert!(seats.evidence.sessions.keys().all(|id| seats.sessions.contains_key(id)));
     assert!(seats.outages.silent.iter().all(|id| seats.holder_of(*id).is_some()));
     assert_eq!(seats.per_user.values().map(|count| *count as usize).sum::<usize>(), both);
     assert_eq!(seats.per_address.values().map(|count| *count as usize).sum::<usize>(), both);
-    let may_use: usize = seats.queue_entries.values().map(|entry| entry.principals.len()).sum();
-    assert_eq!(seats.reservation_queues.len(), may_use);
     assert!(seats.sessions.keys().chain(seats.queue_entries.keys()).all(|id| *id <= seats.last));
 }
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Backup, Date, GateState, GroupLink, KeyAlgorithm, OidcIdentity, Percent, SeatRules, Settings, SourceLicense,
-    SourceMeter, SourceVerdict, Timestamp, TokenKind, TrustRule,
+    Backup, Date, GateState, GroupLink, KeyAlgorithm, OidcIdentity, Percent, QueueOrder, SeatRules, Settings,
+    SourceLicense, SourceMeter, SourceVerdict, Timestamp, TokenKind, TrustRule,
 };
 
 macro_rules! events {
@@ -228,6 +228,14 @@ events! {
     SeatsReserved { r#type: String, r#for: String, seats: u64 }
     /// A seat type's rules were changed. The event contains the new rules.
     SeatRulesSet { r#type: String, rules: SeatRules }
+    /// The order of a seat type's queue was set.
+    SeatOrderSet { r#type: String, order: QueueOrder }
+    /// The limit in tokens of a user or a group was set; 0 removes it.
+    SeatLimitSet { r#type: String, r#for: String, tokens: u64 }
+    /// A fair queue keeps its free seats for this entry until it fits.
+    SeatChosen { seat: u64 }
+    /// The queue entries of these users were cancelled or denied. They end with the next `grant_seats` records.
+    SeatsDismissed { r#type: String, users: Vec<String>, entries: u64, cause: String }
     /// A seat type was bound to a feature of a source, or its binding was changed.
     SeatTypeBound { r#type: String, source: String, feature: String, spare: u64 }
     /// The jobs of a bound type can use these reservations of its server.

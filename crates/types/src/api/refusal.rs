@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::Timestamp;
 
 macro_rules! refusals {
-    ($($name:ident = $code:literal { $($field:ident: $type:ty),* })*) => {
+    ($($name:ident = $code:literal { $($(#[$attribute:meta])* $field:ident: $type:ty),* })*) => {
         /// The error code and associated values for a command that a rule refused.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
         #[cfg_attr(not(feature = "server"), non_exhaustive)]
         #[serde(tag = "code", content = "numbers")]
         pub enum Refusal {
-            $(#[serde(rename = $code)] #[cfg_attr(not(feature = "server"), non_exhaustive)] $name { $($field: $type),* },)*
+            $(#[serde(rename = $code)] #[cfg_attr(not(feature = "server"), non_exhaustive)] $name { $($(#[$attribute])* $field: $type),* },)*
         }
 
         impl Refusal {
@@ -83,9 +83,15 @@ refusals! {
     FeatureBound = "feature_bound" { feature: String, r#type: String }
     ReadingStale = "reading_stale" { r#type: String, source: String, feature: String, read_at: Option<Timestamp> }
     NoSeatLeft = "no_seat_left" { r#type: String, count: u64, held: u64, kept: u64, waiting: u64 }
-    NoWorkersLeft = "no_workers_left" { r#type: String, asked: u64, free: u64, workers: u64 }
+    NoWorkersLeft = "no_workers_left" {
+        r#type: String, asked: u64, free: u64, workers: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")] limit_of: Option<String>
+    }
     SeatNotAllowed = "seat_not_allowed" { r#type: String, user: String }
-    SeatsPerUser = "seats_per_user" { r#type: String, user: String, limit: u32 }
+    SeatsPerUser = "seats_per_user" {
+        r#type: String, user: String, limit: u32,
+        #[serde(default, skip_serializing_if = "Option::is_none")] limit_of: Option<String>
+    }
     SeatsPerAddress = "seats_per_address" { r#type: String, address: String, limit: u32 }
     NoSuchSeat = "no_such_seat" { name: String }
     SeatEnded = "seat_ended" { seat: u64 }

@@ -64,6 +64,9 @@ pub struct SeatType {
     /// The reservations of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<SeatReservation>>,
+    /// The limits in tokens. Omitted in lists, and until the cluster has been upgraded to 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Vec<SeatLimit>>,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
     /// the cluster has been upgraded to 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -94,6 +97,34 @@ pub struct SeatRules {
     pub borrow_seats: u64,
     /// Maximum duration for which a seat can be borrowed, in milliseconds.
     pub borrow_ms: u64,
+    /// The order in which waiting jobs of the same priority are served. Absent in the journal, and until the cluster has
+    /// been upgraded to 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order: Option<QueueOrder>,
+}
+
+/// The maximum number of tokens that a user, or the members of a group together, may hold. A token is a licensed seat, or
+/// one of the seats of a bound job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct SeatLimit {
+    /// The user or group, as `user:NAME` or `group:NAME`.
+    #[serde(rename = "for")]
+    pub principal: String,
+    /// Maximum number of tokens.
+    pub tokens: u64,
+    /// Number of tokens that are held. This can exceed `tokens` after the limit was lowered or a user joined the group.
+    pub used: u64,
+}
+
+/// The result of cancelling a user's waiting jobs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct CancelledWaiting {
+    /// Number of queue entries that were cancelled.
+    pub cancelled: u64,
 }
 
 /// Seats that are reserved for a user or group.
@@ -146,7 +177,8 @@ pub struct Seat {
     /// Time until the next heartbeat is due, in milliseconds from this response. Null for a borrowed seat, which needs
     /// no heartbeats.
     pub next_beat_in_ms: Option<u64>,
-    /// For a queue entry, its position in the queue, starting at 1.
+    /// For a queue entry, its position in the queue, starting at 1. Jobs that wait at a limit do not count for those that
+    /// pass them. In a fair queue, this is an estimate.
     pub position: Option<u64>,
     /// For a queue entry, the estimated wait in milliseconds; null if unknown.
     pub estimate_ms: Option<u64>,
@@ -168,6 +200,34 @@ pub struct Seat {
     /// queues. Absent otherwise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_places: bool,
+    /// For a queue entry, why it has not started. Absent if the node is older than 0.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<WaitReason>,
+    /// If the reason is `limit`, whose limit it is: `user:NAME`, `group:NAME` or `address:ADDRESS`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_of: Option<String>,
+}
+
+impl Seat {
+    /// Describes why a queue entry has not started, if the node has said so.
+    #[must_use]
+    pub fn why_waiting(&self) -> Option<String> {
+        let source = self.stale_source.as_deref().unwrap_or_default();
+        let reason = self.reason.or_else(|| self.stale_source.as_ref().map(|_| WaitReason::NoReading))?;
+        Some(match reason {
+            WaitReason::NotAllowed => format!("{} is not allowed to take these seats", self.user),
+            WaitReason::Limit => format!("the limit of {} has no room", self.limit_of.as_deref()?),
+            WaitReason::NoLicense => "the seats have no valid license".to_owned(),
+            WaitReason::NoReading => format!("source {source} has no recent reading"),
+            WaitReason::NotListed => format!("source {source} does not list the feature"),
+            WaitReason::TooLarge => "the request would not fit even on an idle server".to_owned(),
+            WaitReason::OthersAhead => "others are ahead".to_owned(),
+            WaitReason::NextReading => "the free seats are withheld until the next reading".to_owned(),
+            WaitReason::Reservation => "the free seats are reserved for others".to_owned(),
+            WaitReason::InUse => "too few seats are free".to_owned(),
+            WaitReason::Other => return None,
+        })
+    }
 }
 
 /// A new session or queue entry, with its token.
@@ -232,15 +292,15 @@ pub struct SeatDay {
     pub peak_seats: Option<u64>,
     /// Peak number of workers in use.
     pub peak_workers: u64,
-    /// Peak number of clients in the queue.
+    /// Peak number of clients in the queue, other than at times when they all waited at limits.
     pub peak_waiting: u64,
     /// Number of checkouts that got a seat immediately.
     pub granted: u64,
-    /// Number of checkouts that joined the queue.
+    /// Number of checkouts that joined the queue, other than at a limit.
     pub queued: u64,
     /// Number of queued checkouts that got a seat. These do not count as denials.
     pub served: u64,
-    /// Number of queued checkouts that left the queue without a seat.
+    /// Number of queued checkouts that left the queue without a seat. Those that left at a limit count as `by_rule`.
     pub unserved: u64,
     /// Number of refused checkouts by reason: `no_seats`, `no_workers`, `expired` or `by_rule`.
     pub denied: BTreeMap<String, u64>,
@@ -253,7 +313,7 @@ pub struct SeatDay {
     pub borrowed: u64,
     /// Total duration of the sessions that ended, in milliseconds.
     pub held_ms: u64,
-    /// Total waiting time of the queued checkouts that got a seat, in milliseconds.
+    /// Total waiting time of the queued checkouts that got a seat, in milliseconds, without their waits at limits.
     pub waited_ms: u64,
     /// Whether the figures are complete, and can still change; absent before version 0.5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -269,5 +329,41 @@ string_enum! {
         Borrowed = "borrowed",
         /// The client is waiting in the queue.
         Waiting = "waiting",
+    }
+}
+
+string_enum! {
+    /// The order in which waiting jobs of the same priority are served.
+    pub enum QueueOrder {
+        /// First come, first served.
+        Arrival = "arrival",
+        /// The user who holds the fewest tokens is next, and equals take turns.
+        Fair = "fair",
+    }
+}
+
+string_enum! {
+    /// The reason for which a queue entry has not started.
+    pub enum WaitReason {
+        /// The allow or deny list excludes its user.
+        NotAllowed = "not_allowed",
+        /// A limit has no room for it, or for an earlier job.
+        Limit = "limit",
+        /// The seat type has no valid license.
+        NoLicense = "no_license",
+        /// The source of the bound type has no recent reading.
+        NoReading = "no_reading",
+        /// The source is being read, but does not list the bound feature.
+        NotListed = "not_listed",
+        /// It would not fit even on an idle server.
+        TooLarge = "too_large",
+        /// Another job is served first.
+        OthersAhead = "others_ahead",
+        /// It is first, and the seats that it needs are withheld until the next reading.
+        NextReading = "next_reading",
+        /// It is first, and the seats that it needs are reserved for others.
+        Reservation = "reservation",
+        /// It is first, and too few seats are free.
+        InUse = "in_use",
     }
 }

@@ -322,6 +322,15 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             ],
             [Seats(seat_type.clone(), Whose::User(user.clone()))],
         ),
+        Refusal::TokenLimit { seat_type, principal, limit, held, asked, .. } => because(
+            "A seat type can limit the tokens that a user, or the members of a group together, hold.",
+            [if held + asked > *limit {
+                format!("if the limit of {principal} had been at least {}.", held + asked)
+            } else {
+                format!("if no earlier job had been waiting for room in the limit of {principal}.")
+            }],
+            [Seats(seat_type.clone(), Whose::All)],
+        ),
         Refusal::SeatsPerAddress { seat_type, address, limit } => because(
             "A seat type can limit how many seats can be held or queued for from one address.",
             [

@@ -16,6 +16,7 @@ use quartermaster_replica::{Page, Replica, Unavailable};
 
 use super::tables::About;
 use super::{Subject, TimeFormat, successes, volume};
+use crate::native::views::seat::shown_order;
 use crate::router::Result;
 
 /// Maximum number of findings.
@@ -170,6 +171,15 @@ impl Watch<'_> {
             }
             Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if about.seat_type(seat_type) => {
                 format!("{actor} reserved {seats} seats of {seat_type} for {principal}")
+            }
+            Event::Seat(SeatEvent::OrderSet { seat_type, order }) if about.seat_type(seat_type) => {
+                format!("{actor} set the order of seat type {seat_type} to {}", shown_order(*order))
+            }
+            Event::Seat(SeatEvent::LimitSet { seat_type, principal, tokens }) if about.seat_type(seat_type) => {
+                match tokens {
+                    0 => format!("{actor} removed the limit of {principal} for {seat_type}"),
+                    _ => format!("{actor} set the limit of {principal} for {seat_type} to {tokens}"),
+                }
             }
             _other => return None,
         })

@@ -6,7 +6,7 @@ use quartermaster_core::domain::account::license::takes_seat;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_core::domain::name::{Name, hex};
-use quartermaster_core::domain::seat::Session;
+use quartermaster_core::domain::seat::{Session, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::pools;
 use serde_json::{Value, json};
@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::{Explanation, Fill as _, Subject, Whose};
 use crate::native::views::license::standing;
 use crate::native::views::pool::pool_name;
+use crate::native::views::seat::{shown_order, shown_reason};
 
 /// Maximum number of names in one cell.
 const MAX_NAMES: usize = 20;
@@ -136,6 +137,7 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "type": kind.name, "count": kind.count, "held": tally.held, "waiting": tally.waiting,
             "workers": kind.workers, "workers_held": tally.workers, "deny": list(&rules.deny),
             "allow": rules.allow.as_ref().map_or_else(|| "everybody".to_owned(), list),
+            "order": shown_order(seats.sharing.order_of(&kind.name)),
         })
     });
     let bound = seats.bindings.types.iter().filter(|(seat_type, _)| about.seat_type(seat_type));
@@ -149,13 +151,7 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
     let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
     let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
     explanation.table("holders", own.into_iter().chain(others), holder);
-    let matches = about.seat_filter();
-    let queue = seats.queue.iter().filter_map(|(.., id)| seats.queue_entries.get(id));
-    explanation.table(
-        "queue",
-        queue.filter(|one| matches(&one.seat_type, &one.user, &one.address, false)),
-        |entry| json!({"seat": entry.id, "type": entry.seat_type, "user": entry.user, "since": entry.since.to_string()}),
-    );
+    queues(explanation, about, state);
     let reservations = seats.reservations.iter().filter(|((seat_type, _), _)| about.seat_type(seat_type));
     explanation.table("reservations", reservations, |((seat_type, owner), reserved)| {
         json!({"type": seat_type, "for": owner.to_string(), "seats": reserved.seats, "used": reserved.used})
@@ -164,6 +160,32 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
     explanation.table("jobs", jobs, |job| {
         let since = job.asked.to_string();
         json!({"seat": job.session, "user": job.user, "label": job.label, "read_bytes": job.bytes, "since": since})
+    });
+}
+
+/// Adds the waiting jobs in order, and the limits in tokens.
+fn queues(explanation: &mut Explanation, about: About<'_>, state: &State) {
+    let seats = &*state.seats;
+    let seat_types = || seats.types.keys().filter(|seat_type| about.seat_type(seat_type));
+
+    let matches = about.seat_filter();
+    let waiting = seat_types().flat_map(|seat_type| queue::in_order(seats, seat_type));
+    explanation.table(
+        "queue",
+        waiting.filter(|one| matches(&one.seat_type, &one.user, &one.address, false)),
+        |entry| {
+            let reason = shown_reason(state, &entry.seat_type, &queue::wait_reason(seats, entry, state.now));
+            json!({
+                "seat": entry.id, "type": entry.seat_type, "user": entry.user, "since": entry.since.to_string(),
+                "reason": reason,
+            })
+        },
+    );
+
+    let limits = seat_types().flat_map(|name| seats.sharing.limits_of(name).map(move |limit| (name, limit)));
+    explanation.table("limits", limits, |(seat_type, (owner, tokens))| {
+        let used = queue::held_tokens(seats, seat_type, owner);
+        json!({"type": seat_type, "for": owner.to_string(), "tokens": tokens, "used": used})
     });
 }
 

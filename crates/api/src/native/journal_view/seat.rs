@@ -5,33 +5,15 @@
 
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
+use quartermaster_core::domain::seat::{QueueEntry, Session};
 
 use crate::native::schema::Event;
+use crate::native::views::seat::shown_order;
 
 pub(super) fn event(event: SeatEvent) -> Event {
     match event {
-        SeatEvent::Taken { session, .. } => Event::SeatTaken {
-            seat: session.id,
-            r#type: session.seat_type.to_string(),
-            user: session.user.to_string(),
-            address: session.address.to_string(),
-            client: session.client.to_string(),
-            workers: session.workers,
-            reservation: session.reservation.as_ref().map(ToString::to_string),
-            waited_ms: session.waited_ms,
-            token_id: session.token,
-            until: session.ends.into(),
-        },
-        SeatEvent::Queued { entry } => Event::SeatQueued {
-            seat: entry.id,
-            r#type: entry.seat_type.to_string(),
-            user: entry.user.to_string(),
-            address: entry.address.to_string(),
-            client: entry.client.to_string(),
-            workers: entry.need.most,
-            priority: u8::MAX - entry.rank,
-            until: entry.ends.into(),
-        },
+        SeatEvent::Taken { session, .. } => taken(&session),
+        SeatEvent::Queued { entry } => queued(&entry),
         SeatEvent::Kept { id, until } => Event::SeatKept { seat: id, until: until.into() },
         SeatEvent::Claimed { id, token, version, until, .. } => {
             Event::SeatClaimed { seat: id, token_id: token, token_version: version, until: until.into() }
@@ -63,6 +45,19 @@ pub(super) fn event(event: SeatEvent) -> Event {
             unmatched: count.unmatched,
             until: count.until.into(),
         },
+        SeatEvent::OrderSet { seat_type, order } => {
+            Event::SeatOrderSet { r#type: seat_type.into(), order: shown_order(order) }
+        }
+        SeatEvent::LimitSet { seat_type, principal, tokens } => {
+            Event::SeatLimitSet { r#type: seat_type.into(), r#for: principal.to_string(), tokens }
+        }
+        SeatEvent::Chosen { id } => Event::SeatChosen { seat: id },
+        SeatEvent::Dismissed { seat_type, users, entries, cause } => Event::SeatsDismissed {
+            r#type: seat_type.into(),
+            users: users.into_iter().map(String::from).collect(),
+            entries,
+            cause: cause.name().into(),
+        },
         SeatEvent::LeaseShortened { id } => Event::SeatLeaseShortened { seat: id },
         SeatEvent::Finished { id, ending: Ending::Unused } => Event::SeatReturnedUnused { seat: id },
         SeatEvent::Finished { id, ending } => {
@@ -73,5 +68,33 @@ pub(super) fn event(event: SeatEvent) -> Event {
             reservations: reservations.into_iter().map(String::from).collect(),
         },
         SeatEvent::CountExpired { seat_type } => Event::SeatCountExpired { r#type: seat_type.into() },
+    }
+}
+
+fn taken(session: &Session) -> Event {
+    Event::SeatTaken {
+        seat: session.id,
+        r#type: session.seat_type.to_string(),
+        user: session.user.to_string(),
+        address: session.address.to_string(),
+        client: session.client.to_string(),
+        workers: session.workers,
+        reservation: session.reservation.as_ref().map(ToString::to_string),
+        waited_ms: session.waited_ms,
+        token_id: session.token,
+        until: session.ends.into(),
+    }
+}
+
+fn queued(entry: &QueueEntry) -> Event {
+    Event::SeatQueued {
+        seat: entry.id,
+        r#type: entry.seat_type.to_string(),
+        user: entry.user.to_string(),
+        address: entry.address.to_string(),
+        client: entry.client.to_string(),
+        workers: entry.need.most,
+        priority: u8::MAX - entry.rank,
+        until: entry.ends.into(),
     }
 }

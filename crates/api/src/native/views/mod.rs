@@ -8,6 +8,7 @@ pub(super) mod accounting;
 pub(super) mod cluster;
 pub(super) mod license;
 pub(super) mod pool;
+pub(super) mod seat;
 pub(super) mod source;
 pub(super) mod usage;
 

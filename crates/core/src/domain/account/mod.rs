@@ -475,6 +475,7 @@ pub(super) fn user_deleted(state: &mut State, name: &Name) {
     state.accounts.sources.remove(name);
     state.accounts.oidc.remove_user(name);
     seat::user_gone(state, name);
+    seat::memberships_changed(state, &[]);
 }
 
 pub(super) fn token_put(state: &mut State, token: Token) {

@@ -44,7 +44,7 @@ pub(super) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let is_allowed = match &intent.command {
         Command::User(UserCommand::RevokeToken { id }) => seat.token == Some(*id),
         Command::User(UserCommand::CreateToken { .. } | UserCommand::ChangePassword { .. })
-        | Command::Seat(SeatCommand::Checkout { .. }) => false,
+        | Command::Seat(SeatCommand::Checkout { .. } | SeatCommand::CancelWaiting { .. }) => false,
         Command::Seat(
             SeatCommand::Heartbeat { id }
             | SeatCommand::Claim { id, .. }

@@ -14,6 +14,7 @@ use crate::domain::name::{Map, Name, Set, check_new_name, check_range};
 use crate::domain::pool::owner;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
+use crate::domain::seat;
 use crate::domain::state::{FIRST_RULES, State};
 
 /// Maximum number of user groups.
@@ -48,6 +49,11 @@ impl UserGroups {
     #[must_use]
     pub fn by_name(&self) -> &Map<Name, UserGroup> {
         &self.by_name
+    }
+
+    /// Returns the groups of each user who is in any.
+    pub(in crate::domain) fn by_user(&self) -> &Map<Name, Set<Name>> {
+        &self.by_user
     }
 
     /// Returns the group with this name.
@@ -227,10 +233,12 @@ pub(in crate::domain) fn put_roles(state: &mut State, name: &Name, roles: &Set<N
 
 pub(in crate::domain) fn members_moved(state: &mut State, name: &Name, joined: &[Name], left: &[Name]) {
     assert!(state.accounts.user_groups.get(name).is_some(), "a group whose members change was put before");
-    license::recount(state, &[joined, left].concat(), |state| {
+    let users = [joined, left].concat();
+    license::recount(state, &users, |state| {
         joined.iter().for_each(|user| state.accounts.user_groups.join(name, user));
         left.iter().for_each(|user| state.accounts.user_groups.leave(name, user));
     });
+    seat::memberships_changed(state, &users);
 }
 
 pub(in crate::domain) fn deleted(state: &mut State, name: &Name) {
@@ -238,4 +246,5 @@ pub(in crate::domain) fn deleted(state: &mut State, name: &Name) {
     let members: Vec<Name> = group.members.iter().cloned().collect();
     license::recount(state, &members, |state| state.accounts.user_groups.remove(name));
     state.accounts.oidc.links.remove(name);
+    seat::memberships_changed(state, &members);
 }

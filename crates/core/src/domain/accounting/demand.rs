@@ -10,7 +10,7 @@ use crate::domain::name::{Map, Name, Set};
 use crate::domain::pool::{self, PoolUid, Quota};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::event::SeatEvent;
-use crate::domain::seat::history;
+use crate::domain::seat::{history, queue};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
@@ -136,10 +136,12 @@ pub(in crate::domain) fn refused(state: &mut State, user: &Name, refusal: &Refus
     }
 }
 
-/// Counts those of the ending sessions that are still in the queue.
+/// Counts those of the ending sessions that are still in the queue, unless a limit or an access list kept them there.
 pub(in crate::domain) fn sessions_ending(state: &mut State, ids: &[u64]) {
     for id in ids {
-        if let Some(entry) = state.seats.queue_entries.get(id).cloned() {
+        if let Some(entry) = state.seats.queue_entries.get(id).cloned()
+            && !queue::is_restricted(&state.seats, &entry)
+        {
             denied(state, &entry.seat_type, &entry.user);
         }
     }

@@ -1,7 +1,5 @@
 //! How a cluster moves from older rules to newer ones.
 
-use std::sync::Arc;
-
 use crate::domain::accounting::seats::Unit;
 use crate::domain::event::Event;
 use crate::domain::refusal::Refusal;
@@ -49,8 +47,10 @@ pub(super) fn migrate(state: &mut State, before: u32) {
     if rules.needs_seat_evidence() && !before.needs_seat_evidence() {
         seat::legacy::start_collecting_evidence(state);
     }
-    if rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients() {
-        Arc::make_mut(&mut state.seats).adopt_rules(rules);
+    if (rules.gives_workers_to_waiting_clients() && !before.gives_workers_to_waiting_clients())
+        || (rules.has_shared_queues() && !before.has_shared_queues())
+    {
+        seat::adopt_rules(state);
     }
     if rules.has_late_usage() && !before.has_late_usage() {
         accounting::forgotten::start(state);

@@ -136,7 +136,7 @@ kinds! {
     SetSeatRules, "set_seat_rules", Audit,
         "Changing a seat type's access rules and limits requires the `manage_seats` right.";
     GrantSeats, "grant_seats", Audit,
-        "Free seats go to queued clients by priority, then in order of arrival.";
+        "Free seats go to queued clients by priority, then in the order of their seat type, within its limits.";
     ExpireSeats, "expire_seats", Audit,
         "A session or queue entry ends when its lease expires.";
     PutUserGroup, "put_user_group", Audit,
@@ -217,4 +217,8 @@ kinds! {
         "Usage for a final day is counted once toward that day's statement, and causes no warning.";
     ReportNotices, "report_notices", Bulk,
         "An agent can report missing data only for the slaves that it may report usage for.";
+    LimitSeats, "limit_seats", Audit,
+        "Changing a seat type's access rules and limits requires the `manage_seats` right.";
+    CancelWaiting, "cancel_waiting", Audit,
+        "Cancelling another user's waiting jobs requires the `manage_seats` right.";
 }

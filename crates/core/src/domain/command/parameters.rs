@@ -151,7 +151,9 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
             RefusedRequest::new(seat_type, &[("spare", Some(binding.spare))])
         }
         SeatCommand::Unbind { seat_type } => RefusedRequest::new(seat_type, &[]),
-        SeatCommand::SetRules { seat_type, changes } => RefusedRequest::new(
+        SeatCommand::Limit { seat_type, tokens, .. } => RefusedRequest::new(seat_type, &[("tokens", Some(*tokens))]),
+        SeatCommand::CancelWaiting { user, .. } => RefusedRequest::new(user, &[]),
+        SeatCommand::SetRules { seat_type, changes, .. } => RefusedRequest::new(
             seat_type,
             &[
                 ("per_user", changes.per_user.flatten().map(u64::from)),

@@ -231,7 +231,14 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
         }
         SeatCommand::Release { .. } => dated(Kind::ReleaseSeat, MANAGE_SEATS),
         SeatCommand::Reserve { .. } => dated(Kind::ReserveSeats, MANAGE_SEATS),
-        SeatCommand::SetRules { .. } => dated(Kind::SetSeatRules, MANAGE_SEATS),
+        SeatCommand::SetRules { order, .. } => {
+            dated(Kind::SetSeatRules, MANAGE_SEATS).since_if(order.is_some(), RULES_11, "setting the order of a queue")
+        }
+        SeatCommand::Limit { .. } => dated(Kind::LimitSeats, MANAGE_SEATS).since(RULES_11, "a limit in tokens"),
+        SeatCommand::CancelWaiting { user, .. } => {
+            let needs = Needs::OwnerOr(Owner::User(user), Right::ManageSeats);
+            dated(Kind::CancelWaiting, needs).since(RULES_11, "cancelling a user's waiting jobs")
+        }
         SeatCommand::Bind { reservations, .. } => {
             let spec = dated(Kind::BindSeats, MANAGE_SEATS).since(RULES_8, BINDINGS);
             spec.since_if(reservations.is_some(), RULES_9, "using a server's reservations")

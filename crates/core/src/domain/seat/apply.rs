@@ -1,9 +1,12 @@
 //! Applies seat events to the state. This cannot fail, because all checks were made before the event was written.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::event::{EndCause, SeatEvent};
+use super::queue::{index, limits, turns};
 use super::rules::Principal;
+use super::sharing::Dismissal;
 use super::state::Seats;
 use super::{QueueEntry, Session, binding, cover, evidence, history, outage, principals, proofs, queue};
 use crate::codec::sha256::Hash;
@@ -40,10 +43,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
         && state.rules.has_exact_seat_history()
     {
         // After an outage, leases may have ended long before their end is recorded.
-        for id in ids {
-            let at = seats.sessions.get(id).map_or(now, |session| session.ends);
-            ended(seats, *id, *cause, at, today);
-        }
+        all_ended(seats, ids, *cause, |session| session.ends, today);
     } else {
         fold(seats, event, now, today);
     }
@@ -99,6 +99,10 @@ fn prepare(state: &mut State, event: &SeatEvent) {
         | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::Reserved { .. }
         | SeatEvent::RulesSet { .. }
+        | SeatEvent::OrderSet { .. }
+        | SeatEvent::LimitSet { .. }
+        | SeatEvent::Chosen { .. }
+        | SeatEvent::Dismissed { .. }
         | SeatEvent::Bound { .. }
         | SeatEvent::Unbound { .. }
         | SeatEvent::Counted { .. }
@@ -169,15 +173,32 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
                 seats.tokens.insert(*token, *id);
             }
         }
-        SeatEvent::Ended { ids, cause } => {
-            for id in ids {
-                ended(seats, *id, *cause, now, today);
-            }
-        }
+        SeatEvent::Ended { ids, cause } => all_ended(seats, ids, *cause, |_| now, today),
         SeatEvent::Borrowed { id, until } => borrowed(seats, *id, *until, now, today),
         SeatEvent::Reserved { seat_type, principal, seats: count } => reserved(seats, seat_type, principal, *count),
         SeatEvent::RulesSet { seat_type, rules } => {
             seats.rules.insert(seat_type.clone(), Arc::new((**rules).clone()));
+            reorder(seats, seat_type);
+        }
+        SeatEvent::OrderSet { seat_type, order } => {
+            seats.sharing.set_order(seat_type, *order);
+            reorder(seats, seat_type);
+        }
+        SeatEvent::LimitSet { seat_type, principal, tokens } => {
+            seats.sharing.set_limit(seat_type, principal, *tokens);
+            index::recount_groups(seats, seat_type);
+            reorder(seats, seat_type);
+        }
+        SeatEvent::Chosen { id } => {
+            if let Some(entry) = seats.queue_entries.get(id).cloned() {
+                turns::mark_chosen(seats, &entry);
+                update_ready(seats, &entry.seat_type);
+            }
+        }
+        SeatEvent::Dismissed { seat_type, users, cause, .. } => {
+            let dismissal = Dismissal { last_id: seats.last, cause: *cause };
+            seats.sharing.dismissals.extend(users.iter().map(|user| ((seat_type.clone(), user.clone()), dismissal)));
+            update_ready(seats, seat_type);
         }
         SeatEvent::OutageEnded { began, ended } => {
             seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
@@ -203,12 +224,15 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
 
 fn taken(seats: &mut Seats, session: &Session, today: Day) {
     let seat_type = &session.seat_type;
+    turns::count_pass(seats, session);
+
     let queue_entry = seats.queue_entries.get(&session.id).cloned();
     match &queue_entry {
         Some(entry) => {
             // The entry already counts against the limits of its user and address.
             leave_queue(seats, entry);
-            evidence::session_starting(seats, session, &entry.principals);
+            let who = seats.principals_of(entry);
+            evidence::session_starting(seats, session, &who);
         }
         None => {
             count_in(seats, &session.user, seat_type, &session.address, session.id);
@@ -234,11 +258,13 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
     seats.deadlines.insert((session.ends, session.id));
     seats.sessions.insert(session.id, Arc::new(session.clone()));
     seats.bindings.session_started(session);
+    index::session_started(seats, session);
 
+    let waited_ms = limits::waited_for_seats_ms(seats, session);
     let day = history::day_entry(seats, today, seat_type);
     if queue_entry.is_some() {
         day.served += 1;
-        day.waited_ms = day.waited_ms.saturating_add(session.waited_ms);
+        day.waited_ms = day.waited_ms.saturating_add(waited_ms);
     } else {
         day.granted += 1;
     }
@@ -251,7 +277,10 @@ fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
     seats.insert_queue_entry(Arc::new(entry.clone()));
     seats.tallies.entry(seat_type.clone()).or_default().waiting += 1;
     seats.last = seats.last.max(entry.id);
-    history::day_entry(seats, today, seat_type).queued += 1;
+    index::entry_joined(seats, entry);
+
+    let lacks_seats = !queue::is_restricted(seats, entry);
+    history::day_entry(seats, today, seat_type).queued += u64::from(lacks_seats);
     update_ready(seats, seat_type);
 }
 
@@ -261,13 +290,13 @@ fn leave_queue(seats: &mut Seats, entry: &QueueEntry) {
     seats.queue_entries.remove(&id);
     seats.outages.silent.remove(&id);
     seats.deadlines.remove(&(entry.ends, id));
-    seats.queue.remove(&(seat_type.clone(), entry.rank, id));
     seats.queue_by_size.remove(&(seat_type.clone(), entry.need.least, entry.rank, id));
-    decrement(&mut seats.queue_blocks, queue::block_of(entry));
-    for principal in &entry.principals {
-        seats.reservation_queues.remove(&(seat_type.clone(), principal.clone(), entry.rank, id));
-    }
     seats.tallies.entry(seat_type.clone()).or_default().waiting -= 1;
+    if seats.index.is_active {
+        index::entry_left(seats, entry);
+    } else {
+        seats.legacy_index.remove(entry);
+    }
 }
 
 fn renewed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
@@ -302,17 +331,37 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
     history::day_entry(seats, today, &seat_type).borrowed += 1;
 }
 
-fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
-    seats.evidence.short_leases.remove(&id);
-    if let Some(entry) = seats.queue_entries.get(&id).cloned() {
-        leave_queue(seats, &entry);
-        count_out(seats, &entry.user, &entry.seat_type, &entry.address, id);
-        history::day_of_end(seats, today, &entry.seat_type, cause, None).unserved += 1;
-        forget_unlicensed(seats, &entry.seat_type);
-        update_ready(seats, &entry.seat_type);
-        return;
-    }
+/// Ends sessions and queue entries. `end_of` returns the time at which a session has ended.
+fn all_ended(seats: &mut Seats, ids: &[u64], cause: EndCause, end_of: impl Fn(&Session) -> Moment, today: Day) {
+    // A job that gives up together with the session that it waited for has still waited at its limit.
+    let is_restricted = |id: &&u64| seats.queue_entries.get(*id).is_some_and(|it| queue::is_restricted(seats, it));
+    let restricted: BTreeSet<u64> = ids.iter().filter(is_restricted).copied().collect();
 
+    for id in ids {
+        seats.evidence.short_leases.remove(id);
+        if let Some(entry) = seats.queue_entries.get(id).cloned() {
+            entry_ended(seats, &entry, cause, restricted.contains(id), today);
+        } else if let Some(at) = seats.sessions.get(id).map(|session| end_of(session)) {
+            session_ended(seats, *id, cause, at, today);
+        }
+    }
+}
+
+fn entry_ended(seats: &mut Seats, entry: &QueueEntry, cause: EndCause, was_restricted: bool, today: Day) {
+    count_out(seats, &entry.user, &entry.seat_type, &entry.address, entry.id);
+    leave_queue(seats, entry);
+
+    let day = history::day_of_end(seats, today, &entry.seat_type, cause, None);
+    if was_restricted {
+        day.by_rule += 1;
+    } else {
+        day.unserved += 1;
+    }
+    forget_unlicensed(seats, &entry.seat_type);
+    update_ready(seats, &entry.seat_type);
+}
+
+fn session_ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     let Some(session) = seats.sessions.remove(&id) else { return };
     let seat_type = &session.seat_type;
     seats.deadlines.remove(&(session.ends, id));
@@ -346,7 +395,9 @@ fn ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today: Day) {
     if let Some(principal) = &session.reservation {
         give_up_reservation(seats, seat_type, principal, 1);
     }
+    let tokens = seats.evidence.weight_of(id).seats();
     evidence::session_ended(seats, &session, now);
+    index::session_ended(seats, &session, tokens, now);
     forget_unlicensed(seats, seat_type);
     update_ready(seats, seat_type);
 }
@@ -376,7 +427,7 @@ pub(super) fn reserved(seats: &mut Seats, seat_type: &Name, principal: &Principa
 
     let tally = seats.tallies.entry(seat_type.clone()).or_default();
     tally.held_back = tally.held_back + after - before;
-    update_ready(seats, seat_type);
+    reorder(seats, seat_type);
 }
 
 /// Removes a seat type that is neither licensed nor bound once its last session and queue entry have ended.
@@ -388,9 +439,16 @@ pub(super) fn forget_unlicensed(seats: &mut Seats, seat_type: &Name) {
     }
 }
 
+/// Applies a change of a type's rules, order, limits or reservations to its waiting jobs.
+fn reorder(seats: &mut Seats, seat_type: &Name) {
+    index::update_places(seats, seat_type);
+    update_ready(seats, seat_type);
+}
+
 /// Updates whether a type's queue can advance.
 pub(super) fn update_ready(seats: &mut Seats, seat_type: &Name) {
-    let can_advance = seats.tally(seat_type).waiting > 0 && queue::next(seats, seat_type, Moment(0)).is_some();
+    index::follow_server_size(seats, seat_type);
+    let can_advance = seats.tally(seat_type).waiting > 0 && queue::can_advance(seats, seat_type);
     if can_advance {
         seats.ready.insert(seat_type.clone());
     } else {
@@ -422,7 +480,7 @@ fn count_out(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, i
 }
 
 /// Decrements a counter and removes it at 0. Returns whether it was removed.
-fn decrement<K: Ord + Clone>(counts: &mut Map<K, u32>, key: K) -> bool {
+pub(super) fn decrement<K: Ord + Clone>(counts: &mut Map<K, u32>, key: K) -> bool {
     let Some(count) = counts.get_mut(&key) else { return false };
     *count -= 1;
     let last = *count == 0;
@@ -430,6 +488,23 @@ fn decrement<K: Ord + Clone>(counts: &mut Map<K, u32>, key: K) -> bool {
         counts.remove(&key);
     }
     last
+}
+
+/// Computes the sessions by host and the queues, once all chunks of a checkpoint are loaded.
+pub(in crate::domain) fn finish_loading(state: &mut State) {
+    binding::index_sessions(Arc::make_mut(&mut state.seats));
+    adopt_rules(state);
+}
+
+/// Computes the order of the queues, and which of them can advance, under the active rules.
+pub(in crate::domain) fn adopt_rules(state: &mut State) {
+    index::build(state);
+
+    let seats = Arc::make_mut(&mut state.seats);
+    seats.gives_workers_to_waiting_clients = state.rules.gives_workers_to_waiting_clients();
+    for (seat_type, _) in seats.tallies.clone().iter().filter(|(_, tally)| tally.waiting > 0) {
+        update_ready(seats, seat_type);
+    }
 }
 
 impl Seats {
@@ -443,32 +518,13 @@ impl Seats {
         self.sessions.insert(session.id, session);
     }
 
-    /// Computes the sessions by host and which queues can advance, once all chunks of a checkpoint are loaded.
-    pub(in crate::domain) fn finish_loading(&mut self, rules: u32) {
-        binding::index_sessions(self);
-        self.adopt_rules(rules);
-    }
-
-    /// Computes which queues can advance under these rules.
-    pub(in crate::domain) fn adopt_rules(&mut self, rules: u32) {
-        self.gives_workers_to_waiting_clients = rules.gives_workers_to_waiting_clients();
-
-        let waited_for: Vec<Name> =
-            self.tallies.iter().filter(|(_, tally)| tally.waiting > 0).map(|(name, _)| name.clone()).collect();
-        for seat_type in &waited_for {
-            update_ready(self, seat_type);
-        }
-    }
-
     /// Adds a queue entry and updates the indexes, but not the tallies, which checkpoints store separately.
     pub(in crate::domain) fn insert_queue_entry(&mut self, entry: Arc<QueueEntry>) {
         count_in(self, &entry.user, &entry.seat_type, &entry.address, entry.id);
         self.deadlines.insert((entry.ends, entry.id));
-        self.queue.insert((entry.seat_type.clone(), entry.rank, entry.id));
         self.queue_by_size.insert((entry.seat_type.clone(), entry.need.least, entry.rank, entry.id));
-        *self.queue_blocks.entry(queue::block_of(&entry)).or_default() += 1;
-        for principal in &entry.principals {
-            self.reservation_queues.insert((entry.seat_type.clone(), principal.clone(), entry.rank, entry.id));
+        if !self.index.is_active {
+            self.legacy_index.insert(&entry);
         }
         self.queue_entries.insert(entry.id, entry);
     }

@@ -397,6 +397,7 @@ pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
     // The rules of a type outlast it. Nobody can see them then, so a new type must not inherit them.
     if !seats.types.contains_key(seat_type) {
         seats.rules.remove(seat_type);
+        seats.sharing.forget(seat_type);
         let reserved: Vec<Principal> = seats.reservations_of(seat_type).map(|(owner, _)| owner.clone()).collect();
         for owner in &reserved {
             apply::reserved(seats, seat_type, owner, 0);

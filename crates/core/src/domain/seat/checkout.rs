@@ -7,8 +7,8 @@ use super::rules::{Principal, SeatRules};
 use super::state::Seats;
 use super::types::SeatType;
 use super::{
-    Checkout, MAX_SEATS_PER_TERM, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, evidence,
-    lease, principals,
+    Checkout, MAX_SEATS_PER_TERM, MAX_SESSIONS, Need, OverflowPolicy, QueueEntry, Session, bound_queue, lease,
+    principals, queue,
 };
 use crate::codec::sha256::Hash;
 use crate::domain::account::MAX_TOKENS;
@@ -82,13 +82,41 @@ fn decide_for_type(
 ) -> Result<SeatEvent, Refusal> {
     let seats = &*state.seats;
     let name = &seat_type.name;
-    let user = &intent.actor.user;
+    let mut entry = admit(state, &intent.actor.user, request, seat_type)?;
+
+    let allocate = if seats.index.is_active { queue::newcomer::allocate } else { queue::legacy::allocate };
+    let refusal = match allocate(seats, seat_type, &entry, request.queue, state.now) {
+        Ok(allocation) => return Ok(taken(state, request, entry, allocation)),
+        Err(refusal) => refusal,
+    };
+
+    // Waiting cannot help a request that is larger than the type or a limit. The size of a renewal is still unknown.
+    let exceeds_type = entry.need.least > max_workers(seats, seat_type) && !is_expired(seats, seat_type);
+    let exceeds_limit = matches!(refusal, Refusal::TokenLimit { limit, asked, .. } if asked > limit);
+    if !request.queue || exceeds_type || exceeds_limit {
+        return Err(refusal);
+    }
+    let max_waiting = Limits::of(state.rules).queue_length;
+    if seats.tally(name).waiting >= max_waiting {
+        return Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting });
+    }
+
+    // A user's jobs are ordered by id, so a job that gets its earlier id back keeps its position.
+    entry.id = seats.evidence.place_of(name, &entry.user, &request.client).unwrap_or(entry.id);
+    Ok(SeatEvent::Queued { entry: Box::new(entry) })
+}
+
+/// Makes the checks that refuse a checkout even if it could wait, and returns the queue entry that it would become.
+fn admit(state: &State, user: &Name, request: &Checkout, seat_type: &SeatType) -> Result<QueueEntry, Refusal> {
+    let seats = &*state.seats;
+    let name = &seat_type.name;
     let who = principals(state, user);
     let rules = seats.rules_of(name);
 
-    // These checks come before the allocation, so a client that fails one is refused rather than queued.
-    let is_bound = seats.bindings.types.contains_key(name);
-    if seat_type.count == 0 && !is_bound {
+    // A client that accepts any type must not wait for one that may never be renewed.
+    let awaits_renewal =
+        request.queue && request.seat_type.is_some() && seat_type.licensed && state.rules.has_shared_queues();
+    if is_expired(seats, seat_type) && !awaits_renewal {
         return Err(Refusal::SeatTypeExpired { seat_type: name.clone(), expired: seat_type.expires });
     }
     check_hash(state, request.hash)?;
@@ -98,59 +126,50 @@ fn decide_for_type(
         return Err(Refusal::SeatNotAllowed { seat_type: name.clone(), user: user.clone() });
     }
 
-    let need = if is_bound { need_of_bound(request) } else { need_of(seat_type, request) }?;
-    let rank = rules.rank(&who);
-    // A client that cannot wait for the next reading would fail for certain, so it may try the withheld seats.
-    let unwithheld = if request.queue { None } else { evidence::without_withheld(seats, name) };
-    let allocation =
-        allocate_behind_queue(unwithheld.as_ref().unwrap_or(seats), seat_type, &who, need, rank, state.now);
-    let id = seats.last + 1;
-
-    let refusal = match allocation {
-        Ok(Allocation { workers, reservation }) => {
-            let session = Session {
-                id,
-                seat_type: name.clone(),
-                user: user.clone(),
-                address: request.address.clone(),
-                client: request.client.clone(),
-                workers,
-                reservation,
-                since: state.now,
-                waited_ms: 0,
-                last_heartbeat: state.now,
-                ends: state.now.plus_ms(rules.lease_ms),
-                borrowed: false,
-                token: if request.hash.is_some() { Some(state.accounts.next_token) } else { None },
-            };
-            return Ok(SeatEvent::Taken { session: Box::new(session), hash: request.hash });
-        }
-        Err(refusal) => refusal,
+    let need = if seats.bindings.types.contains_key(name) {
+        need_of_bound(request)?
+    } else if is_expired(seats, seat_type) {
+        need_of_expired(seat_type, request)?
+    } else {
+        need_of(seat_type, request)?
     };
-
-    // Waiting cannot help a request that needs more workers than the type has.
-    if !request.queue || need.least > max_workers(seats, seat_type) {
-        return Err(refusal);
-    }
-    let max_waiting = Limits::of(state.rules).queue_length;
-    if seats.tally(name).waiting >= max_waiting {
-        return Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting });
-    }
-
-    let entry = QueueEntry {
-        // Within a rank, the queue is ordered by id, so a job that gets its earlier id back keeps its position.
-        id: seats.evidence.place_of(name, user, &request.client).unwrap_or(id),
+    Ok(QueueEntry {
+        id: seats.last + 1,
         seat_type: name.clone(),
         user: user.clone(),
         address: request.address.clone(),
         client: request.client.clone(),
         need,
-        rank,
+        rank: rules.rank(&who),
         principals: who,
         since: state.now,
         ends: state.now.plus_ms(rules.place_ms),
+    })
+}
+
+fn is_expired(seats: &Seats, seat_type: &SeatType) -> bool {
+    seat_type.count == 0 && !seats.bindings.types.contains_key(&seat_type.name)
+}
+
+/// Returns the event of a checkout that gets its seat at once.
+fn taken(state: &State, request: &Checkout, entry: QueueEntry, allocation: Allocation) -> SeatEvent {
+    let QueueEntry { id, seat_type, user, address, client, .. } = entry;
+    let session = Session {
+        id,
+        ends: state.now.plus_ms(state.seats.rules_of(&seat_type).lease_ms),
+        seat_type,
+        user,
+        address,
+        client,
+        workers: allocation.workers,
+        reservation: allocation.reservation,
+        since: state.now,
+        waited_ms: 0,
+        last_heartbeat: state.now,
+        borrowed: false,
+        token: if request.hash.is_some() { Some(state.accounts.next_token) } else { None },
     };
-    Ok(SeatEvent::Queued { entry: Box::new(entry) })
+    SeatEvent::Taken { session: Box::new(session), hash: request.hash }
 }
 
 /// Returns the session or queue entry that an earlier attempt of the same request received. It is found by the
@@ -249,6 +268,15 @@ fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     Ok(Need { least, most: requested.min(seat_type.workers.max(least)) })
 }
 
+/// Like [`need_of`], for a type that waits for its renewal. A minimum of 0 stands for that of the renewed type.
+fn need_of_expired(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
+    let requested = request.workers.unwrap_or(0);
+    check_range("workers", requested, 0, MAX_SEATS_PER_TERM)?;
+
+    let needs_all = seat_type.can_choose_workers && request.overflow_policy == OverflowPolicy::Refuse;
+    Ok(Need { least: if needs_all { requested } else { 0 }, most: requested })
+}
+
 /// Like [`need_of`], for a bound type. Its workers are never clamped, because the program would still request all of
 /// them from its server.
 fn need_of_bound(request: &Checkout) -> Result<Need, Refusal> {
@@ -272,7 +300,13 @@ pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
     let workers = if seat_type.can_choose_workers { seat_type.workers.min(1) } else { seat_type.fixed_workers() };
     let need = Need { least: workers, most: workers };
     let rank = seats.rules_of(name).rank(&[]);
-    if allocate_behind_queue(seats, seat_type, &[], need, rank, now).is_err() {
+    let has_seat = if seats.index.is_active {
+        let is_ahead = |first: &QueueEntry| seats.rules_of(name).rank(&seats.principals_of(first)) <= rank;
+        allocate(seats, seat_type, &[], need, now).is_ok() && !queue::head(seats, name, now).is_some_and(is_ahead)
+    } else {
+        queue::legacy::allocate_behind_queue(seats, seat_type, &[], need, rank, now).is_ok()
+    };
+    if !has_seat {
         return 0;
     }
 
@@ -284,43 +318,6 @@ pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
     let unreserved = seat_type.count.saturating_sub(tally.held).saturating_sub(tally.held_back);
     let with_workers = seat_type.workers.saturating_sub(tally.workers).checked_div(workers);
     unreserved.min(with_workers.unwrap_or(u64::MAX))
-}
-
-/// Finds a free seat for a new checkout, but none that a waiting client of the same or a higher priority could use.
-fn allocate_behind_queue(
-    seats: &Seats,
-    seat_type: &SeatType,
-    who: &[Principal],
-    need: Need,
-    rank: u8,
-    now: Moment,
-) -> Result<Allocation, Refusal> {
-    let allocation = allocate(seats, seat_type, who, need, now)?;
-
-    // A lower rank is served first.
-    if let Some(waiting_rank) = first_waiting_rank(seats, &seat_type.name, who, &allocation)
-        && waiting_rank <= rank
-    {
-        return Err(no_seat(seats, seat_type));
-    }
-    Ok(allocation)
-}
-
-/// Returns the rank of the first waiting client that competes for this allocation.
-fn first_waiting_rank(seats: &Seats, seat_type: &Name, who: &[Principal], allocation: &Allocation) -> Option<u8> {
-    if seats.evidence.types.contains_key(seat_type) {
-        return bound_queue::rank_ahead(seats, seat_type, who, allocation.workers);
-    }
-
-    // Each index holds many queues, so the next key may belong to another one.
-    if let Some(principal) = &allocation.reservation {
-        let (name, owner, rank, _) =
-            seats.reservation_queues.get_next(&(seat_type.clone(), principal.clone(), 0, 0))?;
-        if name == seat_type && owner == principal { Some(*rank) } else { None }
-    } else {
-        let (name, rank, _) = seats.queue.get_next(&(seat_type.clone(), 0, 0))?;
-        if name == seat_type { Some(*rank) } else { None }
-    }
 }
 
 /// Finds a free seat of a type and its workers: on a reservation of one of these principals, or an unreserved seat.
@@ -399,7 +396,7 @@ fn reservation_of<'a>(seats: &Seats, seat_type: &SeatType, who: &'a [Principal])
     })
 }
 
-fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
+pub(super) fn no_seat(seats: &Seats, seat_type: &SeatType) -> Refusal {
     let tally = seats.tally(&seat_type.name);
     let mut held = tally.held;
     let mut spare = 0;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::binding::{Binding, Count};
 use super::evidence::{Assessment, Ending};
 use super::rules::{Principal, SeatRules};
+use super::sharing::Order;
 use super::{QueueEntry, Session};
 use crate::codec::sha256::Hash;
 use crate::domain::name::Name;
@@ -27,6 +28,8 @@ pub enum EndCause {
     Hopeless,
     /// The lease ended before the current day began, usually during an outage. Since rules version 7.
     LeaseEndedEarlier,
+    /// The user of the queue entry, or one of their groups, was added to the deny list. Since rules version 11.
+    Denied,
 }
 
 impl EndCause {
@@ -40,6 +43,7 @@ impl EndCause {
             EndCause::CredentialEnded => "credential_ended",
             EndCause::HolderGone => "holder_gone",
             EndCause::Hopeless => "hopeless",
+            EndCause::Denied => "denied",
         }
     }
 }
@@ -118,4 +122,18 @@ pub enum SeatEvent {
     ReservationsNamed { seat_type: Name, reservations: Vec<Name> },
     /// The session or queue entry of the previous event gets short leases. Since rules version 10.
     LeaseShortened { id: u64 },
+    /// The order of a type's queue was set. This and all later variants exist since rules version 11.
+    OrderSet { seat_type: Name, order: Order },
+    /// The limit of a user or group was set; 0 removes it.
+    LimitSet { seat_type: Name, principal: Principal, tokens: u64 },
+    /// A fair queue keeps its free seats for this entry, which stays first until it fits or may no longer start.
+    Chosen { id: u64 },
+    /// The queue entries of these users get no seats. The queue ends them with its next steps.
+    Dismissed {
+        seat_type: Name,
+        users: Vec<Name>,
+        /// The number of their entries.
+        entries: u64,
+        cause: EndCause,
+    },
 }

@@ -2,12 +2,16 @@
 //!
 //! A checkout that is later served from the queue is not a denial: it counts as queued and served. Denials are
 //! checkouts that were refused outright, and clients that left the queue without a seat.
+//!
+//! Advice on renewals takes any wait as a sign that seats are short. So a job that waits at a limit does not count as
+//! queued or waiting, and if it gives up there, it counts as refused by a rule.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::event::EndCause;
+use super::queue;
 use super::state::Seats;
 use crate::domain::command::CommandKind;
 use crate::domain::license::entitlement::Entitlement;
@@ -39,7 +43,7 @@ pub struct SeatDay {
     pub no_workers: u64,
     /// Refused: the type had no valid license.
     pub expired: u64,
-    /// Refused: an allow or deny list, or a per-user or per-address limit.
+    /// Refused: an allow or deny list, or a limit.
     pub by_rule: u64,
     /// Sessions given back by their holders.
     pub returned: u64,
@@ -75,11 +79,18 @@ impl SeatDay {
 pub(super) fn day_entry<'a>(seats: &'a mut Seats, today: Day, seat_type: &Name) -> &'a mut SeatDay {
     let tally = seats.tally(seat_type);
     let count = seats.types.get(seat_type).map_or(0, |seat_type| seat_type.count);
-    let day = seats.days.entry((today, seat_type.clone())).or_default();
+    let key = (today, seat_type.clone());
+    let is_longest_queue = tally.waiting > 0
+        && seats.days.get(&key).is_none_or(|day| tally.waiting > day.peak_waiting)
+        && queue::lacks_seats(seats, seat_type);
+
+    let day = seats.days.entry(key).or_default();
     day.count = count;
     day.peak_held = day.peak_held.max(tally.held);
     day.peak_workers = day.peak_workers.max(tally.workers);
-    day.peak_waiting = day.peak_waiting.max(tally.waiting);
+    if is_longest_queue {
+        day.peak_waiting = tally.waiting;
+    }
     day
 }
 
@@ -132,7 +143,11 @@ pub(super) fn count_end(day: &mut SeatDay, cause: EndCause, held_ms: u64) {
     match cause {
         EndCause::Returned => day.returned += 1,
         EndCause::LeaseEnded | EndCause::LeaseEndedEarlier => day.lease_ended += 1,
-        EndCause::Released | EndCause::CredentialEnded | EndCause::HolderGone | EndCause::Hopeless => {
+        EndCause::Released
+        | EndCause::CredentialEnded
+        | EndCause::HolderGone
+        | EndCause::Hopeless
+        | EndCause::Denied => {
             day.taken_away += 1;
         }
     }
@@ -151,6 +166,7 @@ fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
         Refusal::NoWorkersLeft { seat_type, .. } => (seat_type, |day| &mut day.no_workers),
         Refusal::SeatTypeExpired { seat_type, .. } => (seat_type, |day| &mut day.expired),
         Refusal::SeatNotAllowed { seat_type, .. }
+        | Refusal::TokenLimit { seat_type, .. }
         | Refusal::SeatsPerUser { seat_type, .. }
         | Refusal::SeatsPerAddress { seat_type, .. } => (seat_type, |day| &mut day.by_rule),
         _other => return None,

@@ -33,6 +33,14 @@ pub(super) fn check_supported(rules: u32, command: &SeatCommand) -> Result<(), R
     if matches!(command, SeatCommand::Checkout { short_lease: true, .. }) && !rules.has_short_leases() {
         return Err(Refusal::RuleBroken { what: "short leases require rules version 10".into() });
     }
+
+    let shares_queue = matches!(
+        command,
+        SeatCommand::SetRules { order: Some(_), .. } | SeatCommand::Limit { .. } | SeatCommand::CancelWaiting { .. }
+    );
+    if shares_queue && !rules.has_shared_queues() {
+        return Err(Refusal::RuleBroken { what: "this command requires rules version 11".into() });
+    }
     Ok(())
 }
 

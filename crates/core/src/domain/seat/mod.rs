@@ -18,18 +18,21 @@ pub mod outage;
 pub mod proofs;
 pub mod queue;
 pub mod rules;
+pub mod sharing;
 pub mod state;
 pub mod types;
 pub mod weight;
 
-pub(super) use apply::{day_closed, evolve, tokens_ended, user_gone};
+pub(super) use apply::{adopt_rules, day_closed, evolve, finish_loading, tokens_ended, user_gone};
 use binding::Binding;
 pub use checkout::available;
 pub(super) use lease::due;
 pub use lease::own_session;
 pub(super) use queue::grants;
+pub(super) use queue::index::memberships_changed;
 use rules::{ChangeSeatRules, Principal};
 use serde::{Deserialize, Serialize};
+use sharing::Order;
 
 use super::command::Intent;
 use super::event::Event;
@@ -133,7 +136,7 @@ pub enum SeatCommand {
         seats: u64,
     },
     /// Changes the rules of a type. Absent fields are left unchanged.
-    SetRules { seat_type: Name, changes: Box<ChangeSeatRules> },
+    SetRules { seat_type: Name, changes: Box<ChangeSeatRules>, order: Option<Order> },
     /// Binds a type to a feature of a source, or changes its binding.
     Bind {
         seat_type: Name,
@@ -143,6 +146,10 @@ pub enum SeatCommand {
     },
     /// Removes a type's binding. Its sessions continue.
     Unbind { seat_type: Name },
+    /// Limits the tokens that a user, or the members of a group together, may hold; 0 removes the limit.
+    Limit { seat_type: Name, principal: Principal, tokens: u64 },
+    /// Ends the queue entries of a user, for one type or for all.
+    CancelWaiting { seat_type: Option<Name>, user: Name },
 }
 
 /// A held seat.
@@ -200,9 +207,10 @@ pub struct QueueEntry {
     pub client: Name,
     /// The acceptable number of workers.
     pub need: Need,
-    /// The order in the queue: a lower rank is served first, and within a rank the lower id.
+    /// The inverse of its priority when it began to wait. Since rules version 11, the current priority counts instead.
     pub rank: u8,
-    /// The user and groups whose reservations it may use, as of when it began to wait.
+    /// The user and groups whose reservations it may use, as of when it began to wait. See
+    /// [`Seats::principals_of`](state::Seats::principals_of) for those that count.
     pub principals: Vec<Principal>,
     /// The start time.
     pub since: Moment,
@@ -247,7 +255,13 @@ pub(super) fn decide(
         SeatCommand::Reserve { seat_type, principal, seats } => {
             return rules::reserve(state, seat_type, principal, *seats);
         }
-        SeatCommand::SetRules { seat_type, changes } => return rules::change(state, seat_type, changes),
+        SeatCommand::SetRules { seat_type, changes, order } => return rules::change(state, seat_type, changes, *order),
+        SeatCommand::Limit { seat_type, principal, tokens } => {
+            return sharing::limit(state, seat_type, principal, *tokens);
+        }
+        SeatCommand::CancelWaiting { seat_type, user } => {
+            return sharing::cancel_waiting(state, seat_type.as_ref(), user);
+        }
         SeatCommand::Bind { seat_type, binding, reservations } => {
             return binding::bind(state, seat_type, binding, reservations.as_deref());
         }

@@ -1,9 +1,10 @@
-//! The rules for a seat type: access lists, limits, leases and reservations. Changes take effect immediately, but do
-//! not end existing sessions.
+//! The rules for a seat type: access lists, limits, leases and reservations. Changes take effect immediately, also
+//! for waiting jobs since rules version 11, but do not end existing sessions.
 
 use serde::{Deserialize, Serialize};
 
 use super::event::SeatEvent;
+use super::sharing::{self, Order};
 use super::{MAX_SEATS_PER_TERM, any_of, binding};
 use crate::domain::event::Event;
 use crate::domain::name::{Map, Name, Set, check_name, check_range};
@@ -82,9 +83,9 @@ pub struct SeatRules {
     /// The principals that may not take seats, even if `allow` lists them.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub deny: Set<Principal>,
-    /// Maximum number of seats and queue entries of one user.
+    /// Maximum number of seats and queue entries of one user. A grant from the queue counts only the seats.
     pub per_user: Option<u32>,
-    /// Maximum number of seats and queue entries of one address.
+    /// Like `per_user`, for one address.
     pub per_address: Option<u32>,
     /// Priorities in the queue: 1 to 255, all others have 0. The highest priority of a user's principals counts.
     #[serde(deserialize_with = "crate::codec::collections::map")]
@@ -159,7 +160,12 @@ pub struct ChangeSeatRules {
 }
 
 /// Changes the given rules. Produces no event if nothing changes.
-pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules) -> Result<Vec<Event>, Refusal> {
+pub(super) fn change(
+    state: &State,
+    seat_type: &Name,
+    changes: &ChangeSeatRules,
+    order: Option<Order>,
+) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
     let now = state.seats.rules_of(seat_type);
     let changes = changes.clone();
@@ -178,8 +184,18 @@ pub(super) fn change(state: &State, seat_type: &Name, changes: &ChangeSeatRules)
     if rules.borrow_seats > now.borrow_seats {
         binding::check_not_bound(state, seat_type)?;
     }
-    let event = SeatEvent::RulesSet { seat_type: seat_type.clone(), rules: Box::new(rules.clone()) };
-    Ok(if rules == *now { vec![] } else { vec![Event::Seat(event)] })
+
+    let mut events = Vec::new();
+    if rules != *now {
+        let newly_denied: Set<Principal> =
+            rules.deny.iter().filter(|principal| !now.deny.contains(*principal)).cloned().collect();
+        events.push(Event::Seat(SeatEvent::RulesSet { seat_type: seat_type.clone(), rules: Box::new(rules) }));
+        events.extend(sharing::dismiss_denied(state, seat_type, &newly_denied));
+    }
+    if let Some(order) = order.filter(|order| *order != state.seats.sharing.order_of(seat_type)) {
+        events.push(Event::Seat(SeatEvent::OrderSet { seat_type: seat_type.clone(), order }));
+    }
+    Ok(events)
 }
 
 /// Checks the names and the ranges.
@@ -203,7 +219,7 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_type_exists(state: &State, seat_type: &Name) -> Result<(), Refusal> {
+pub(super) fn check_type_exists(state: &State, seat_type: &Name) -> Result<(), Refusal> {
     let known = state.seats.types.contains_key(seat_type);
     if known { Ok(()) } else { Err(Refusal::NoSuchSeatType { seat_type: seat_type.clone() }) }
 }

@@ -10,8 +10,9 @@ use super::evidence::Evidence;
 use super::history::SeatDay;
 use super::outage::Outages;
 use super::rules::{Principal, SeatRules};
+use super::sharing::Sharing;
 use super::types::SeatType;
-use super::{QueueEntry, Session};
+use super::{QueueEntry, Session, queue};
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::{Day, Moment};
 
@@ -78,16 +79,13 @@ pub struct Seats {
     /// The types whose seats belong to other license servers.
     pub bindings: Bindings,
     pub evidence: Evidence,
+    pub sharing: Sharing,
 
-    /// The order of all queues: type, rank, id of the queue entry. This field and those below are derived from the ones
-    /// above.
-    pub queue: Set<(Name, u8, u64)>,
-    /// The number of entries in each block of consecutive keys of `queue`, by the block's first possible key.
-    pub queue_blocks: Map<(Name, u8, u64), u32>,
-    /// Like `queue`, for each number of workers that an entry needs.
+    /// The order of all queues. This field and those below are derived from the ones above, and from the user groups.
+    pub index: queue::Index,
+    pub(in crate::domain) legacy_index: queue::legacy::Index,
+    /// The queue entries by type, number of needed workers, first rank and id.
     pub queue_by_size: Set<(Name, u64, u8, u64)>,
-    /// Like `queue`, for each principal whose reservation a queue entry may use.
-    pub reservation_queues: Set<(Name, Principal, u8, u64)>,
     /// Sessions and queue entries by user.
     pub by_user: Set<(Name, u64)>,
     /// Number of sessions and queue entries by user and type.
@@ -153,6 +151,19 @@ impl Seats {
     pub fn count_of_user(&self, user: &Name) -> usize {
         let mine = self.per_user.range((user.clone(), Name::default())..);
         mine.take_while(|((name, _), _)| name == user).map(|(_, count)| *count as usize).sum()
+    }
+
+    /// Returns the types of which a user has sessions or queue entries.
+    pub(super) fn types_of_user<'a>(&'a self, user: &'a Name) -> impl Iterator<Item = &'a Name> {
+        let from_user = self.per_user.range((user.clone(), Name::default())..).map(|(key, _)| key);
+        from_user.take_while(move |(name, _)| name == user).map(|(_, seat_type)| seat_type)
+    }
+
+    /// Returns the user and the groups whose rules and reservations apply to a queue entry: the current ones, or before
+    /// rules version 11 those of when it began to wait.
+    #[must_use]
+    pub fn principals_of(&self, entry: &QueueEntry) -> Vec<Principal> {
+        if self.index.is_active { self.index.principals(&entry.user) } else { entry.principals.clone() }
     }
 
     /// Returns the ids of a user's sessions and queue entries.

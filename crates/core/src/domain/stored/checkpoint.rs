@@ -35,7 +35,7 @@ use crate::domain::seat::outage::Outage;
 use crate::domain::seat::rules::{Principal, SeatRules};
 use crate::domain::seat::state::{Reservation, Seats, Tally};
 use crate::domain::seat::types::SeatType;
-use crate::domain::seat::{QueueEntry, Session, cover, evidence};
+use crate::domain::seat::{QueueEntry, Session, cover, evidence, sharing};
 use crate::domain::slave::Slave;
 use crate::domain::slave::pattern::Patterns;
 use crate::domain::slave::table::Slaves;
@@ -46,7 +46,7 @@ use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::late::DayQuotas;
 use crate::domain::usage::report_ids::ReportIds;
-use crate::domain::{accounting, fair_use, gate, job};
+use crate::domain::{accounting, fair_use, gate, job, seat};
 
 /// The format number of a chunk.
 const CHUNK_FORMAT: u8 = 1;
@@ -149,6 +149,8 @@ enum Chunk {
     ReportKeys(Vec<(Name, Name, KeyReply, Moment)>),
     /// The notices of agents (since rules version 11).
     Notices(Vec<Arc<accounting::notice::StoredNotice>>),
+    /// The orders, limits and turns of seat types (since rules version 11).
+    Sharing(Vec<sharing::Entry>),
 }
 
 /// Seat data without the large collections.
@@ -206,6 +208,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         .chain(gates)
         .chain(late_usage)
         .chain(notices)
+        .chain(chunked(state.seats.sharing.entries(), |part| Chunk::Sharing(part.collect())))
         .chain(std::iter::once(Chunk::End))
 }
 
@@ -431,7 +434,7 @@ impl Loader {
             }
             (Chunk::End, Some(state), false) => {
                 // Derived data is not stored. It depends on several chunks, so it is rebuilt after the last one.
-                Arc::make_mut(&mut state.seats).finish_loading(state.rules);
+                seat::finish_loading(state);
                 state.accounts.seats_taken = license::count_taken_seats(state);
                 state.pools.patterns = Patterns::of(&state.pools.by_slave);
                 state.pools.violating = warning::violating_pools(state);
@@ -544,6 +547,7 @@ fn load(state: &mut State, chunk: Chunk) {
             types.into_iter().for_each(|(name, bound)| seats_mut(state).bindings.insert(&name, bound));
         }
         Chunk::UnboundTypes(names) => seats_mut(state).bindings.former.extend(names),
+        Chunk::Sharing(entries) => entries.into_iter().for_each(|entry| seats_mut(state).sharing.load(entry)),
         Chunk::Evidence(entries) => entries.into_iter().for_each(|entry| seats_mut(state).evidence.load(entry)),
     }
 }

@@ -7,6 +7,7 @@ use crate::domain::name::Name;
 use crate::domain::seat::binding::Binding;
 use crate::domain::seat::evidence::Ending;
 use crate::domain::seat::rules::{ChangeSeatRules, Principal};
+use crate::domain::seat::sharing::Order;
 use crate::domain::seat::{Checkout, SeatCommand};
 
 /// The stored form of [`SeatCommand`]. New variants go at the end.
@@ -25,6 +26,9 @@ pub(in crate::domain) enum StoredSeatCommand {
     Finish { id: u64, ending: Ending },
     BindReserved { seat_type: Name, binding: Binding, reservations: Vec<Name> },
     CheckoutWithShortLease(Checkout),
+    SetRulesAndOrder { seat_type: Name, changes: Box<ChangeSeatRules>, order: Order },
+    Limit { seat_type: Name, principal: Principal, tokens: u64 },
+    CancelWaiting { seat_type: Option<Name>, user: Name },
 }
 
 conversions! {
@@ -35,13 +39,18 @@ conversions! {
         Release { id, even_borrowed },
         Borrow { id, for_ms },
         Reserve { seat_type, principal, seats },
-        SetRules { seat_type, changes },
-        Unbind { seat_type };
+        Unbind { seat_type },
+        Limit { seat_type, principal, tokens },
+        CancelWaiting { seat_type, user };
 
     [StoredSeatCommand::Checkout(request)]
         <=> [SeatCommand::Checkout { request, short_lease: false }];
     [StoredSeatCommand::CheckoutWithShortLease(request)]
         <=> [SeatCommand::Checkout { request, short_lease: true }];
+    [StoredSeatCommand::SetRules { seat_type, changes }]
+        <=> [SeatCommand::SetRules { seat_type, changes, order: None }];
+    [StoredSeatCommand::SetRulesAndOrder { seat_type, changes, order }]
+        <=> [SeatCommand::SetRules { seat_type, changes, order: Some(order) }];
     [StoredSeatCommand::Return { id }]
         <=> [SeatCommand::Return { id, ending: None }];
     [StoredSeatCommand::Finish { id, ending }]

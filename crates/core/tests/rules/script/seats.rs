@@ -36,7 +36,7 @@ pub(crate) fn command(
             principal: principal(args.next_pos().ok_or("for whom?")?)?,
             seats: args.next_pos().ok_or("how many?")?.parse()?,
         },
-        "rules" => SeatCommand::SetRules { seat_type: next(args)?, changes: Box::new(changes(args)?) },
+        "rules" => SeatCommand::SetRules { seat_type: next(args)?, changes: Box::new(changes(args)?), order: None },
         _other => return Ok(None),
     };
     Ok(Some(Command::Seat(command)))
@@ -163,6 +163,10 @@ pub(crate) fn fact(event: &SeatEvent) -> String {
         | SeatEvent::Assessed { .. }
         | SeatEvent::Finished { .. }
         | SeatEvent::LeaseShortened { .. }
+        | SeatEvent::OrderSet { .. }
+        | SeatEvent::LimitSet { .. }
+        | SeatEvent::Chosen { .. }
+        | SeatEvent::Dismissed { .. }
         | SeatEvent::ReservationsNamed { .. }
         | SeatEvent::CountExpired { .. } => format!("{event:?}"),
     }
@@ -185,8 +189,8 @@ pub(crate) fn show(state: &State) -> String {
             let left = session.ends.0.saturating_sub(state.now.0) / 1_000;
             writeln!(out, "  {} {} for {left} s", session.id, session.user).expect("writing to a string cannot fail");
         }
-        for (_, _, id) in seats.queue.iter().filter(|(seat_type, ..)| *seat_type == kind.name) {
-            let place = &seats.queue_entries[id];
+        for place in quartermaster_core::domain::seat::queue::in_order(seats, &kind.name) {
+            let id = place.id;
             let position = quartermaster_core::domain::seat::queue::position(seats, place);
             let estimate = quartermaster_core::domain::seat::queue::estimate_ms(seats, &place.seat_type, position);
             writeln!(out, "  {position}. {id} {} in about {estimate:?} ms", place.user)

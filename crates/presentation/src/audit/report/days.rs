@@ -10,6 +10,7 @@ use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
+use quartermaster_core::domain::seat::queue;
 use quartermaster_core::domain::seat::state::Tally;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, WrongDays};
@@ -196,7 +197,12 @@ impl Days {
     fn count_unserved(&mut self, state: &State, ids: &[u64]) {
         let Some(facts) = self.period.days.values_mut().next_back() else { return };
         for entry in ids.iter().filter_map(|id| state.seats.queue_entries.get(id)) {
-            facts.seats.entry(entry.seat_type.clone()).or_default().true_denials += 1;
+            let used = facts.seats.entry(entry.seat_type.clone()).or_default();
+            if queue::is_restricted(&state.seats, entry) {
+                used.by_rule += 1;
+            } else {
+                used.true_denials += 1;
+            }
         }
     }
 

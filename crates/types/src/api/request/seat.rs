@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::api::QueueOrder;
+
 /// Changes to the rules of a seat type. Omitted fields are left unchanged, and null removes a limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
@@ -40,6 +42,38 @@ pub struct SeatRulesChanges {
     /// Maximum duration for which a seat can be borrowed, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub borrow_ms: Option<u64>,
+    /// The order in which waiting jobs of the same priority are served. Supported since version 0.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<QueueOrder>,
+}
+
+/// A request to limit the tokens of a user or group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct NewSeatLimit {
+    /// The maximum number of tokens; 0 removes the limit.
+    pub tokens: u64,
+}
+
+impl NewSeatLimit {
+    /// Creates the request body.
+    #[must_use]
+    pub fn new(tokens: u64) -> NewSeatLimit {
+        NewSeatLimit { tokens }
+    }
+}
+
+/// A request to cancel a user's waiting jobs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct CancelWaitingRequest {
+    /// The seat type whose queue entries are cancelled. Defaults to all types.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub seat_type: Option<String>,
 }
 
 /// A request to reserve seats for a user or group.

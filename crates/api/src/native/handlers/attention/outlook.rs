@@ -9,7 +9,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice as _, item, option};
 
 use super::shortlist;
-use crate::native::handlers::seat::binding;
+use crate::native::handlers::seat::{binding, sharing};
 use crate::native::handlers::usage::forecast;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
@@ -32,7 +32,8 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     items.extend(shortlist::of_one_kind(&stacks, to_item));
     items.extend(shortlist::of_one_kind(&pools, to_item));
 
-    let mut seats: Vec<AttentionItem> = seats.iter().map(to_item).chain(binding::attention(state)).collect();
+    let mut seats: Vec<AttentionItem> =
+        sharing::attention(state).chain(seats.iter().map(to_item)).chain(binding::attention(state)).collect();
     seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
     items.extend(shortlist::of_each_kind(seats));
 }

@@ -17,6 +17,7 @@ use quartermaster_types::{duration, quantity};
 use serde_json::json;
 
 use crate::native::views;
+use crate::native::views::seat::shown_order;
 
 /// Maximum number of names that are spelled out in one list.
 const MAX_NAMES: usize = 3;
@@ -175,6 +176,10 @@ fn seats(event: &SeatEvent) -> Option<Properties> {
         SeatEvent::Reserved { seat_type, principal, seats } => {
             standalone(seat_type).text("reserved", format!("{seats} for {principal}"))
         }
+        SeatEvent::LimitSet { seat_type, principal, tokens } => {
+            standalone(seat_type).text("limit", format!("{tokens} for {principal}"))
+        }
+        SeatEvent::OrderSet { seat_type, order } => standalone(seat_type).text("order", shown_order(*order).as_str()),
         SeatEvent::Bound { seat_type, binding } => standalone(seat_type)
             .text("source", binding.source.as_str())
             .text("feature", binding.feature.as_str())

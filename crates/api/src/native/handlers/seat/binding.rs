@@ -166,13 +166,13 @@ fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
         seats.bindings.types.get(name)?.current(state.now)?;
         let capacity = bound_queue::capacity(seats, name);
         let mut requests = bound_queue::first_of_each_size(seats, name);
-        let entry = requests.find(|entry| entry.need.least > capacity(&entry.principals))?;
+        let entry = requests.find(|entry| entry.need.least > capacity(&seats.principals_of(entry)))?;
 
         let text = format!(
             "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; smaller \
              jobs pass it",
             entry.need.least,
-            capacity(&entry.principals),
+            capacity(&seats.principals_of(entry)),
         );
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
         let warning =

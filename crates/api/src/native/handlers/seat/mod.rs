@@ -3,6 +3,7 @@
 pub(crate) mod binding;
 pub(crate) mod proof;
 pub(crate) mod session;
+pub(crate) mod sharing;
 pub(super) mod wait;
 
 use std::collections::BTreeMap;
@@ -10,9 +11,10 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{Map, Name, Set};
+use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
-use quartermaster_core::domain::seat::{SeatCommand, proofs};
+use quartermaster_core::domain::seat::{SeatCommand, proofs, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::version::Object;
@@ -29,6 +31,7 @@ use super::{Call, Result, bad_body, missing};
 use crate::auth::AuthError;
 use crate::condition::etag;
 use crate::native::schema;
+use crate::native::views::seat::{shown_limits, shown_order};
 use crate::response::Response;
 
 /// The default number of days of history: one month.
@@ -83,6 +86,7 @@ fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         binding: view.bound.map(|bound| binding::shown(state, &view.seat_type.name, bound)),
         rules: None,
         reservations: None,
+        limits: None,
         etag: etag(state, Object::SeatType(&kind.name)),
     }
 }
@@ -94,7 +98,10 @@ fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
 pub(super) fn one(state: &State, name: &str) -> Result {
     let view = known(state, name)?;
     let mut converted = kind(state, &view);
-    converted.rules = Some(rules(&state.seats.rules_of(name)));
+    let is_shared = state.rules.has_shared_queues();
+    let order = is_shared.then(|| shown_order(state.seats.sharing.order_of(name)));
+    converted.rules = Some(schema::SeatRules { order, ..rules(&state.seats.rules_of(name)) });
+    converted.limits = is_shared.then(|| shown_limits(state, &view.seat_type.name));
     let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
         schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
     });
@@ -135,7 +142,8 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
         borrow_seats: request.borrow_seats,
         borrow_ms: request.borrow_ms,
     };
-    let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes) };
+    let order = sharing::requested_order(&call.view().state, request.order)?;
+    let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes), order };
     let reply = call.submit(Command::Seat(command), &body).await?;
     one(&reply.view.state, &name)
 }
@@ -148,7 +156,7 @@ pub(in crate::native) async fn reserve(call: &mut Call) -> Result {
     one(&reply.view.state, call.path_param(0))
 }
 
-/// A type's queue in order. The cursor is the last position that was returned.
+/// A type's queue in order. The cursor is the number of entries up to the last one that was returned.
 pub(in crate::native) fn queue(call: &Call) -> Result {
     let name = call.path_param(0);
     may_see(call)?;
@@ -158,10 +166,11 @@ pub(in crate::native) fn queue(call: &Call) -> Result {
     let total = call.view().state.seats.tally(name).waiting;
     list::response(call, usize::try_from(total).ok(), move |view, after, limit| {
         let after: u64 = after.and_then(|after| after.parse().ok()).unwrap_or(0);
-        let later = (1..).zip(seats::queue_entries(&view.state, &seat_type)).filter(|(position, _)| *position > after);
-        let rows = later.map(|(position, found)| {
-            let seat = session::seat(&view.state, &found);
-            (position, (all || *seat.user == *me).then_some(seat))
+        let state = &view.state;
+        let later = (1_u64..).zip(queue::in_order(&state.seats, &seat_type)).filter(|(number, _)| *number > after);
+        let rows = later.map(|(number, entry)| {
+            let is_visible = all || entry.user == me;
+            (number, is_visible.then(|| session::seat(state, &seats::queue_entry(state, entry))))
         });
         Rows::collect(rows, limit)
     })

@@ -16,6 +16,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
+use quartermaster_core::domain::seat::queue::WaitReason;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seats::{self, SeatView};
@@ -30,6 +31,7 @@ use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
 use crate::native::schema::SeatState;
+use crate::native::views::seat::shown_reason;
 use crate::request::Head;
 use crate::response::Response;
 use crate::{borrow_proof, submit};
@@ -115,8 +117,10 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             bound: state.seats.bindings.types.contains_key(&session.seat_type),
             overcommitted: state.seats.is_overcommitted(&session.seat_type),
             keeps_places: false,
+            reason: None,
+            limit_of: None,
         },
-        SeatView::QueueEntry { entry, position, estimate_ms } => schema::Seat {
+        SeatView::QueueEntry { entry, position, estimate_ms, reason } => schema::Seat {
             seat: entry.id,
             state: SeatState::Waiting,
             product: entry.seat_type.to_string(),
@@ -138,6 +142,8 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             bound: false,
             overcommitted: false,
             keeps_places: state.rules.keeps_places_of_unused_seats(),
+            reason: Some(shown_reason(state, &entry.seat_type, reason)),
+            limit_of: if let WaitReason::Limit(limiter) = reason { Some(limiter.to_string()) } else { None },
         },
     }
 }

@@ -1,0 +1,61 @@
+//! Handlers for sharing a seat type among its users: the order of its queue, limits in tokens, and cancelling.
+
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::SeatCommand;
+use quartermaster_core::domain::seat::event::SeatEvent;
+use quartermaster_core::domain::seat::queue::{self, Backlog};
+use quartermaster_core::domain::seat::sharing::Order;
+use quartermaster_core::domain::state::State;
+use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_types::quantity::counted;
+
+use super::{one, principal, requested_type};
+use crate::native::handlers::{Call, Result, bad_body};
+use crate::native::schema::{self, AttentionItem, QueueOrder, Severity, Topic};
+use crate::response::Response;
+
+pub(in crate::native) async fn limit(call: &mut Call) -> Result {
+    let (request, body) = call.json::<schema::NewSeatLimit>().await?;
+    let seat_type = call.path_param(0).into();
+    let command = SeatCommand::Limit { seat_type, principal: principal(call.path_param(1))?, tokens: request.tokens };
+    let reply = call.submit(Command::Seat(command), &body).await?;
+    one(&reply.view.state, call.path_param(0))
+}
+
+pub(in crate::native) async fn cancel_waiting(call: &mut Call) -> Result {
+    let (request, body) = call.json_or_none::<schema::CancelWaitingRequest>().await?;
+    let seat_type = requested_type(request.unwrap_or_default().seat_type);
+    let command = SeatCommand::CancelWaiting { seat_type, user: call.path_param(0).into() };
+    let reply = call.submit(Command::Seat(command), &body).await?;
+
+    let mut cancelled = 0;
+    for event in reply.outcome.events().iter() {
+        if let Event::Seat(SeatEvent::Dismissed { entries, .. }) = event {
+            cancelled += *entries;
+        }
+    }
+    Ok(Response::ok(&schema::CancelledWaiting { cancelled }))
+}
+
+/// Converts a requested order. Asking for the only order that the cluster has needs no upgrade.
+pub(super) fn requested_order(state: &State, order: Option<QueueOrder>) -> Result<Option<Order>> {
+    match order {
+        None => Ok(None),
+        Some(QueueOrder::Arrival) => Ok(state.rules.has_shared_queues().then_some(Order::Arrival)),
+        Some(QueueOrder::Fair) => Ok(Some(Order::Fair)),
+        Some(QueueOrder::Other) => Err(bad_body("`order` must be `arrival` or `fair`")),
+    }
+}
+
+/// Suggests the fair order for each type in which one user's backlog blocks others.
+pub(in crate::native) fn attention(state: &State) -> impl Iterator<Item = AttentionItem> {
+    state.seats.types.keys().filter_map(|name| {
+        let Backlog { user, jobs, blocked_users } = queue::blocking_backlog(&state.seats, name)?;
+        let others = counted(blocked_users, "other user");
+        let text = format!("{user} has {jobs} jobs waiting for seat type {name}, ahead of {others}");
+        let warning = item(Severity::Warn, Topic::Seats, "seat_backlog", text).about(name);
+        Some(warning.next("let the users take turns", &with_name("seat rules", name, "--order fair")))
+    })
+}

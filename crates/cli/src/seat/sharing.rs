@@ -1,0 +1,66 @@
+//! `seat limit` and `seat cancel`: keep one user or group from taking all seats of a type.
+
+use std::collections::BTreeSet;
+
+use clap::Args;
+use quartermaster_client::Request;
+use quartermaster_client::types::{CancelWaitingRequest, NewSeatLimit};
+use quartermaster_core::domain::seat::rules::Principal;
+use quartermaster_types::quantity::{self, counted};
+
+use super::bind;
+use crate::{Context, Failure, warnings};
+
+const LIMIT_EXAMPLES: &str = "\
+Examples:
+  quartermaster seat limit sim user:ann 2
+  quartermaster seat limit sim group:students 40
+  quartermaster seat limit sim user:ann 0";
+
+#[derive(Debug, Args)]
+#[command(after_help = LIMIT_EXAMPLES)]
+pub(crate) struct Limit {
+    /// Seat type
+    name: String,
+    /// User or group, as user:NAME or group:NAME; a group's limit is for its members' total
+    #[arg(value_name = "FOR")]
+    principal: String,
+    /// Maximum number of tokens: licensed seats, or seats of a bound type's server; 0 removes the limit
+    #[arg(value_parser = quantity::count::<u64>)]
+    tokens: u64,
+}
+
+impl Limit {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let Limit { name, principal, tokens } = self;
+        if Principal::parse(&principal).is_none() {
+            return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}")));
+        }
+
+        let client = context.client.connect()?;
+        let reply = client.send(Request::limit_seats(&name, &principal, &NewSeatLimit::new(tokens))).await?;
+        if tokens > 0 {
+            warnings::unknown_principals(&client, BTreeSet::from([principal])).await;
+        }
+        bind::show(context, &reply.json()?)
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Cancel {
+    /// User whose waiting jobs are cancelled
+    #[arg(value_name = "USER")]
+    owner: String,
+    /// Cancel only the jobs that wait for this seat type
+    #[arg(long = "type", value_name = "TYPE")]
+    seat_type: Option<String>,
+}
+
+impl Cancel {
+    pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let request = CancelWaitingRequest { seat_type: self.seat_type };
+        let answer = context.client.connect()?.cancel_waiting(&self.owner, &request).await?;
+        context.out.say(&format!("cancelled {} of {}", counted(answer.cancelled, "waiting job"), self.owner));
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! The job that a waiting user offers to the queue, and its place in the order.
+
+use std::sync::Arc;
+
+use super::index::Waiter;
+use super::{MAX_PASSES, limits};
+use crate::domain::name::Name;
+use crate::domain::seat::rules::Principal;
+use crate::domain::seat::sharing::Order;
+use crate::domain::seat::state::Seats;
+use crate::domain::seat::{QueueEntry, bound_queue};
+
+/// The order of offers: the fields are compared in turn, and the lowest key is served first. In the order of arrival,
+/// only the rank and the id differ.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    /// The inverse of the user's priority.
+    pub(super) rank: u8,
+    precedence: Precedence,
+    held_tokens: u64,
+    turn: u64,
+    /// The offered job or, if there is none, the user's oldest.
+    pub(super) id: u64,
+}
+
+/// A claim that comes before the number of held tokens.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Precedence {
+    /// Free seats are being kept for the job.
+    Chosen,
+    /// The user has been passed [`MAX_PASSES`] times.
+    Overdue { since: u64 },
+    #[default]
+    Ordinary,
+}
+
+/// Those of a user's principals that have a reservation, or are groups with a limit. Users of the same class compete
+/// for exactly the same seats.
+pub(super) type Class = Arc<[Principal]>;
+
+/// Whether a user offers a job.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) enum Standing {
+    Offering(Class),
+    /// An access list or a limit lets none of the user's jobs start.
+    Restricted,
+    /// None of the user's jobs would fit on an idle server.
+    #[default]
+    TooLarge,
+}
+
+/// A user's place in a queue.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Place {
+    pub(super) key: Key,
+    pub(super) standing: Standing,
+    /// The user's oldest job, if it would not fit on an idle server.
+    pub(super) oversized: Option<u64>,
+    /// The turn since which the user has waited, if being passed can still make them overdue.
+    pub(super) passable_since: Option<u64>,
+}
+
+/// Computes the place of the user whose oldest job is `oldest`.
+pub(super) fn place(seats: &Seats, waiter: &Waiter, oldest: &QueueEntry) -> Place {
+    let QueueEntry { seat_type, user, .. } = oldest;
+    let who = seats.principals_of(oldest);
+    let rules = seats.rules_of(seat_type);
+    let turn = seats.sharing.turns.get(&(seat_type.clone(), user.clone())).copied().unwrap_or_default();
+    let capacity = capacity(seats, seat_type, &who);
+
+    // A job at its user's own limit is not skipped, or the user's smaller jobs could keep it waiting forever.
+    let max_tokens = who.iter().filter_map(|owner| seats.sharing.limit_of(seat_type, owner)).fold(capacity, u64::min);
+    let job = if rules.admits(&who) { next_job(seats, waiter, turn.chosen, max_tokens) } else { None };
+    let standing = match job {
+        Some(job) if limits::is_at_own_limit(seats, job) => Standing::Restricted,
+        Some(_) => Standing::Offering(class_of(seats, seat_type, &who)),
+        None if limits::is_restricted(seats, oldest) => Standing::Restricted,
+        None => Standing::TooLarge,
+    };
+
+    let mut key = Key { rank: rules.rank(&who), id: job.unwrap_or(oldest).id, ..Key::default() };
+    let mut passable_since = None;
+    if seats.sharing.order_of(seat_type) == Order::Fair {
+        key.held_tokens = limits::held_tokens(seats, seat_type, &Principal::User(user.clone()));
+        key.turn = turn.number;
+        if turn.chosen == Some(key.id) {
+            key.precedence = Precedence::Chosen;
+        } else if turn.passes >= MAX_PASSES {
+            key.precedence = Precedence::Overdue { since: turn.since };
+        } else if matches!(standing, Standing::Offering(_)) {
+            passable_since = Some(turn.since);
+        }
+    }
+
+    let oversized = (limits::tokens_of(seats, oldest) > capacity).then_some(oldest.id);
+    Place { key, standing, oversized, passable_since }
+}
+
+/// Returns the most tokens that one job of a user with these principals could get if nobody held any.
+pub(super) fn capacity(seats: &Seats, seat_type: &Name, who: &[Principal]) -> u64 {
+    if seats.evidence.types.contains_key(seat_type) { bound_queue::capacity(seats, seat_type)(who) } else { u64::MAX }
+}
+
+/// Returns the user's chosen job, or else their oldest, skipping those that are too large or whose address is full.
+fn next_job<'a>(seats: &'a Seats, waiter: &Waiter, chosen: Option<u64>, max_tokens: u64) -> Option<&'a QueueEntry> {
+    let entry_of = |id: u64| seats.queue_entries.get(&id).map(|entry| &**entry);
+    let is_small_enough = |entry: &&QueueEntry| limits::tokens_of(seats, entry) <= max_tokens;
+    let has_room = |entry: &&QueueEntry| !limits::is_address_full(seats, entry);
+
+    let preferred = chosen.into_iter().chain(waiter.jobs.get_min().copied()).filter_map(entry_of);
+    preferred.filter(is_small_enough).find(has_room).or_else(|| {
+        let firsts = waiter.first_of_each_lane().filter_map(entry_of);
+        firsts.take_while(is_small_enough).filter(has_room).min_by_key(|entry| entry.id)
+    })
+}
+
+fn class_of(seats: &Seats, seat_type: &Name, who: &[Principal]) -> Class {
+    let matters = |principal: &&Principal| {
+        let reservation = seats.reservations.get(&(seat_type.clone(), (*principal).clone()));
+        let is_group = matches!(principal, Principal::Group(_));
+        reservation.is_some_and(|reservation| reservation.seats > 0)
+            || (is_group && seats.sharing.limit_of(seat_type, principal).is_some())
+    };
+    who.iter().filter(matters).cloned().collect()
+}

@@ -1,0 +1,166 @@
+//! The positions of waiting jobs, and their estimated waits.
+//!
+//! A client that is far back polls only now and then, so a job that is about to start must have a low position. Jobs
+//! that wait at a limit, or are not allowed, therefore do not count for those that pass them. The fair order depends on
+//! which jobs end first, so it is estimated in rounds: every user's first job, then every user's second, and so on.
+
+use super::choice::{Choice, choose};
+use super::index::{Line, Waiter, block_of};
+use super::legacy;
+use super::offer::{Key, Standing};
+use crate::domain::name::Name;
+use crate::domain::seat::QueueEntry;
+use crate::domain::seat::rules::Principal;
+use crate::domain::seat::sharing::Order;
+use crate::domain::seat::state::Seats;
+use crate::domain::time::Moment;
+
+/// The number of one user's jobs that must be ahead of another user to count as a backlog.
+const MIN_BLOCKING_JOBS: usize = 10;
+
+/// What keeps all of a user's jobs waiting while others pass them.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle<'a> {
+    /// An access list, or a limit that the user shares with nobody.
+    Own(&'a Name),
+    Group(&'a Principal),
+}
+
+fn obstacle<'a>(choice: &Choice<'_>, user: &'a Name, waiter: &'a Waiter) -> Option<Obstacle<'a>> {
+    match &waiter.place.standing {
+        Standing::Restricted => Some(Obstacle::Own(user)),
+        Standing::Offering(_) if choice.first.is_some_and(|first| first.user == *user) => None,
+        Standing::Offering(class) => choice.closed_group(class).map(Obstacle::Group),
+        Standing::TooLarge => None,
+    }
+}
+
+fn current_choice<'a>(seats: &'a Seats, seat_type: &Name) -> Choice<'a> {
+    seats.types.get(seat_type).map(|definition| choose(seats, definition, Moment(0))).unwrap_or_default()
+}
+
+/// Returns an entry's one-based position in its queue. This visits the waiting users, but not their jobs.
+#[must_use]
+pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
+    let Some(line) = seats.index.lines.get(&entry.seat_type) else { return legacy::position(seats, entry) };
+    let Some(own) = line.waiters.get(&entry.user) else { return 1 };
+    let key = own.place.key;
+
+    let choice = current_choice(seats, &entry.seat_type);
+    let own_obstacle = obstacle(&choice, &entry.user, own);
+    let is_passed =
+        |user: &Name, waiter: &Waiter| obstacle(&choice, user, waiter).is_some_and(|found| Some(found) != own_obstacle);
+    let rivals = line.waiters.iter().filter(|(_, waiter)| waiter.place.key.rank <= key.rank);
+
+    let ahead = match seats.sharing.order_of(&entry.seat_type) {
+        Order::Arrival => {
+            let passed = rivals.filter(|(user, waiter)| is_passed(user, waiter));
+            let passed_jobs: u64 = passed.map(|(_, waiter)| arrived_before(waiter, key.rank, entry.id)).sum();
+            all_arrived_before(seats, line, key.rank, entry).saturating_sub(passed_jobs)
+        }
+        Order::Fair => {
+            let round = own.jobs_before(entry.id);
+            let served = rivals.filter(|(user, waiter)| !is_passed(user, waiter));
+            served.map(|(_, waiter)| served_before(waiter, key, round)).sum()
+        }
+    };
+    ahead + 1
+}
+
+/// Returns how many of a user's jobs precede a job in the order of arrival.
+fn arrived_before(waiter: &Waiter, rank: u8, id: u64) -> u64 {
+    if waiter.place.key.rank < rank { waiter.jobs.len() as u64 } else { waiter.jobs_before(id) }
+}
+
+/// Returns how many jobs precede a job in the order of arrival.
+fn all_arrived_before(seats: &Seats, line: &Line, rank: u8, entry: &QueueEntry) -> u64 {
+    // Every response to a waiting client has its position, so add up whole blocks instead of walking the queue.
+    let block = block_of(entry.id);
+    let in_earlier_blocks: u64 = line.blocks.range(..(rank, block)).map(|(_, count)| u64::from(*count)).sum();
+
+    let has_one_rank = seats.rules_of(&entry.seat_type).priorities.is_empty();
+    let has_rank = |user: &Name| has_one_rank || line.waiters.get(user).is_some_and(|it| it.place.key.rank == rank);
+    let in_own_block = seats.queue_entries.range(block..entry.id).map(|(_, other)| other);
+    let in_own_block = in_own_block.filter(|other| other.seat_type == entry.seat_type && has_rank(&other.user));
+    in_earlier_blocks + in_own_block.count() as u64
+}
+
+/// Returns how many of a user's jobs precede a job that is served in this round of the fair order.
+fn served_before(waiter: &Waiter, key: Key, round: u64) -> u64 {
+    let jobs = waiter.jobs.len() as u64;
+    if waiter.place.key.rank < key.rank { jobs } else { jobs.min(round + u64::from(waiter.place.key < key)) }
+}
+
+/// Returns the queue of a type in order. The jobs that others pass come last.
+#[must_use]
+pub fn in_order<'a>(seats: &'a Seats, seat_type: &Name) -> Vec<&'a QueueEntry> {
+    let Some(line) = seats.index.lines.get(seat_type) else { return legacy::in_order(seats, seat_type) };
+    let choice = current_choice(seats, seat_type);
+    let is_fair = seats.sharing.order_of(seat_type) == Order::Fair;
+
+    let mut jobs = Vec::new();
+    for (user, waiter) in &line.waiters {
+        let is_passed = obstacle(&choice, user, waiter).is_some();
+        let key = &waiter.place.key;
+        for (round, id) in (0_u64..).zip(&waiter.jobs) {
+            jobs.push(((is_passed, key.rank, if is_fair { round } else { *id }, key), *id));
+        }
+    }
+    jobs.sort_unstable();
+    jobs.into_iter().filter_map(|(_, id)| seats.queue_entries.get(&id)).map(|entry| &**entry).collect()
+}
+
+/// Returns the users who wait for a type, each with the number of their jobs. Empty before rules version 11.
+pub fn backlogs<'a>(seats: &'a Seats, seat_type: &Name) -> impl Iterator<Item = (&'a Name, u64)> + use<'a> {
+    let waiters = seats.index.lines.get(seat_type).into_iter().flat_map(|line| &line.waiters);
+    waiters.map(|(user, waiter)| (user, waiter.jobs.len() as u64))
+}
+
+/// A user whose waiting jobs keep other users waiting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Backlog<'a> {
+    pub user: &'a Name,
+    pub jobs: u64,
+    /// The number of users whose first job waits behind many of them.
+    pub blocked_users: u64,
+}
+
+/// Returns the longest backlog of a queue in the order of arrival, if the fair order would let other users pass it.
+#[must_use]
+pub fn blocking_backlog<'a>(seats: &'a Seats, seat_type: &Name) -> Option<Backlog<'a>> {
+    if seats.sharing.order_of(seat_type) == Order::Fair {
+        return None;
+    }
+
+    let line = seats.index.lines.get(seat_type)?;
+    let choice = current_choice(seats, seat_type);
+    let served = || line.waiters.iter().filter(|(user, waiter)| obstacle(&choice, user, waiter).is_none());
+
+    let (user, longest) = served().max_by_key(|(_, waiter)| waiter.jobs.len())?;
+    let threshold_id = *longest.jobs.iter().nth(MIN_BLOCKING_JOBS - 1)?;
+    let is_blocked = |key: Key| key.rank == longest.place.key.rank && key.id > threshold_id;
+    let blocked_users =
+        served().filter(|(other, waiter)| *other != user && is_blocked(waiter.place.key)).count() as u64;
+    (blocked_users > 0).then_some(Backlog { user, jobs: longest.jobs.len() as u64, blocked_users })
+}
+
+/// Returns the last position that the job of a new user could get.
+#[must_use]
+pub fn next_position(seats: &Seats, seat_type: &Name) -> u64 {
+    let ahead = match seats.sharing.order_of(seat_type) {
+        Order::Arrival => seats.tally(seat_type).waiting,
+        Order::Fair => seats.index.lines.get(seat_type).map_or(0, |line| line.waiters.len() as u64),
+    };
+    ahead + 1
+}
+
+/// Returns the estimated wait at this position, from how fast seats were returned lately, or `None` if none was
+/// returned yet.
+#[must_use]
+pub fn estimate_ms(seats: &Seats, seat_type: &str, position: u64) -> Option<u64> {
+    let pace = seats.tally(seat_type).pace_ms;
+    if pace == 0 {
+        return None;
+    }
+    Some(pace.saturating_mul(position))
+}
