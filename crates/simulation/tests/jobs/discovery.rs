@@ -8,7 +8,8 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_simulation::{Cluster, Fault, Path};
 use tokio::time::{Instant, sleep};
 
-use crate::plan::{Entrance, Episode, Incident, JobPlan, LONG_WAIT, Plan};
+use crate::plan::{Capacity, Entrance, Episode, Incident, JobPlan, LONG_WAIT, Plan};
+use crate::policy::USERS;
 use crate::site::Site;
 
 /// The ways in which a node's machine can be lost.
@@ -23,6 +24,8 @@ const LOSSES: [Fault; 5] = [
 /// Runs a job for two leases while another waits for its seat. Their address fails for good after ten seconds.
 fn lose_first_address(entrance: Entrance, fault: Fault) -> String {
     let job = |duration| JobPlan {
+        user: USERS[0],
+        is_version_0_6: false,
         submitted: 0,
         types: &["solver"],
         wait: Some(2_000),
@@ -36,8 +39,9 @@ fn lose_first_address(entrance: Entrance, fault: Fault) -> String {
     };
     let incident = Incident::Path { job: None, fault, is_total: false };
     let episodes = vec![Episode { from: 10, until: LONG_WAIT, incident }];
-    let plan = Plan { issued: 1, spare: 0, licensed: 1, fault_percent: 0, jobs: vec![job(1_800), job(20)], episodes };
-    Site::with_plan(0, plan, &mut fastrand::Rng::with_seed(0)).run().join("\n")
+    let capacity = Capacity { issued: 1, spare: 0, mesh: 1, solver: 1 };
+    let plan = Plan { capacity, fault_percent: 0, jobs: vec![job(1_800), job(20)], episodes };
+    Site::new(NEWEST_RULES, plan, &mut fastrand::Rng::with_seed(0)).run().join("\n")
 }
 
 #[test]

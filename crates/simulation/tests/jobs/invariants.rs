@@ -1,11 +1,16 @@
 //! What `docs/reference/guarantees.md` promises about jobs. The numbers come from the manual, and times are in seconds.
 
 use quartermaster_cli::job_seats::{OnLoss, RunError};
+use quartermaster_core::domain::name::Name;
+use quartermaster_core::domain::seat::queue;
 use quartermaster_core::domain::state::State;
 
 use crate::job::{Job, NOTICE};
-use crate::plan::BOUND;
+use crate::plan::{AccountChange, BOUND};
 use crate::server::Server;
+
+pub(crate) const HOARDING: &str = "a job keeps a seat from others while it is not next in the queue of another type";
+pub(crate) const ENDED_BY_PASSWORD: &str = "a user's own new password has ended a seat or a place";
 
 const LEASE: u64 = 15 * 60;
 /// A client counts its lease from the first attempt of a request, which can be this long before the one that succeeds.
@@ -15,6 +20,10 @@ const MARGIN: u64 = 2;
 /// A job can start without having heard of the readings of this last period.
 const MAX_GRANT_AGE: u64 = 10;
 const MAX_ORPHAN_UPTIME: u64 = 3 * 60;
+/// A waiting job hears of its position at least this often.
+const POLL_INTERVAL: u64 = 20;
+/// The time between two heartbeats of a short lease.
+const SHORT_HEARTBEAT: u64 = 40;
 
 /// A reading that has reached the cluster.
 pub(crate) struct Reading {
@@ -47,6 +56,7 @@ impl Job {
         assert!(!lost.is_empty(), "a job was stopped although it has its seats");
 
         if let Some((frozen, wait)) = self.facts.last_frozen.zip(self.plan.wait)
+            && !self.facts.was_excluded
             && lost.iter().all(|seat_type| *seat_type != BOUND && frozen > self.facts.renewed[*seat_type])
         {
             assert!(now >= frozen + wait, "a suspended job was stopped instead of waiting");
@@ -54,7 +64,14 @@ impl Job {
     }
 
     /// Checks that a working program has its seats. The cluster never grants one twice.
-    pub(crate) fn check_working(&self) {
+    pub(crate) fn check_working(&self, now: u64) {
+        if let Some(lost) = self.facts.lost_access
+            && self.is_undisturbed()
+        {
+            let heartbeat = if self.plan.types.contains(&BOUND) { SHORT_HEARTBEAT } else { LEASE / 3 };
+            assert!(now <= lost + heartbeat + MARGIN, "a job runs on although its user has lost access");
+        }
+
         // The manual allows an overlap with a grace period, and until the heartbeat after an operator's release.
         if self.plan.grace == 0 && !self.facts.was_released {
             assert!(self.enforced_types().all(|name| self.granted(name).is_some()), "a job runs without its seat");
@@ -67,7 +84,7 @@ impl Job {
         let was_rejected_first =
             !self.facts.has_met_node || self.facts.early_rejections >= self.plan.entrance.addresses();
         let has_wrong_address = was_rejected_first && error.failure.message.contains("not from a node");
-        let was_told = self.supervisor.cancel.is_cancelled() || self.facts.was_released;
+        let was_told = self.supervisor.cancel.is_cancelled() || self.facts.was_released || self.facts.was_excluded;
         assert!(has_timed_out || has_wrong_address || was_told, "a waiting job has failed: {}", error.failure.message);
     }
 
@@ -89,6 +106,42 @@ impl Job {
     pub(crate) fn check_claim(&self, seat_type: &str) {
         let count = self.facts.claims.values().filter(|claim| claim.seat_type == seat_type).count();
         assert_eq!(count, 1, "a job has two seats for one request");
+    }
+
+    /// Checks what a change of its user's account has left of its seats and places. All jobs use API tokens.
+    pub(crate) fn check_account_change(&self, change: AccountChange, state: &State) {
+        let mut survivals = self.facts.claims.keys().map(|id| state.seats.holder_of(*id).is_some());
+        if change == AccountChange::NewPassword {
+            assert!(self.facts.has_old_token || survivals.all(|survives| survives), "{ENDED_BY_PASSWORD}");
+        } else if self.is_undisturbed() && self.process.is_some() {
+            assert!(survivals.all(|survives| !survives), "a job keeps its seat although its user has lost access");
+        }
+    }
+
+    /// Counts a second in which the job may be holding some types while it waits for another. `wanted` lists the types that
+    /// any job waits for.
+    pub(crate) fn check_holding(&mut self, state: &State, wanted: &[Name]) {
+        let mut is_inverted = false;
+        let mut is_hoarding = false;
+        if let Some((id, awaited)) = self.queue_entry()
+            && self.is_undisturbed()
+            && !self.facts.was_released
+        {
+            let mut held = self.facts.claims.values().filter(|claim| claim.granted.is_some());
+            is_inverted = held.clone().any(|claim| claim.seat_type > awaited);
+
+            // A job that has stepped aside before may stand firm, or it could starve.
+            is_hoarding = !self.plan.is_version_0_6
+                && !self.facts.stepped_aside_for.contains(&awaited)
+                && held.any(|claim| wanted.contains(&claim.seat_type))
+                && queue::position(&state.seats, &state.seats.queue_entries[&id]) > 1;
+        }
+
+        let facts = &mut self.facts;
+        facts.inverted_for = if is_inverted { facts.inverted_for + 1 } else { 0 };
+        facts.hoarded_for = if is_hoarding { facts.hoarded_for + 1 } else { 0 };
+        assert!(facts.inverted_for <= MARGIN, "a job waits for an earlier type while it holds a later one");
+        assert!(facts.hoarded_for <= POLL_INTERVAL + MARGIN, "{HOARDING}");
     }
 
     /// Counts a second of the cluster's uptime after the job was killed.

@@ -1,6 +1,6 @@
 //! A job: its host, its program, and what has really happened to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub(crate) struct Claim {
     pub(crate) granted: Option<u64>,
     /// The cluster's uptime since both the grant and the job's death.
     pub(crate) orphaned_for: u64,
+    /// True if it is being returned unused.
+    pub(crate) is_unused: bool,
 }
 
 /// One run of a job's program.
@@ -41,11 +43,24 @@ pub(crate) struct Facts {
     pub(crate) last_frozen: Option<u64>,
     /// True if there was a time at which no node was certain to be within its reach.
     pub(crate) was_cut_off: bool,
+    pub(crate) has_met_fault: bool,
     pub(crate) has_met_node: bool,
     /// The number of requests that a proxy has rejected before that.
     pub(crate) early_rejections: usize,
     pub(crate) was_released: bool,
     pub(crate) was_killed: bool,
+    /// True if the rules have excluded its user from one of its types at some time.
+    pub(crate) was_excluded: bool,
+    /// True if it may hold a seat that it took with a token that has been revoked since.
+    pub(crate) has_old_token: bool,
+    /// The time at which the administrator took away its user's access while its program was running.
+    pub(crate) lost_access: Option<u64>,
+    /// The types that it was waiting for when it returned an earlier seat.
+    pub(crate) stepped_aside_for: BTreeSet<Name>,
+    /// For how long it has kept a seat from others while it was not next in the queue of a later type.
+    pub(crate) hoarded_for: u64,
+    /// For how long it has held a later type while it waited for an earlier one.
+    pub(crate) inverted_for: u64,
     /// True if the server has refused the last run.
     pub(crate) was_refused: bool,
     /// True if its bound seat was granted while the last reading was known to be unreliable.
@@ -84,6 +99,17 @@ impl Job {
         self.facts.claims.values().find(|claim| claim.seat_type == seat_type)?.granted
     }
 
+    /// Returns the id of its queue entry, and the type that it waits for.
+    pub(crate) fn queue_entry(&self) -> Option<(u64, Name)> {
+        let (id, claim) = self.facts.claims.iter().find(|(_, claim)| claim.granted.is_none())?;
+        Some((*id, claim.seat_type.clone()))
+    }
+
+    /// Returns true if nothing has kept `seat run` from acting at once.
+    pub(crate) fn is_undisturbed(&self) -> bool {
+        self.host.is_some() && !self.facts.was_cut_off && !self.facts.has_met_fault && self.facts.last_frozen.is_none()
+    }
+
     /// Stands still for a second.
     pub(crate) fn freeze(&mut self, freeze: Freeze, now: u64) {
         self.facts.last_frozen = Some(now);
@@ -110,6 +136,7 @@ impl Job {
         let Some(exit) = self.supervisor.started.take() else { return false };
         self.process = Some(Process { exit, progress: 0, terminated: None });
         self.facts.was_refused = false;
+        self.facts.lost_access = None;
         true
     }
 

@@ -1,29 +1,77 @@
 //! Simulates jobs that share licensed seats, and the seats of a FlexNet server.
 //!
-//! Each seed gives a [`plan`] of jobs and faults. The [`site`] carries it out second by second, with the real decisions of
-//! `seat run`, the real client and the real API at their default settings, and checks the [`invariants`].
+//! Each seed gives a [`plan`] of jobs, faults and edits. The [`site`] carries it out second by second, with the real
+//! decisions of `seat run`, the real client and the real API at their default settings, and checks the [`invariants`].
+//!
+//! The [`backlog`] of a team is too long for that, so its jobs are simpler. In both simulations, the [`referee`] checks who
+//! gets a seat.
 
+mod backlog;
 mod discovery;
 mod host;
 mod invariants;
 mod job;
 mod plan;
+mod policy;
+mod referee;
 mod server;
+mod several_types;
+mod short_jobs;
 mod site;
 mod throughput;
 
+use std::panic::{RefUnwindSafe, catch_unwind};
+
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use quartermaster_testkit::for_each_seed;
 
+use crate::backlog::Team;
+use crate::plan::Plan;
 use crate::site::Site;
 
 #[test]
 fn no_seed_stops_or_fails_a_job_without_a_real_reason() {
-    for_each_seed("--test jobs", 0..60, |seed| drop(Site::new(seed).run()));
+    for_each_seed("--test jobs", 0..60, |seed| drop(Site::of_seed(seed, NEWEST_RULES, Plan::of_faults).run()));
+}
+
+#[test]
+fn no_seed_of_a_team_keeps_a_job_from_an_idle_seat() {
+    for_each_seed("--test jobs", 0..30, |seed| drop(Site::of_seed(seed, NEWEST_RULES, Plan::of_team).run()));
+}
+
+#[test]
+fn no_seed_of_a_backlog_breaks_a_rule_or_starves_a_job() {
+    for_each_seed("--test jobs", 0..40, |seed| Team::of_seed(seed, NEWEST_RULES).run());
+}
+
+/// Runs seeds until each of these violations has failed one.
+fn assert_finds(violations: &[&str], simulate: impl Fn(u64) + RefUnwindSafe) {
+    let mut missing = violations.to_vec();
+    for seed in 0..100 {
+        if let Err(panic) = catch_unwind(|| simulate(seed)) {
+            let message = panic.downcast_ref::<String>().map_or("", String::as_str);
+            missing.retain(|violation| !message.contains(violation));
+        }
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no seed has found {missing:?}");
+}
+
+#[test]
+fn the_simulations_find_the_flaws_of_rules_10() {
+    let in_backlog = [referee::REFUSED_WHILE_IDLE, referee::AGAINST_THE_RULES];
+    assert_finds(&in_backlog, |seed| Team::of_seed(seed, RULES_10).run());
+
+    let at_site = [invariants::HOARDING, invariants::ENDED_BY_PASSWORD];
+    assert_finds(&at_site, |seed| drop(Site::of_seed(seed, RULES_10, Plan::of_team).run()));
 }
 
 #[test]
 fn a_simulation_of_jobs_can_be_replayed() {
     for seed in 0..3 {
-        assert_eq!(Site::new(seed).run(), Site::new(seed).run());
+        let run = || Site::of_seed(seed, NEWEST_RULES, Plan::of_faults).run();
+        assert_eq!(run(), run());
     }
 }

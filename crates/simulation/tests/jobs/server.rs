@@ -1,19 +1,27 @@
 //! A FlexNet server with one feature, whose status is read by the agent's real parser.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
-use quartermaster_agent::flexnet;
+use quartermaster_agent::{Schedule, flexnet};
+use quartermaster_client::NextReading;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
+use quartermaster_core::domain::seat::evidence::wants_early_reading;
 use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, Survey};
 use quartermaster_core::domain::source::{Reading, SourceCommand};
+use quartermaster_core::domain::state::State;
 use quartermaster_types::api;
+use quartermaster_types::duration::millis;
 
+/// The pace of an agent with default settings.
+pub(crate) const DEFAULT_SCHEDULE: Schedule =
+    Schedule { interval: Duration::from_millis(DEFAULT_INTERVAL_MS), is_fixed: false };
 /// The number of hosts on which jobs run.
 const HOSTS: u64 = 16;
 
 /// A job or a desktop.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Program {
     pub(crate) number: u64,
     pub(crate) is_job: bool,
@@ -81,10 +89,16 @@ impl Server {
     }
 }
 
+/// Returns the time from the start of a reading that the cluster has just received to the start of the next.
+pub(crate) fn reading_interval_ms(state: &State, schedule: Schedule, took_ms: u64) -> u64 {
+    let wish = if wants_early_reading(state, "eda") { NextReading::Early } else { NextReading::Usual };
+    millis(schedule.early_interval(wish, Duration::from_millis(took_ms)).unwrap_or(schedule.interval))
+}
+
 /// Returns the command that reports the output of `lmstat` for the source `eda`.
-pub(crate) fn survey(output: &str, age_ms: u64) -> Command {
+pub(crate) fn survey(output: &str, age_ms: u64, schedule: Schedule) -> Command {
     let mut survey =
-        Survey { interval_ms: DEFAULT_INTERVAL_MS, age_ms, issued: BTreeMap::new(), holders: Holders::new() };
+        Survey { interval_ms: millis(schedule.interval), age_ms, issued: BTreeMap::new(), holders: Holders::new() };
     let mut reading = Reading { kind: "flexnet".into(), day: None, values: Vec::new(), problem: "".into() };
     for (name, feature) in &flexnet::parse(output).expect("a feature has a count").features {
         reading.values.extend(feature.checked_out().map(|used| (name.into(), used)));

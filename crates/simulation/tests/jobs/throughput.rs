@@ -9,15 +9,17 @@ use std::ops::Range;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
-use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
+use quartermaster_core::domain::seat::binding::Binding;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
+use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_testkit::world::{DAY_MS, START, World, system};
 
-use crate::server::{Program, Server, survey};
+use crate::policy::{USERS, create_user};
+use crate::server::{DEFAULT_SCHEDULE, Program, Server, reading_interval_ms, survey};
 
 const ISSUED: u64 = 30;
 /// The server reserves this many seats for the desktops, and as many for the jobs.
@@ -29,7 +31,7 @@ const MAX_REQUEUES: u64 = 10;
 
 enum Step {
     Read { is_slow: bool },
-    Report { began: u64, output: String },
+    Report { is_slow: bool, began: u64, output: String },
     DesktopArrives,
     DesktopLeaves(Program),
     JobChecksOut(u64),
@@ -48,10 +50,18 @@ struct Site {
     refusals: u64,
 }
 
+fn user_of(job: Program) -> &'static str {
+    USERS[job.number as usize % USERS.len()]
+}
+
 impl Site {
-    fn new() -> Site {
+    fn new(order: Order) -> Site {
         let mut world = World::new();
         world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
+        for user in USERS {
+            world.run(world.admin(), create_user(user));
+        }
+
         let mut site = Site {
             world,
             random: fastrand::Rng::with_seed(1),
@@ -66,15 +76,14 @@ impl Site {
         let binding = Binding { source: "eda".into(), feature: "sim".into(), spare: 1 };
         let reservations = vec!["HOST_GROUP cluster".into()];
         site.submit(
+            "admin",
             Command::Seat(SeatCommand::Bind { seat_type: "sim".into(), binding, reservations: Some(reservations) }),
             None,
         );
         // There are no heartbeats, so a job that starves for a day loses its place, which fails the test.
         let changes = ChangeSeatRules { lease_ms: Some(DAY_MS), place_ms: Some(DAY_MS), ..ChangeSeatRules::default() };
-        site.submit(
-            Command::Seat(SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into(), order: None }),
-            None,
-        );
+        let rules = SeatCommand::SetRules { seat_type: "sim".into(), changes: changes.into(), order: Some(order) };
+        site.submit("admin", Command::Seat(rules), None);
 
         for step in [Step::Read { is_slow: false }, Step::Read { is_slow: true }, Step::DesktopArrives] {
             site.within(0..30, step);
@@ -104,8 +113,8 @@ impl Site {
     }
 
     /// Applies a command, and starts the jobs that get their seats.
-    fn submit(&mut self, command: Command, mut asking: Option<Program>) {
-        let intent = self.world.intent(self.world.admin(), None, command);
+    fn submit(&mut self, user: &str, command: Command, mut asking: Option<Program>) {
+        let intent = self.world.intent(self.world.user(user), None, command);
         for applied in self.world.batch(&[intent]) {
             let Outcome::Done(events) = &applied.record.outcome else { panic!("{:?}", applied.record) };
             for event in events {
@@ -136,7 +145,11 @@ impl Site {
             address: "10.0.0.1".into(),
             client: format!("{} job {}", job.host(), job.number).into(),
         };
-        self.submit(Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }), Some(job));
+        self.submit(
+            user_of(job),
+            Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }),
+            Some(job),
+        );
     }
 
     /// One job in ten fails at once for its own reasons, and one in five compiles something before it checks out.
@@ -152,22 +165,26 @@ impl Site {
     fn read(&mut self, is_slow: bool) {
         let mut output = "Users of other:  (Total of 1 license issued;  Total of 0 licenses in use)\n".to_owned();
         output += &if self.one_in(50) { "lmgrd is not running\n".to_owned() } else { self.server.lmstat() };
-        self.within(if is_slow { 5..25 } else { 0..2 }, Step::Report { began: self.world.now, output });
-
-        // The second agent runs for a quarter of each day, so that one agent must mostly be enough.
-        let pauses = is_slow && self.world.now % DAY_MS > DAY_MS / 4;
-        let pause = if pauses { DAY_MS - self.world.now % DAY_MS } else { DEFAULT_INTERVAL_MS };
-        self.after(pause, Step::Read { is_slow });
+        self.within(if is_slow { 5..25 } else { 0..2 }, Step::Report { is_slow, began: self.world.now, output });
     }
 
-    fn report(&mut self, began: u64, output: &str) {
-        self.submit(survey(output, self.world.now - began), None);
+    fn report(&mut self, is_slow: bool, began: u64, output: &str) {
+        let took_ms = self.world.now - began;
+        self.submit("admin", survey(output, took_ms, DEFAULT_SCHEDULE), None);
+
+        // The second agent runs for a quarter of each day, so that one agent must mostly be enough.
+        let pause_ms = if is_slow && self.world.now % DAY_MS > DAY_MS / 4 {
+            DAY_MS - self.world.now % DAY_MS
+        } else {
+            reading_interval_ms(&self.world.ledger.state, DEFAULT_SCHEDULE, took_ms) - took_ms
+        };
+        self.after(pause_ms, Step::Read { is_slow });
     }
 
     fn take(&mut self, step: Step) {
         match step {
             Step::Read { is_slow } => self.read(is_slow),
-            Step::Report { began, output } => self.report(began, &output),
+            Step::Report { is_slow, began, output } => self.report(is_slow, began, &output),
             Step::DesktopArrives => {
                 // A desktop that needs several seats waits in the server's queue. The others give up.
                 let desktop = self.program(false, 3);
@@ -192,7 +209,7 @@ impl Site {
             Step::JobExits(id, ending) => {
                 let job = self.jobs.remove(&id).expect("the job is running");
                 self.server.check_in(job);
-                self.submit(Command::Seat(SeatCommand::Return { id, ending }), None);
+                self.submit(user_of(job), Command::Seat(SeatCommand::Return { id, ending }), None);
                 if ending == Some(Ending::Refused) {
                     assert!(job.requeues < MAX_REQUEUES, "job {} has failed", job.number);
                     self.enqueue(Program { requeues: job.requeues + 1, ..job });
@@ -206,11 +223,21 @@ impl Site {
 
 #[test]
 fn few_starts_are_refused_and_no_job_fails() {
-    let days: u64 = std::env::var("QM_DAYS").map_or(3, |days| days.parse().unwrap());
-    let mut site = Site::new();
+    check_throughput(Order::Arrival);
+}
+
+#[test]
+fn few_starts_are_refused_in_the_fair_order() {
+    check_throughput(Order::Fair);
+}
+
+#[expect(clippy::print_stdout, reason = "a soak test shows the figures")]
+fn check_throughput(order: Order) {
+    let days: u64 = std::env::var("QM_DAYS").map_or(2, |days| days.parse().expect("QM_DAYS is a number"));
+    let mut site = Site::new(order);
     let mut seat_ms = 0;
     while site.world.now < START + days * DAY_MS {
-        let ((at, _), step) = site.steps.pop_first().unwrap();
+        let ((at, _), step) = site.steps.pop_first().expect("there is always another reading");
         seat_ms += (at - site.world.now) * site.server.used.iter().sum::<u64>();
         site.world.now = at;
         site.take(step);

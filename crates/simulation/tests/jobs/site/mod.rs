@@ -1,7 +1,11 @@
 //! Carries out a plan, second by second.
 
+mod administration;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
 
+use fastrand::Rng;
 use quartermaster_client::{Credential, Discovery, Secret};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
@@ -9,21 +13,23 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::domain::seat::binding::{Binding, DEFAULT_INTERVAL_MS};
+use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
 use quartermaster_core::domain::seat::event::SeatEvent;
-use quartermaster_core::domain::state::NEWEST_RULES;
+use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_replica::Page;
 use quartermaster_simulation::{Cluster, Fault, Path};
-use quartermaster_testkit::world::{self, START};
+use quartermaster_testkit::world::START;
 use tokio::runtime::Runtime;
 
+use self::administration::Task;
 use crate::host::{Host, paused_runtime};
 use crate::invariants::{Reading, check_count};
 use crate::job::{Claim, Job};
-use crate::plan::{BOUND, Entrance, Incident, LICENSED, LONG_WAIT, Plan};
-use crate::server::{Program, Server, survey};
+use crate::plan::{BOUND, Entrance, Incident, LONG_WAIT, Plan};
+use crate::policy::USERS;
+use crate::referee::Referee;
+use crate::server::{DEFAULT_SCHEDULE, Program, Server, reading_interval_ms, survey};
 
-const USER: &str = "batch";
 /// Desktops are numbered after the jobs.
 const FIRST_DESKTOP: u64 = 100;
 
@@ -34,13 +40,17 @@ pub(crate) struct Site {
     cluster: Arc<Cluster>,
     /// Serves the requests that arrive late.
     runtime: Runtime,
-    /// The id and the text of the token in the jobs' file.
-    token_file: Arc<Mutex<(u64, String)>>,
+    /// The id and the text of the token in each user's file.
+    token_files: BTreeMap<&'static str, Arc<Mutex<(u64, String)>>>,
+    referee: Referee,
+    /// What the administrator will do as soon as the cluster is up.
+    tasks: VecDeque<Task>,
     server: Server,
     jobs: Vec<Job>,
     /// The incidents that are going on.
     incidents: Vec<Incident>,
     readings: Vec<Reading>,
+    next_reading: u64,
     /// True if the last session to end since the last reading has freed no seat at the server.
     is_in_doubt: bool,
     journal_position: u64,
@@ -57,20 +67,22 @@ impl Drop for Site {
 }
 
 impl Site {
-    pub(crate) fn new(seed: u64) -> Site {
-        let mut random = fastrand::Rng::with_seed(seed);
-        Site::with_plan(seed, Plan::new(&mut random), &mut random)
+    /// Creates a site with the plan that `make_plan` derives from a seed.
+    pub(crate) fn of_seed(seed: u64, rules: u32, make_plan: fn(&mut Rng) -> Plan) -> Site {
+        let mut random = Rng::with_seed(seed);
+        Site::new(rules, make_plan(&mut random), &mut random)
     }
 
-    pub(crate) fn with_plan(seed: u64, plan: Plan, random: &mut fastrand::Rng) -> Site {
-        let cluster = Cluster::new(NEWEST_RULES);
-        cluster.create_user(USER, "seat_holder");
-        for name in LICENSED {
-            let license = Box::new(world::seats(name, name, plan.licensed, 0));
-            cluster.run(Command::InstallLicense { license, replaced: None });
+    pub(crate) fn new(rules: u32, plan: Plan, random: &mut Rng) -> Site {
+        let cluster = Cluster::new(rules);
+        let mut referee = Referee::new(plan.capacity);
+        let token_files = USERS.map(|user| {
+            cluster.create_user(user, "seat_holder");
+            (user, Arc::new(Mutex::new(cluster.create_token(user))))
+        });
+        for command in plan.capacity.commands().into_iter().chain(referee.policy.form_groups()) {
+            cluster.run(command);
         }
-        let binding = Binding { source: "eda".into(), feature: "sim".into(), spare: plan.spare };
-        cluster.run(Command::Seat(SeatCommand::Bind { seat_type: BOUND.into(), binding, reservations: None }));
 
         let mut jobs = Vec::new();
         for (number, job) in (0..).zip(&plan.jobs) {
@@ -78,6 +90,9 @@ impl Site {
             path.set_fault_percent(plan.fault_percent);
             if job.entrance != Entrance::LoadBalancer {
                 path.announce_addresses();
+            }
+            if job.is_version_0_6 {
+                path.act_as_version_0_6();
             }
 
             let mut job = Job::new(number, job.clone(), path);
@@ -88,14 +103,17 @@ impl Site {
         Site {
             now: 0,
             runtime: paused_runtime(),
-            token_file: Arc::new(Mutex::new(cluster.create_token(USER))),
-            server: Server::new(plan.issued, 0),
+            token_files: token_files.into(),
+            referee,
+            tasks: VecDeque::new(),
+            server: Server::new(plan.capacity.issued, 0),
             jobs,
             incidents: Vec::new(),
             readings: Vec::new(),
+            next_reading: 0,
             is_in_doubt: false,
             journal_position: 0,
-            trace: vec![format!("seed {seed}: {plan:?}")],
+            trace: vec![format!("{plan:?}")],
             cluster,
             plan,
         }
@@ -109,11 +127,13 @@ impl Site {
             self.change_incidents();
             self.deliver_late_requests();
             self.read_journal();
+            self.administer();
             self.read_server();
 
             for index in 0..self.jobs.len() {
                 self.step_job(index);
             }
+            self.check_queues();
             self.now += 1;
         }
         std::mem::take(&mut self.trace)
@@ -121,6 +141,20 @@ impl Site {
 
     fn is_unfinished(&self, job: &Job) -> bool {
         self.now <= job.plan.submitted || job.host.is_some() || (job.facts.was_killed && job.granted(BOUND).is_some())
+    }
+
+    fn check_queues(&mut self) {
+        if !self.cluster.is_up() {
+            return;
+        }
+
+        let state = self.cluster.state();
+        self.referee.check_waiting(&state);
+
+        let wanted: Vec<Name> = self.jobs.iter().filter_map(Job::queue_entry).map(|(_, seat_type)| seat_type).collect();
+        for job in &mut self.jobs {
+            job.check_holding(&state, &wanted);
+        }
     }
 
     fn deliver_late_requests(&self) {
@@ -160,8 +194,12 @@ impl Site {
         }
 
         self.read_journal();
-        for episode in self.plan.episodes.clone().iter().filter(|episode| episode.from == now) {
-            self.begin(episode.incident);
+        for episode in self.plan.episodes.clone() {
+            if episode.from == now {
+                self.begin(episode.incident);
+            } else if episode.until == now {
+                self.tasks.push_back(Task { incident: episode.incident, begins: false });
+            }
         }
     }
 
@@ -178,10 +216,14 @@ impl Site {
                 }
             }
             Incident::ReplaceToken if self.cluster.is_up() => {
-                let mut file = self.token_file.lock().expect("no panic");
-                let (id, _) = std::mem::replace(&mut *file, self.cluster.create_token(USER));
-                self.cluster.run(Command::User(UserCommand::RevokeToken { id }));
+                for (user, file) in &self.token_files {
+                    let mut file = file.lock().expect("no panic");
+                    let (id, _) = std::mem::replace(&mut *file, self.cluster.create_token(user));
+                    self.cluster.run(Command::User(UserCommand::RevokeToken { id }));
+                }
+                self.jobs.iter_mut().for_each(|job| job.facts.has_old_token |= job.host.is_some());
             }
+            Incident::Edit(_) | Incident::Account(..) => self.tasks.push_back(Task { incident, begins: true }),
             _ => {}
         }
     }
@@ -198,20 +240,27 @@ impl Site {
     }
 
     fn read_server(&mut self) {
-        if !self.cluster.is_up() || !(self.now * 1_000).is_multiple_of(DEFAULT_INTERVAL_MS) {
+        if self.now < self.next_reading {
+            return;
+        }
+        if !self.cluster.is_up() {
+            self.next_reading += DEFAULT_INTERVAL_MS / 1_000;
             return;
         }
 
         self.trace.push(format!("{} reading {:?}", self.now, self.server.used));
         self.readings.push(Reading { at: self.now, desktops_hold_all: self.server.used[0] == self.server.issued });
         self.is_in_doubt = false;
-        self.cluster.run(survey(&self.server.lmstat(), 0));
+        self.cluster.run(survey(&self.server.lmstat(), 0, DEFAULT_SCHEDULE));
         self.read_journal();
-        check_count(&self.cluster.state(), &self.server, &self.jobs);
+
+        let state = self.cluster.state();
+        check_count(&state, &self.server, &self.jobs);
+        self.next_reading += reading_interval_ms(&state, DEFAULT_SCHEDULE, 0) / 1_000;
     }
 
     fn submit(&mut self, index: usize) {
-        let file = self.token_file.clone();
+        let file = self.token_files[self.jobs[index].plan.user].clone();
         let read = move || file.lock().expect("no panic").1.clone();
 
         let job = &mut self.jobs[index];
@@ -266,7 +315,7 @@ impl Site {
         }
 
         if job.work(&mut self.server, self.now) {
-            job.check_working();
+            job.check_working(self.now);
         } else if job.facts.was_refused {
             self.trace.push(format!("{} node{index} is refused by the server", self.now));
             job.check_refusal();
@@ -281,6 +330,7 @@ impl Site {
                 facts.early_rejections += 1;
             }
             if sent.fault.is_some() {
+                facts.has_met_fault = true;
                 continue;
             }
 
@@ -299,22 +349,26 @@ impl Site {
     fn read_journal(&mut self) {
         for stored in self.cluster.replica.journal(Page { after: self.journal_position, limit: usize::MAX }) {
             self.journal_position = stored.seq;
-            let Outcome::Done(events) = Record::decode(&stored.bytes).expect("a record").outcome else { continue };
-            for event in &events {
-                match event {
-                    Event::Seat(SeatEvent::Queued { entry }) => {
-                        self.claimed(entry.id, &entry.client, &entry.seat_type, None);
-                    }
-                    Event::Seat(SeatEvent::Taken { session, .. }) => {
-                        self.claimed(session.id, &session.client, &session.seat_type, Some(self.now));
-                    }
-                    Event::Seat(SeatEvent::Ended { ids, cause }) => {
-                        self.trace.push(format!("{} {ids:?} ended: {cause:?}", self.now));
-                        ids.iter().for_each(|id| self.ended(*id));
-                    }
-                    _ => {}
-                }
+            let record = Record::decode(&stored.bytes).expect("a record");
+            if let Outcome::Done(events) = &record.outcome {
+                events.iter().for_each(|event| self.follow(event));
             }
+            self.referee.observe(&record);
+        }
+    }
+
+    fn follow(&mut self, event: &Event) {
+        match event {
+            Event::Seat(SeatEvent::Queued { entry }) => self.claimed(entry.id, &entry.client, &entry.seat_type, None),
+            Event::Seat(SeatEvent::Taken { session, .. }) => {
+                self.claimed(session.id, &session.client, &session.seat_type, Some(self.now));
+            }
+            Event::Seat(SeatEvent::Finished { id, ending: Ending::Unused }) => self.unused(*id),
+            Event::Seat(SeatEvent::Ended { ids, cause }) => {
+                self.trace.push(format!("{} {ids:?} ended: {cause:?}", self.now));
+                ids.iter().for_each(|id| self.ended(*id));
+            }
+            _ => {}
         }
     }
 
@@ -323,7 +377,7 @@ impl Site {
         self.trace.push(format!("{} {client} {verb} {seat_type} as {id}", self.now));
 
         let job = self.jobs.iter_mut().find(|job| job.program.host() == client).expect("only jobs take seats");
-        job.facts.claims.insert(id, Claim { seat_type: seat_type.clone(), granted, orphaned_for: 0 });
+        job.facts.claims.insert(id, Claim { seat_type: seat_type.clone(), granted, orphaned_for: 0, is_unused: false });
         job.check_claim(seat_type);
         if granted.is_some() {
             job.facts.renewed.insert(seat_type.clone(), self.now);
@@ -333,9 +387,21 @@ impl Site {
         }
     }
 
+    fn unused(&mut self, id: u64) {
+        let job = self.jobs.iter_mut().find(|job| job.facts.claims.contains_key(&id)).expect("a job has the seat");
+        assert!(job.process.is_none(), "a running job has returned its seat as unused");
+
+        let awaited = job.queue_entry().map(|(_, seat_type)| seat_type);
+        let claim = job.facts.claims.get_mut(&id).expect("it was just found");
+        claim.is_unused = true;
+        job.facts.stepped_aside_for.extend(awaited.filter(|awaited| *awaited > claim.seat_type));
+    }
+
     fn ended(&mut self, id: u64) {
         for job in &mut self.jobs {
-            if job.facts.claims.remove(&id).is_some_and(|claim| claim.seat_type == BOUND && claim.granted.is_some()) {
+            let Some(claim) = job.facts.claims.remove(&id) else { continue };
+            // An unused seat says nothing about the server.
+            if claim.seat_type == BOUND && claim.granted.is_some() && !claim.is_unused {
                 self.is_in_doubt = job.facts.was_refused || self.server.holders.contains_key(&job.program.number);
             }
         }
