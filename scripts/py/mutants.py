@@ -475,6 +475,20 @@ MUTANTS = [
         "        .header_read_timeout(None)\n        .half_close(true)\n",
         [["--test", "processes", "seats::no_seat"]],
     ),
+    Mutant(
+        "jobs that wait for a rare type keep the seats of the common one",
+        "crates/cli/src/seat/job_seats/waiting.rs",
+        "if position <= 1 || !has_advanced",
+        "if position > 0 || !has_advanced",
+        [["--test", "jobs", "no_seed_of_a_team"]],
+    ),
+    Mutant(
+        "the cluster never asks for an early reading",
+        "crates/core/src/domain/seat/evidence.rs",
+        "const EARLY_READINGS_MS: u64 = 5 * 60_000;",
+        "const EARLY_READINGS_MS: u64 = 0;",
+        [["--test", "jobs", "short_jobs::"]],
+    ),
 ]
 
 

@@ -2,6 +2,7 @@
 
 use hyper::HeaderMap;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_testkit::world::{seats, system};
 use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
@@ -12,34 +13,51 @@ use super::seat_bindings::{assert_checkpoint_round_trips, bind, bound, states, t
 
 const INTERVAL: u64 = 30_000;
 
-/// Reports a reading that began `age_ms` ago. Each holder is a state, a name and a number of seats.
-async fn read_late(estate: &Estate, age_ms: u64, issued: u64, used: u64, holders: &[(&str, &str, u64)]) {
+/// Returns a reading that began `age_ms` ago. Each holder is a state, a name and a number of seats.
+fn reading(age_ms: u64, issued: u64, used: u64, holders: &[(&str, &str, u64)]) -> Value {
     let holders = Value::from_iter(
         holders.iter().map(|(state, name, seats)| json!({"state": state, "name": name, "seats": seats})),
     );
-    let reading = json!({
+    json!({
         "kind": "flexnet",
         "licenses": [],
         "meters": [{"name": "simulator", "unit": "seats", "daily": false, "limit": issued, "used": used}],
         "holders": {"interval_ms": INTERVAL, "hosts": {}},
         "survey": {"age_ms": age_ms, "holders": {"simulator": holders}},
-    });
-    estate.ask(204, "POST sources/eda/readings", reading).await;
+    })
+}
+
+async fn read_late(estate: &Estate, age_ms: u64, issued: u64, used: u64, holders: &[(&str, &str, u64)]) {
+    estate.ask(204, "POST sources/eda/readings", reading(age_ms, issued, used, holders)).await;
 }
 
 async fn read(estate: &Estate, issued: u64, used: u64, holders: &[(&str, &str, u64)]) {
     read_late(estate, 0, issued, used, holders).await;
 }
 
-async fn finish(estate: &Estate, seat: &Value, ending: Option<&str>) {
+/// Returns the administrator's credential, and these headers.
+fn admin_headers(others: &[(&'static str, &str)]) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a header"));
-    if let Some(ending) = ending {
-        headers.insert("quartermaster-job", ending.parse().expect("a header"));
+    for (name, value) in others {
+        headers.insert(*name, value.parse().expect("a header"));
     }
-    let (response, text) =
-        estate.cluster.ask("DELETE", &format!("/api/v1/sessions/{}", seat["seat"]), headers, "").await;
+    headers
+}
+
+async fn give_back(estate: &Estate, seat: &Value, headers: &[(&'static str, &str)]) {
+    let path = format!("/api/v1/sessions/{}", seat["seat"]);
+    let (response, text) = estate.cluster.ask("DELETE", &path, admin_headers(headers), "").await;
     assert_eq!(response.status, 204, "{text}");
+}
+
+async fn finish(estate: &Estate, seat: &Value, ending: Option<&str>) {
+    give_back(estate, seat, ending.map(|ending| ("quartermaster-job", ending)).as_slice()).await;
+}
+
+/// Returns a seat as `seat run` does before its job has started.
+async fn return_unused(estate: &Estate, seat: &Value) {
+    give_back(estate, seat, &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")]).await;
 }
 
 async fn warns_of(estate: &Estate, kind: &str) -> bool {
@@ -109,6 +127,112 @@ async fn only_rules_9_pass_a_seat_on_after_a_success_or_a_release() {
         take(&estate, 202, "c", 1).await;
         estate.ask(204, &format!("POST sessions/{}/release", second["seat"]), json!({})).await;
         assert_eq!(states(&estate).await, [format!("c {expected}")]);
+    }
+}
+
+#[tokio::test]
+async fn the_example_of_the_assessment_has_five_free_seats() {
+    let estate = bound(20, 0).await;
+    for (host, workers) in [("node1", 4), ("node2", 1), ("node3", 2)] {
+        take(&estate, 201, host, workers).await;
+    }
+
+    let jobs = [("checked_out", "node1", 4), ("checked_out", "node2", 3), ("queued", "node3", 2)];
+    let desktops = [("checked_out", "desk", 3), ("queued", "desk", 1), ("reserved", "GROUP cad", 2)];
+    read(&estate, 20, 10, &[jobs, desktops].concat()).await;
+
+    let sim = estate.get("seats/sim").await;
+    assert_eq!(json!([sim["binding"]["outside"], sim["binding"]["unmatched"], sim["free"]]), json!([8, 2, 5]));
+}
+
+#[tokio::test]
+async fn a_job_that_does_not_wait_gets_the_withheld_seats_that_the_queue_leaves_over() {
+    for (rules, status) in [(10, 409), (11, 201)] {
+        let estate = bound_under(rules, 10).await;
+        let short = take(&estate, 201, "short", 1).await;
+        finish(&estate, &short, None).await;
+        take(&estate, 202, "waiting", 7).await;
+
+        take(&estate, 409, "too large", 4).await;
+        take(&estate, status, "colleague", 3).await;
+        take(&estate, 409, "too late", 1).await;
+
+        read(&estate, 10, 0, &[]).await;
+        assert_eq!(states(&estate).await[0], "waiting held");
+    }
+}
+
+/// Reports an idle server, and returns true if the cluster asks for the next reading early.
+async fn wants_early_reading(estate: &Estate) -> bool {
+    let body = reading(0, 5, 0, &[]).to_string();
+    let (response, text) = estate.cluster.ask("POST", "/api/v1/sources/eda/readings", admin_headers(&[]), &body).await;
+    assert_eq!(response.status, 204, "{text}");
+    response.headers.iter().any(|(name, value)| name == "quartermaster-next-reading" && value == "early")
+}
+
+#[tokio::test]
+async fn early_readings_are_wanted_for_five_minutes_after_seats_were_withheld() {
+    let estate = bound(5, 0).await;
+    let short = take(&estate, 201, "a", 1).await;
+    assert!(!wants_early_reading(&estate).await);
+
+    finish(&estate, &short, None).await;
+    for (seconds, expected) in [(1, true), (299, true), (300, false)] {
+        estate.at(seconds * 1_000);
+        assert_eq!(wants_early_reading(&estate).await, expected, "after {seconds} s");
+    }
+}
+
+#[tokio::test]
+async fn an_unused_seat_withholds_nothing_and_uses_no_requeue() {
+    let estate = bound(1, 0).await;
+    let mut holder = take(&estate, 201, "a", 1).await;
+    let mut next = take(&estate, 202, "b", 1).await;
+    take(&estate, 202, "last", 1).await;
+
+    // Each of the two steps aside more often than a refused job could.
+    for _ in 0..50 {
+        return_unused(&estate, &holder).await;
+        let again = take(&estate, 202, holder["client"].as_str().expect("a name"), 1).await;
+        assert_eq!(json!([again["seat"], again["position"], again["keeps_places"]]), json!([holder["seat"], 1, true]));
+        holder = std::mem::replace(&mut next, again);
+    }
+    assert_eq!(states(&estate).await, ["a held", "b waiting", "last waiting"]);
+}
+
+#[tokio::test]
+async fn an_unused_seat_is_not_passed_on_after_a_lost_race() {
+    let estate = bound(2, 0).await;
+    let refused = take(&estate, 201, "a", 1).await;
+    let unused = take(&estate, 201, "b", 1).await;
+    take(&estate, 202, "c", 1).await;
+
+    finish(&estate, &refused, None).await;
+    return_unused(&estate, &unused).await;
+    assert_eq!(states(&estate).await, ["c waiting"]);
+}
+
+#[tokio::test]
+async fn an_unused_licensed_seat_keeps_its_place_under_rules_11_unless_it_was_borrowed() {
+    for (rules, is_borrowed, position) in [(10, false, 2), (11, false, 1), (11, true, 2)] {
+        let estate = bound_under(rules, 1).await;
+        estate.install(seats("cad", "cad", 1, 0));
+        estate.ask(200, "PATCH seats/cad", json!({"borrow_seats": 1})).await;
+        let request = |client: &str| json!({"type": "cad", "client": client, "queue": true});
+        let first = estate.ask(201, "POST sessions", request("a")).await;
+        estate.ask(202, "POST sessions", request("b")).await;
+        estate.ask(202, "POST sessions", request("c")).await;
+
+        if is_borrowed {
+            let id = first["seat"].as_u64().expect("an id");
+            estate.run(Command::Seat(SeatCommand::Borrow { id, for_ms: 60_000 }));
+        }
+        return_unused(&estate, &first).await;
+        assert_checkpoint_round_trips(&estate);
+
+        let again = estate.ask(202, "POST sessions", request("a")).await;
+        assert_eq!(again["position"], position, "rules {rules}");
+        assert_eq!(again["keeps_places"] == true, rules == 11);
     }
 }
 
