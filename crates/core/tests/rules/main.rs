@@ -31,6 +31,7 @@ mod seat_outages;
 mod seat_properties;
 mod seat_tokens;
 mod set_time;
+mod shared_queue;
 mod signing;
 mod stored_commands;
 mod stored_variants;
