@@ -40,7 +40,8 @@ impl Queue {
         world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
         let mut queue = Queue { world, users: (0..users).map(|number| format!("user-{number}").into()).collect() };
 
-        queue.run("admin", Command::InstallLicense { license: Box::new(seats("all", "sim", SEATS, 0)), replaced: None });
+        queue
+            .run("admin", Command::InstallLicense { license: Box::new(seats("all", "sim", SEATS, 0)), replaced: None });
         for name in queue.users.clone() {
             let roles = Set::unit("seat_holder".into());
             let create = UserCommand::CreateUser { name, password: "$p".into(), roles, slave: None, source: None };

@@ -64,6 +64,8 @@ class Workload:
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 10:
             self.send_backlog(client)
             self.run_short_jobs(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 11:
+            self.share_queue(client)
         client.check()
 
         for node in self.cluster.members:
@@ -86,6 +88,12 @@ class Workload:
         old = late_usage.report("opened@relay", self.rounds, 1, "2020-01-01T12:00:00Z", epoch="old")
         late_usage.send(client, ["too_old", *["accepted"] * SHARED_EPOCHS], old, *reports, is_unsent=True)
         late_usage.send(client, ["duplicate"] * SHARED_EPOCHS, *reports)
+
+    def share_queue(self, client: Client) -> None:
+        """Sets an order and a limit that change nothing for the other jobs, which all belong to one user."""
+        client.call(200, "PATCH", "/api/v1/seats/hpc", {"order": "fair"})
+        client.call(200, "PUT", "/api/v1/seats/hpc/limits/user:nightly", {"tokens": self.rounds})
+        client.call(200, "POST", "/api/v1/users/nightly/cancel-waiting", {})
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

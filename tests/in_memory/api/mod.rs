@@ -40,6 +40,7 @@ mod seat_bindings;
 mod seat_evidence;
 mod seat_warnings;
 mod secrets;
+mod shared_queue;
 mod signed;
 mod source_features;
 mod source_verdicts;

@@ -92,10 +92,12 @@ fn configuration(numbers: Vec<u64>) -> Value {
     let (allow, deny, reserved) = (of(&principals), of(&principals), of(&principals));
     let reserve: Map<_, _> = reserved.iter().map(|whom| (whom.clone(), json!(SEATS / reserved.len() as u64))).collect();
     let priorities: Map<_, _> = of(&principals).into_iter().map(|whom| (whom, json!(9))).collect();
+    let limits: Map<_, _> = deny.iter().map(|whom| (whom.clone(), json!(deny.len()))).collect();
+    let order = ["arrival", "fair"][reserved.len() % 2];
     all["seats"]["sim"] = json!({
         "allow": if allow.is_empty() { json!("all") } else { json!(allow) }, "deny": deny, "priorities": priorities,
         "per_user": roll(3), "per_address": roll(2), "lease": format!("{}m", 1 + roll(3)), "place": "1m",
-        "borrow_seats": roll(2), "borrow_for": "7d", "reserve": reserve,
+        "borrow_seats": roll(2), "borrow_for": "7d", "reserve": reserve, "limits": limits, "order": order,
     });
     let (max, mut left) = (roll(pools.len() + 1), STACK_GB as usize - 1);
     let places = [0; 5].map(|_| roll(pools.len()));
@@ -245,6 +247,8 @@ fn a_bad_file_is_refused_with_its_line_before_anything_changes() {
         ("[seats.sim]\nreserve = { 'group:lab' = 1 }", 3, "group:lab would not exist"),
         ("[seats.sim]\nreserve = { 'user:admin' = 7 }", 3, "only 6 are licensed"),
         ("[seats.sim]\nlease = '1s'", 3, "lease"),
+        ("[seats.sim]\norder = 'random'", 3, "\"arrival\" or \"fair\""),
+        ("[seats.sim]\nlimits = { 'group:lab' = 1 }", 3, "group:lab would not exist"),
         ("[seats.other]", 2, "no license provides seats"),
         ("[settings]\nzone = 'UTC'\nretention_days = 1", 4, "retention_days"),
         ("[settings]\nzone = 'Mars/Base'", 3, "unknown time zone"),

@@ -6,3 +6,4 @@ mod proofs;
 mod seat_bindings;
 mod seat_run;
 mod seats;
+mod shared_queue;

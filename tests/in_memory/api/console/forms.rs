@@ -13,7 +13,7 @@ async fn each_action_does_what_it_says() {
     let user = [&[("name", "u"), ("roles", "viewer\nr")], NEW_PASSWORD].concat();
     let gone = || json!("not_found");
     let binding = [("type", "sim"), ("source", "eda"), ("feature", "simulator"), ("spare", "1")];
-    let steps: [(&str, Pairs, &str, _); 25] = [
+    let steps: [(&str, Pairs, &str, _); 28] = [
         ("edit-pool?name=web", &[("quota", "9GB")], "pools/web /quota_bytes", json!(9_u64 << 30)),
         ("create-pool", &[("name", "db"), ("quota", "1.5 KB")], "pools/db /quota_bytes", json!(1_536)),
         ("move-slave?name=web-1", &[("name", "db")], "pools/web /slaves", json!(["web-2"])),
@@ -29,6 +29,14 @@ async fn each_action_does_what_it_says() {
         ),
         ("limit-seats?name=review", &[("per_user", "2")], "seats/review /rules/per_user", json!(2)),
         ("limit-seats?name=review", &[("per_user", "")], "seats/review /rules/per_user", json!(null)),
+        ("limit-seats?name=review", &[("order", "fair")], "seats/review /rules/order", json!("fair")),
+        (
+            "limit-tokens?name=review",
+            &[("for", "user:admin"), ("tokens", "2")],
+            "seats/review /limits/0/tokens",
+            json!(2),
+        ),
+        ("limit-tokens?name=review", &[("for", "user:admin"), ("tokens", "0")], "seats/review /limits", json!([])),
         ("bind-seats", &binding, "seats/sim /binding/feature", json!("simulator")),
         ("rebind-seats?name=sim", &[("spare", "2")], "seats/sim /binding/spare", json!(2)),
         ("unbind-seats?name=sim", &[("_confirmed", "sim")], "seats/sim /error/code", json!("not_found")),

@@ -260,14 +260,17 @@ impl Pair {
             Step::End(index) => {
                 // Running jobs are listed twice, so that the queue advances more often than it shrinks.
                 let Model { running, waiting, .. } = &self.model;
-                let ids: Vec<u64> = running.keys().chain(running.keys()).chain(waiting.keys().take(2)).copied().collect();
+                let ids: Vec<u64> =
+                    running.keys().chain(running.keys()).chain(waiting.keys().take(2)).copied().collect();
                 if !ids.is_empty() {
                     self.end(*index.get(&ids));
                 }
             }
             Step::Churn(user) => {
                 for _ in 0..MAX_PASSES + 2 {
-                    let Some((&id, &job)) = self.model.running.iter().rfind(|(_, job)| job.user == *user) else { break };
+                    let Some((&id, &job)) = self.model.running.iter().rfind(|(_, job)| job.user == *user) else {
+                        break;
+                    };
                     self.submit(job);
                     self.end(id);
                 }
