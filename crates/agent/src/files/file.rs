@@ -42,11 +42,11 @@ pub(crate) struct FileId {
 }
 
 impl FileId {
-    pub(crate) fn from_metadata(about: &Metadata) -> FileId {
+    pub(crate) fn from_metadata(metadata: &Metadata) -> FileId {
         #[cfg(test)]
-        return FileId { device: about.dev() + REMOUNTS.get(), inode: about.ino() };
+        return FileId { device: metadata.dev() + REMOUNTS.get(), inode: metadata.ino() };
         #[cfg(not(test))]
-        FileId { device: about.dev(), inode: about.ino() }
+        FileId { device: metadata.dev(), inode: metadata.ino() }
     }
 
     /// Returns the id under which counted content is remembered when its file is deleted or truncated. Equal content
@@ -92,9 +92,9 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    pub(crate) fn from_metadata(about: &Metadata) -> Stamp {
-        let FileTimes { created, modified, changed } = file_times(about);
-        Stamp { size: about.len(), created, modified, changed }
+    pub(crate) fn from_metadata(metadata: &Metadata) -> Stamp {
+        let FileTimes { created, modified, changed } = file_times(metadata);
+        Stamp { size: metadata.len(), created, modified, changed }
     }
 
     pub(crate) fn created_ms(&self) -> Option<u64> {
@@ -188,8 +188,9 @@ fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
     let mut length = offset.min(TAIL_BYTES);
     let Some(mut tail) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
     if holes::is_hole(&tail) {
-        // space that is reserved for what is yet to be written
-        offset = holes::end_of_data(file, before.filter(|_| grown).map_or(0, |mark| mark.offset), offset)?;
+        // The program has reserved space for what it has yet to write.
+        let from = if grown { before.map_or(0, |mark| mark.offset) } else { 0 };
+        offset = holes::end_of_data(file, from, offset)?;
         length = offset.min(TAIL_BYTES);
         let Some(bytes) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
         tail = bytes;
@@ -263,8 +264,8 @@ impl Mark {
 
     /// Returns true if `file` is the file of this mark and has only been appended to.
     pub(crate) fn matches(&self, file: &File) -> io::Result<bool> {
-        let about = file.metadata()?;
-        Ok(is_same_time(self.created_ns, creation_time(&about)) && self.is_prefix_of(file, about.len())?)
+        let metadata = file.metadata()?;
+        Ok(is_same_time(self.created_ns, creation_time(&metadata)) && self.is_prefix_of(file, metadata.len())?)
     }
 
     /// Returns true if a file of `size` bytes begins with the counted content, according to the fingerprints.
@@ -327,16 +328,16 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
 
 /// Returns true if a file's content is older than the file's last change: it was copied or restored with its
 /// timestamps.
-pub(crate) fn is_restored(about: &Metadata) -> bool {
+pub(crate) fn is_restored(metadata: &Metadata) -> bool {
     /// A file that is written has both times at once; renaming it right afterwards is no sign of a copy.
     const APART_S: u64 = 60;
-    let times = file_times(about);
+    let times = file_times(metadata);
     let modified = times.modified.as_secs();
     modified + 1 < times.created.unwrap_or_default().as_secs() || modified + APART_S < times.changed.as_secs()
 }
 
-fn creation_time(about: &Metadata) -> u64 {
-    file_times(about).created.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+fn creation_time(metadata: &Metadata) -> u64 {
+    file_times(metadata).created.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
 }
 
 #[cfg(test)]

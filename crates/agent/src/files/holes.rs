@@ -176,7 +176,8 @@ mod tests {
         let record = [&[7_u8, 0, 0, 0][..], &[0; 20], b"pts/0", &[0; 40]].concat();
         let file = tempfile::tempfile().expect("a file");
         file.write_all_at(&record.repeat(3), 0).expect("written");
-        let (file, size) = (File::from(file), 3 * record.len() as u64);
+        let file = File::from(file);
+        let size = 3 * record.len() as u64;
         assert_eq!(data_bytes(&file, 0, size).expect("read"), size);
         assert_eq!(data_bytes(&file, size / 3, size).expect("read"), 2 * size / 3);
     }

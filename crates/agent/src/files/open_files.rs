@@ -55,8 +55,8 @@ impl OpenFiles {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
-        let about = file.metadata()?;
-        Ok((about.is_file() && FileId::from_metadata(&about) == id).then_some(file))
+        let metadata = file.metadata()?;
+        Ok((metadata.is_file() && FileId::from_metadata(&metadata) == id).then_some(file))
     }
 
     /// Keeps a file open that has grown. Beyond the limit, closes the one that has not grown for longest.

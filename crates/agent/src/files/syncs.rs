@@ -57,7 +57,9 @@ impl Syncs {
             }
         }
         let error = results.into_iter().filter_map(Result::err).find(|error| !is_unsupported(error));
-        if let Some(error) = error.as_ref().filter(|_| !self.has_failed) {
+        if !self.has_failed
+            && let Some(error) = &error
+        {
             tracing::warn!(%error, "cannot sync a watched file; it may be counted again after a power failure");
         }
         self.has_failed = error.is_some();

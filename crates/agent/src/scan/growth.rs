@@ -65,7 +65,7 @@ fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
     let names = names_before_rotation(found.path.file_name()?);
     let directories = found.path.ancestors().skip(1).take(2);
     let nearby = directories.flat_map(|directory| names.iter().map(|name| directory.join(name)));
-    let (about, log) = found
+    let (metadata, log) = found
         .rotated_from
         .clone()
         .into_iter()
@@ -73,7 +73,7 @@ fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
         .find_map(|log| Some((watched::metadata(&log).ok()?, log)))?;
 
     // The log was truncated after it was copied.
-    let stamp = Stamp::from_metadata(&about);
+    let stamp = Stamp::from_metadata(&metadata);
     let created_ms = stamp.created_ms()?;
     (created_ms < copied_ms && !found.stamp.is_written_after(&stamp)).then_some((log, created_ms))
 }

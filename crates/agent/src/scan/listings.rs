@@ -42,11 +42,11 @@ impl Listings {
         loop {
             let path = directory.join(&self.read(directory).get(&id.inode())?.0);
             match watched::symlink_metadata(&path) {
-                Ok(about) if about.ino() == id.inode() => {
-                    let is_same = about.is_file() && FileId::from_metadata(&about) == id;
-                    return is_same.then(|| (path, Stamp::from_metadata(&about)));
+                Ok(metadata) if metadata.ino() == id.inode() => {
+                    let is_same = metadata.is_file() && FileId::from_metadata(&metadata) == id;
+                    return is_same.then(|| (path, Stamp::from_metadata(&metadata)));
                 }
-                // renamed since the directory was read
+                // The file was renamed since the directory was read.
                 _ if self.reread < MAX_REREADS => self.directories.remove(directory),
                 _ => return None,
             };
@@ -83,12 +83,15 @@ impl Listings {
         for directory in std::iter::once(directory.to_owned()).chain(self.directories(directory)) {
             for (name, is_directory) in self.read(&directory).values() {
                 let path = directory.join(name);
-                let Some(about) = watched::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else { continue };
-                let found = FoundFile::new(path, &about, watch);
+                let Some(metadata) = watched::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else {
+                    continue;
+                };
+                let found = FoundFile::new(path, &metadata, watch);
                 if *is_directory || scan.present.contains(&found.id) || found.stamp.size <= log.mark.offset {
                     continue;
                 }
-                let begins_with = watched::open(&found.path).and_then(|file| log.mark.is_prefix_of(&file, about.len()));
+                let begins_with =
+                    watched::open(&found.path).and_then(|file| log.mark.is_prefix_of(&file, metadata.len()));
                 // what cannot be read is no copy that could count
                 if begins_with.unwrap_or(false) {
                     copies.push(found);

@@ -1,17 +1,21 @@
 //! Finds new data in the watched files. A scan has no side effects: it only produces state changes (steps) to be
-//! written to the spool.
+//! written to the spool. `docs/contributing/agent.md` defines the terms, and follows one byte through the agent.
 
 mod contents;
+mod decision;
 mod growth;
 pub(crate) mod history;
 mod links;
 mod listings;
+mod lookup;
 pub(crate) mod missing;
 mod names;
+mod new_files;
 mod notices;
 mod observations;
 pub(crate) mod result;
 pub(crate) mod tailer;
+mod tracked_files;
 pub(crate) mod usage_log;
 mod walk;
 

@@ -37,12 +37,21 @@ fn rotated_log(name: &[u8]) -> &[u8] {
 
 /// Returns the path of the log that was rotated to this one.
 pub(crate) fn rotated_log_path(path: &Path) -> PathBuf {
-    path.with_file_name(OsStr::from_bytes(rotated_log(path.file_name().unwrap_or_default().as_bytes())))
+    path.with_file_name(OsStr::from_bytes(rotated_log(file_name(path))))
+}
+
+pub(crate) fn file_name(path: &Path) -> &[u8] {
+    path.file_name().unwrap_or_default().as_bytes()
+}
+
+/// Returns true if log rotation gives this path's name to a copy of `log`.
+pub(crate) fn is_rotated(path: &Path, log: &Path) -> bool {
+    is_rotated_name(file_name(path), file_name(log))
 }
 
 /// Returns true if log rotation gives this name to `original`, as `app.log.1`, `app.log-20261125` and
 /// `app-20261125.log`.
-pub(crate) fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
+fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
     let dot = original.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0).unwrap_or(original.len());
     let (stem, extension) = original.split_at(dot);
     let between = |before: &[u8], after: &[u8]| -> bool {

@@ -45,10 +45,10 @@ impl Observations {
     }
 
     /// Returns true if a file was the same in the last scan, or has not been written to for a while.
-    pub(crate) fn is_settled(&self, id: FileId, about: &Metadata) -> bool {
-        let stamp = Stamp::from_metadata(about);
+    pub(crate) fn is_settled(&self, id: FileId, metadata: &Metadata) -> bool {
+        let stamp = Stamp::from_metadata(metadata);
         let same = self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.since < self.round);
-        same || Duration::from_millis(now_ms()).saturating_sub(file_times(about).modified) > COMPLETE_AFTER
+        same || Duration::from_millis(now_ms()).saturating_sub(file_times(metadata).modified) > COMPLETE_AFTER
     }
 
     pub(crate) fn retain(&mut self, keep: impl Fn(FileId) -> bool) {

@@ -1,12 +1,14 @@
 //! The intermediate result of a scan: changes to the agent's state that have not been applied yet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use quartermaster_client::Row;
 
 use crate::dating::{DAY_MS, Usage};
 use crate::files::file::{FileId, Mark, Stamp};
+use crate::scan::decision::Presence;
 use crate::scan::growth::{self, NewBytes};
 use crate::spool::state::{AgentState, Label, Step, Tracked};
 
@@ -32,6 +34,8 @@ pub(crate) struct ScanResult<'a> {
     pub(crate) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(crate) present: BTreeSet<FileId>,
+    /// Paths that could not be read, and why.
+    pub(super) problems: BTreeMap<PathBuf, String>,
 }
 
 impl<'a> ScanResult<'a> {
@@ -46,6 +50,7 @@ impl<'a> ScanResult<'a> {
             remembered: Vec::new(),
             truncated: BTreeMap::new(),
             present,
+            problems: BTreeMap::new(),
         }
     }
 
@@ -54,6 +59,20 @@ impl<'a> ScanResult<'a> {
             Some(changed) => changed.as_ref(),
             None => self.state.files.get(&id),
         }
+    }
+
+    pub(super) fn presence(&self, id: FileId) -> Presence {
+        if self.present.contains(&id) {
+            Presence::Present
+        } else if self.remembered.contains(&id) {
+            Presence::JustGone
+        } else {
+            Presence::Absent
+        }
+    }
+
+    pub(super) fn add_problem(&mut self, path: &Path, error: &io::Error) {
+        self.problems.insert(path.to_owned(), error.to_string());
     }
 
     /// Returns all files and contents.
@@ -115,7 +134,7 @@ impl<'a> ScanResult<'a> {
         let excess = (contents.len() + files.len()).saturating_sub(MAX_MISSING_FILES);
         contents.sort_unstable();
         files.sort_unstable();
-        // files that were deleted for certain precede those whose disk may be mounted again
+        // Files that were certainly deleted precede those whose disk may be mounted again.
         contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
         tracing::debug!(files = excess, "no longer tracking some deleted files; they will be recounted if restored");
         contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
@@ -156,8 +175,8 @@ pub(crate) fn row(label: &Label, bytes: u64) -> Row {
     }
 }
 
-/// How large a row is in a request, in bytes.
+/// Returns the size of a row in a request, in bytes.
 pub(crate) fn weight(label: &Label, bytes: u64) -> u64 {
-    // strings and numbers always serialize to JSON
+    // Strings and numbers always serialize to JSON.
     serde_json::to_vec(&row(label, bytes)).map_or(0, |json| json.len() as u64 + 1)
 }

@@ -35,11 +35,11 @@ pub(crate) struct FoundFile {
 }
 
 impl FoundFile {
-    pub(crate) fn new(path: PathBuf, about: &fs::Metadata, watch: usize) -> FoundFile {
+    pub(crate) fn new(path: PathBuf, metadata: &fs::Metadata, watch: usize) -> FoundFile {
         FoundFile {
-            id: FileId::from_metadata(about),
+            id: FileId::from_metadata(metadata),
             path,
-            stamp: Stamp::from_metadata(about),
+            stamp: Stamp::from_metadata(metadata),
             watch,
             rotated_from: None,
         }
@@ -74,7 +74,10 @@ pub(crate) struct Walk {
 pub(crate) fn walk(watches: &[Watch]) -> Walk {
     let mut walk = Walk::default();
     for (index, watch) in watches.iter().enumerate() {
-        (walk.watch, walk.exists, walk.matches) = (index, false, false);
+        walk.watch = index;
+        walk.exists = false;
+        walk.matches = false;
+
         walk.step(watch, Path::new("/"), &watch.pattern.written, 0);
         if !walk.exists {
             for parts in &watch.pattern.expanded {
@@ -131,32 +134,32 @@ impl Walk {
         if watch.excludes(path) {
             return;
         }
-        let mut about = watched::symlink_metadata(path);
-        if about.as_ref().is_ok_and(fs::Metadata::is_symlink) {
-            about = watched::metadata(path);
+        let mut metadata = watched::symlink_metadata(path);
+        if metadata.as_ref().is_ok_and(fs::Metadata::is_symlink) {
+            metadata = watched::metadata(path);
             // Rotation happens beside the link's target.
             if let Ok(target) = watched::canonicalize(path) {
                 self.take_rotated(watch, path, &target);
             }
         }
 
-        self.exists |= about.is_ok();
-        match about {
-            Ok(about) if about.is_file() => {
+        self.exists |= metadata.is_ok();
+        match metadata {
+            Ok(metadata) if metadata.is_file() => {
                 self.matches = true;
-                self.add(FoundFile::new(path.to_owned(), &about, self.watch));
+                self.add(FoundFile::new(path.to_owned(), &metadata, self.watch));
             }
-            Ok(about) if about.is_dir() && depth < MAX_DEPTH => {
+            Ok(metadata) if metadata.is_dir() && depth < MAX_DEPTH => {
                 for (name, kind) in self.entries(path) {
                     let below = path.join(name);
                     // Links to directories are not followed, because they could form a cycle.
-                    if kind.is_symlink() && watched::metadata(&below).is_ok_and(|about| about.is_dir()) {
+                    if kind.is_symlink() && watched::metadata(&below).is_ok_and(|metadata| metadata.is_dir()) {
                         continue;
                     }
                     self.take(watch, &below, depth + 1);
                 }
             }
-            Ok(about) if about.is_dir() => {
+            Ok(metadata) if metadata.is_dir() => {
                 self.complain(path, format!("directories are nested more than {MAX_DEPTH} levels deep"))
             }
             // Ignore pipes, sockets and devices.
@@ -170,7 +173,8 @@ impl Walk {
     /// Adds the rotated forms of `target`, which is the watched file `log` or the file that it links to.
     fn take_rotated(&mut self, watch: &Watch, log: &Path, target: &Path) {
         // The pattern of a usage log already includes its rotated names.
-        if watch.is_usage_log() || watch.excludes(log) || watched::metadata(log).is_ok_and(|about| about.is_dir()) {
+        if watch.is_usage_log() || watch.excludes(log) || watched::metadata(log).is_ok_and(|metadata| metadata.is_dir())
+        {
             return;
         }
 
@@ -179,11 +183,11 @@ impl Walk {
             if !watch.excludes(&path)
                 && !watch.pattern.covers(&path)
                 && self.rotated.len() < MAX_FILES
-                && let Ok(about) = watched::symlink_metadata(&path)
-                && about.is_file()
+                && let Ok(metadata) = watched::symlink_metadata(&path)
+                && metadata.is_file()
             {
                 let rotated_from = Some(log.to_owned());
-                self.rotated.push(FoundFile { rotated_from, ..FoundFile::new(path, &about, self.watch) });
+                self.rotated.push(FoundFile { rotated_from, ..FoundFile::new(path, &metadata, self.watch) });
             }
         }
     }

@@ -4,7 +4,8 @@ use super::source::code;
 use super::{File, Violation, expect_none, line_of, rust_files, snippet};
 
 /// Modules in which the idioms are banned, including their tests.
-const PLAIN_MODULES: [&str; 2] = ["crates/core/src/domain", "crates/replica/src"];
+const PLAIN_MODULES: [&str; 4] =
+    ["crates/agent/src/files", "crates/agent/src/scan", "crates/core/src/domain", "crates/replica/src"];
 
 fn dense_idioms(file: &File) -> Vec<Violation> {
     if !PLAIN_MODULES.iter().any(|path| file.is_in(path)) {

@@ -111,7 +111,7 @@ impl UsageLogs {
     /// Originals before copies and excerpts: the file that Splunk writes to, and then the largest.
     fn ordered(&self, mut files: Vec<FoundFile>) -> Vec<FoundFile> {
         files.sort_by_cached_key(|found| {
-            let length = watched::metadata(&found.path).map_or(0, |about| about.len());
+            let length = watched::metadata(&found.path).map_or(0, |metadata| metadata.len());
             Reverse((self.watches[found.watch].unrotated.covers(&found.path), length))
         });
         files

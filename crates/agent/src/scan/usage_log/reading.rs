@@ -107,10 +107,9 @@ impl<'a> Reading<'a> {
 
     /// Reads the new lines of a file. Returns a warning for the operator, if any.
     pub(super) fn read(&mut self, file: &LogFile, terms: Terms) -> io::Result<Option<&'static str>> {
-        let (mut before, mut cursor) = (
-            Vec::new(),
-            Cursor { file, terms, offset: 0, counts_from: 0, seen: Seen::default(), others: Vec::new(), was_new: true },
-        );
+        let mut before = Vec::new();
+        let mut cursor =
+            Cursor { file, terms, offset: 0, counts_from: 0, seen: Seen::default(), others: Vec::new(), was_new: true };
         match self.position(file.id).map(|(offset, seen)| (offset, seen.cloned())) {
             None if terms.skips => cursor.counts_from = file.length,
             None => {}
@@ -119,7 +118,9 @@ impl<'a> Reading<'a> {
             Some((offset, Some(seen))) => {
                 let Some(mut found) = file.before(offset)? else { return Ok(None) };
                 if tail(&mut found) == seen.tail {
-                    (before, cursor.offset, cursor.seen) = (found, offset, seen);
+                    before = found;
+                    cursor.offset = offset;
+                    cursor.seen = seen;
                 } else if terms.is_main {
                     self.retire(file.id, seen);
                 } else {

@@ -67,7 +67,8 @@ impl Master {
 
 fn fixture(existing: Existing) -> Fixture {
     Fixture::watching(|logs| {
-        let (path, format) = (text(&logs.join(LOG)), Some(WatchFormat::LicenseUsage));
+        let path = text(&logs.join(LOG));
+        let format = Some(WatchFormat::LicenseUsage);
         vec![WatchSettings { path, format, existing: Some(existing), ..WatchSettings::default() }]
     })
 }
