@@ -312,6 +312,18 @@ groups:
 
                 quartermaster slave forget 4F2C0A11
                 quartermaster slave forget --silent-for 7d
+      - alert: UsageDataMissing
+        expr: max by (job, cluster, namespace, service, pool, slave, reason) (quartermaster_slave_missing_data and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: Slave {{ $labels.slave }} lacks usage data ({{ $labels.reason }})
+          description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
+          runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
+          runbook_text: |
+            The slave has stopped reporting (`silent`), cannot read a log that is being written (`unreadable`), or has lost a part
+            of one (`gap`). On its host, `agent status` names each path. [Missing data](statements.md#missing-data) says when
+            each reason applies, and how to clear it.
       - alert: SlavesOrphaned
         expr: max by (job, cluster, namespace, service) (quartermaster_slaves{state="orphan"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0
         for: 15m

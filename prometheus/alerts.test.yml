@@ -1089,6 +1089,26 @@ tests:
             exp_annotations: { summary: "The agent on h2 has stopped checking in", description: "Usage on that host is not being counted, and its gate no longer changes.", runbook_url: docs/reference/alerts.md#agentsilent }
       - { eval_time: 25m, alertname: PoolGateClosed, exp_alerts: [] }
       - { eval_time: 35m, alertname: AgentSilent, exp_alerts: [] }
+  # The path becomes readable after 40 minutes. The cluster loses its leader after an hour.
+  - name: missing data
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x60 0x10' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",reason="unreadable"}', values: '1x40 stale' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-1",reason="gap"}', values: '_x20 1x50' }
+    alert_rule_test:
+      - { eval_time: 25m, alertname: UsageDataMissing, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: UsageDataMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1, reason: unreadable }
+            exp_annotations: { summary: "Slave web-1 lacks usage data (unreadable)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
+      - eval_time: 55m
+        alertname: UsageDataMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: shop, slave: shop-1, reason: gap }
+            exp_annotations: { summary: "Slave shop-1 lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
+      - { eval_time: 65m, alertname: UsageDataMissing, exp_alerts: [] }
   # Time starts at 0. n1's API certificate ends after an hour, n2's after 20 days.
   - name: certificates
     interval: 1m

@@ -66,6 +66,7 @@ class Workload:
             self.run_short_jobs(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 11:
             self.share_queue(client)
+            self.report_gap(client)
         client.check()
 
         for node in self.cluster.members:
@@ -94,6 +95,12 @@ class Workload:
         client.call(200, "PATCH", "/api/v1/seats/hpc", {"order": "fair"})
         client.call(200, "PUT", "/api/v1/seats/hpc/limits/user:nightly", {"tokens": self.rounds})
         client.call(200, "POST", "/api/v1/users/nightly/cancel-waiting", {})
+
+    def report_gap(self, client: Client) -> None:
+        """Stores a notice, so that checkpoints and backups have one."""
+        noon = f"{client.call(200, 'GET', '/api/v1/cluster')['day']}T12:00:00Z"
+        notice = {"slave": "opened@relay", "kind": "gap", "subject": f"/var/log/{self.rounds}.log", "from": noon, "to": noon}
+        client.call(200, "POST", "/api/v1/notices", {"notices": [notice]})
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""
