@@ -37,8 +37,8 @@ const SCAN_INTERVAL_MS: u64 = 5_000;
 const SPOOL_BYTES: u64 = 64 << 20;
 /// Allowed range of that limit, in bytes: the spool is also held in memory, and one report must fit.
 const SPOOL_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=512 << 20;
-/// Names of compressed files and archives. They are excluded by default, which saves opening them.
-const COMPRESSED_NAMES: [&str; 11] =
+/// Names of compressed files and archives. They are not measured by default, which saves opening them.
+pub(crate) const COMPRESSED_NAMES: [&str; 11] =
     ["*.gz", "*.bz2", "*.xz", "*.zst", "*.zip", "*.lz4", "*.lzma", "*.Z", "*.7z", "*.tgz", "*.tar"];
 /// Names of editors' temporary files, which are excluded by default.
 const EDITOR_NAMES: [&str; 2] = [".*.sw[a-p]", "#*#"];
@@ -188,6 +188,7 @@ pub struct Watch {
     sourcetypes: Vec<(Glob, String)>,
     /// Patterns of excluded files; the flag says whether the whole path is compared.
     exclude: Vec<(Glob, bool)>,
+    has_default_exclude: bool,
     pub(crate) count_compressed: bool,
     pub(crate) existing: Option<Existing>,
     format: Option<WatchFormat>,
@@ -384,6 +385,7 @@ impl Watch {
             label,
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,
+            has_default_exclude: watch.exclude.is_none(),
             count_compressed: watch.count_compressed.unwrap_or(names_compressed),
             existing: watch.existing.or(existing),
             format: watch.format,
@@ -402,6 +404,11 @@ impl Watch {
         self.exclude
             .iter()
             .any(|(pattern, whole)| pattern.matches(if *whole { path.as_os_str().as_bytes() } else { name }))
+    }
+
+    /// Returns true if the `exclude` setting names a file. The default does not keep a rotated log from being unpacked.
+    pub(crate) fn excludes_explicitly(&self, path: &Path) -> bool {
+        !self.has_default_exclude && self.excludes(path)
     }
 
     /// Returns true if the watch selects this file.

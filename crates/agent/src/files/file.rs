@@ -13,18 +13,19 @@ use quartermaster_core::codec::sha256::sha256;
 use serde::{Deserialize, Serialize};
 
 use crate::files::holes;
+use crate::files::tail::{MIN_TAIL_BYTES, read_tail};
 use crate::files::watched::File;
 use crate::machine::{FileTimes, file_times, millis};
 
 /// Length of the fingerprint of a file's beginning, in bytes: enough for a few log lines with timestamps.
 pub(crate) const HEAD_BYTES: u64 = 1_024;
-/// Length of the fingerprint before the counted offset, in bytes. It shows whether a file was appended to or rewritten.
-pub(crate) const TAIL_BYTES: u64 = 256;
 /// Length of a log's prefix that is remembered separately. An older copy of the log that is restored later starts with
 /// this prefix, whereas a different log with the same header does not.
 const LONG_BYTES: u64 = 64 << 10;
 /// The device number under which the content of deleted and truncated files is remembered. No real device has it.
 const NO_DEVICE: u64 = u64::MAX;
+/// The latest modification time, in the year 9999. A program can set any time, and sums of times must not overflow.
+const MAX_TIME_MS: u64 = 253_402_300_799_000;
 /// Maximum attempts to compare a file that keeps changing, before it is left to the next scan.
 const MAX_COMPARE_ATTEMPTS: usize = 3;
 
@@ -62,13 +63,20 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
+    /// Returns the id under which an archive is remembered once it has been dealt with. Renumbering does not change it.
+    pub(crate) fn of_archive(file: FileId, stamp: &Stamp) -> FileId {
+        let parts = [file.inode, stamp.size, stamp.modified_ns()].map(u64::to_le_bytes);
+        let hash = sha256(&[b"archive", parts.as_flattened()]);
+        FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
+    }
+
     /// Returns the id of a file that does not exist.
     #[cfg(test)]
     pub(crate) const fn made_up(inode: u64) -> FileId {
         FileId { device: 0, inode }
     }
 
-    /// Returns true if this stands for remembered content or a link's target, not for a file.
+    /// Returns true if this stands for remembered content, an archive or a link's target, not for a file.
     pub(crate) const fn is_content(self) -> bool {
         self.device == NO_DEVICE
     }
@@ -102,7 +110,16 @@ impl Stamp {
     }
 
     pub(crate) fn modified_ms(&self) -> u64 {
-        millis(self.modified)
+        millis(self.modified).min(MAX_TIME_MS)
+    }
+
+    pub(crate) fn modified_ns(&self) -> u64 {
+        nanos(self.modified)
+    }
+
+    /// Returns the time of the last change of the content, name or permissions.
+    pub(crate) fn changed_ms(&self) -> u64 {
+        millis(self.changed)
     }
 
     pub(crate) fn is_written_after(&self, other: &Stamp) -> bool {
@@ -149,7 +166,8 @@ pub(crate) struct Mark {
     pub(crate) created_ns: u64,
     /// Fingerprint of the file's beginning.
     pub(crate) head: Fingerprint,
-    /// Fingerprint of the bytes before `offset`.
+    /// Fingerprint of the [last record](crate::files::tail) before `offset`. It shows whether a file was appended to or
+    /// rewritten.
     pub(crate) tail: Fingerprint,
 }
 
@@ -185,14 +203,12 @@ fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
         None => true,
     };
     let mut offset = first.len();
-    let mut length = offset.min(TAIL_BYTES);
-    let Some(mut tail) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
+    let Some(mut tail) = read_tail(file, offset)? else { return Ok(Comparison::Unstable) };
     if holes::is_hole(&tail) {
         // The program has reserved space for what it has yet to write.
         let from = if grown { before.map_or(0, |mark| mark.offset) } else { 0 };
         offset = holes::end_of_data(file, from, offset)?;
-        length = offset.min(TAIL_BYTES);
-        let Some(bytes) = bytes_at(file, offset - length, length)? else { return Ok(Comparison::Unstable) };
+        let Some(bytes) = read_tail(file, offset)? else { return Ok(Comparison::Unstable) };
         tail = bytes;
     }
     if file.metadata()?.len() < first.len() || !head.is_at(file, 0)? {
@@ -243,7 +259,7 @@ impl Mark {
         if !self.is_long() {
             return Ok(None);
         }
-        let tail = Fingerprint::read(file, LONG_BYTES - TAIL_BYTES, TAIL_BYTES)?;
+        let tail = Fingerprint::read(file, LONG_BYTES - MIN_TAIL_BYTES, MIN_TAIL_BYTES)?;
         Ok(tail.map(|tail| Mark { offset: LONG_BYTES, tail, ..*self }))
     }
 
@@ -260,6 +276,16 @@ impl Mark {
     /// Returns true if both marks belong to the same file, according to its creation time.
     pub(crate) const fn is_same_file(&self, other: &Mark) -> bool {
         self.created_ns != 0 && self.created_ns == other.created_ns
+    }
+
+    /// Returns true unless the creation times show that a file is not this mark's.
+    pub(crate) fn may_belong_to(&self, stamp: &Stamp) -> bool {
+        is_same_time(self.created_ns, stamp.created.map_or(0, nanos))
+    }
+
+    /// Returns true if content with these first bytes begins like the counted content.
+    pub(crate) fn has_head(&self, bytes: &[u8]) -> bool {
+        bytes.get(..self.head.length as usize).is_some_and(|head| Fingerprint::of(head) == self.head)
     }
 
     /// Returns true if `file` is the file of this mark and has only been appended to.
@@ -291,7 +317,7 @@ pub(crate) fn is_prefix(copy: &File, original: &File, size: u64) -> io::Result<b
         return Ok(false);
     }
     let head = size.min(HEAD_BYTES);
-    let tail = size.min(TAIL_BYTES);
+    let tail = size.min(MIN_TAIL_BYTES);
     let same = |from, length| -> io::Result<bool> {
         let bytes = bytes_at(copy, from, length)?;
         Ok(bytes.is_some() && bytes == bytes_at(original, from, length)?)
@@ -313,6 +339,10 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
     };
     let mut low = same / HEAD_BYTES;
     let mut high = size.div_ceil(HEAD_BYTES);
+    // Unrelated logs can have equal blocks, such as the middle of a stack trace, so the search must not skip the first.
+    if low < high && block(low)?.is_some() {
+        high = low;
+    }
     while low < high {
         let middle = low + (high - low) / 2;
         match block(middle)? {
@@ -337,7 +367,11 @@ pub(crate) fn is_restored(metadata: &Metadata) -> bool {
 }
 
 fn creation_time(metadata: &Metadata) -> u64 {
-    file_times(metadata).created.map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+    file_times(metadata).created.map_or(0, nanos)
+}
+
+fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -428,5 +462,9 @@ mod tests {
             assert_eq!(common_length(&whole, &write(&other), 0).expect("read"), same as u64);
             assert_eq!(common_length(&whole, &write(&one[..same]), same as u64).expect("read"), same as u64);
         }
+
+        let mut other = one.clone();
+        other[7] ^= 1;
+        assert_eq!(common_length(&whole, &write(&other), 0).expect("read"), 7);
     }
 }

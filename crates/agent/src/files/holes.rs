@@ -14,7 +14,7 @@ use rustix::io::Errno;
 use crate::files::watched::File;
 
 /// Shortest run of NUL bytes that is a hole; shorter ones occur in binary records.
-const MIN_HOLE_BYTES: u64 = 32;
+pub(crate) const MIN_HOLE_BYTES: u64 = 32;
 /// Number of bytes read at a time.
 const CHUNK: u64 = 64 << 10;
 /// Maximum number of NUL bytes that are read to find where data begins or ends.

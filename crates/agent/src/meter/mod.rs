@@ -127,6 +127,11 @@ impl Meter {
         self.spool.synced()
     }
 
+    #[cfg(test)]
+    pub(crate) const fn limit_unpacking(&mut self, limits: crate::scan::archives::Limits) {
+        self.tailer.limit_unpacking(limits);
+    }
+
     /// Scans all files and writes the result to the spool.
     pub(crate) fn measure(&mut self, now_ms: u64) -> Result<MeasureResult, AgentError> {
         let pending = self.state().pending_weight();
@@ -142,17 +147,17 @@ impl Meter {
         if self.full {
             return Ok(MeasureResult::Full);
         }
-        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
+        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
+        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES), &logs);
         let mut steps = round.steps;
         steps.extend(self.report_usage(&round.usage, now_ms));
-        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
         steps.extend(logs.steps);
         self.note_first_scans(&round.usage, now_ms);
         let committed = self.spool.commit(steps);
         self.make_room();
         match committed {
             Ok(()) => {
-                self.tailer.history.end_scan(self.spool.state(), !round.more, now_ms);
+                self.tailer.end_scan(self.spool.state(), round.is_complete, now_ms);
                 Ok(if round.more || logs.more { MeasureResult::More } else { MeasureResult::All })
             }
             Err(error) => {

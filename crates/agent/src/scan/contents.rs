@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use crate::files::file::{FileId, Fingerprint, HEAD_BYTES};
 use crate::files::open_files::OpenFiles;
-use crate::scan::names::{file_name, original_names, rotated_log_path};
+use crate::scan::names::{file_name, original_names, possible_log_paths, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
 use crate::spool::state::Tracked;
@@ -56,7 +56,11 @@ impl Contents {
             self.by_head.entry(tracked.mark.head).or_default().push(id);
         }
         let log = rotated_log_path(tracked.path());
-        let places = BTreeSet::from([tracked.origin(), tracked.path(), &log]);
+        let mut places = BTreeSet::from([tracked.origin(), tracked.path(), &log]);
+        // A short file is only recognized by its name, which changes in the middle if it is renumbered like `app.1.log`.
+        let renumbered = if long { Vec::new() } else { possible_log_paths(tracked.path()) };
+        places.extend(renumbered.first().map(PathBuf::as_path));
+
         for name in places.iter().map(|place| file_name(place)).collect::<BTreeSet<_>>() {
             self.by_name.entry((name.to_vec(), long)).or_default().push(id);
         }
@@ -74,6 +78,13 @@ impl Contents {
         }
         let Ok(Some(file)) = open_files.reader(found.id, &found.path) else { return false };
         here.any(|tracked| tracked.mark.is_prefix_of(&file, found.stamp.size).unwrap_or(false))
+    }
+
+    /// Returns the files that may have the content of an archive: those with the same `head`, and those of some paths.
+    pub(super) fn beginning_with(&self, head: &[u8], places: &[PathBuf]) -> BTreeSet<FileId> {
+        let lists = places.iter().map(|place| self.by_place.get(place));
+        let lists = lists.chain(std::iter::once(self.by_head.get(&Fingerprint::of(head))));
+        lists.flat_map(|list| likeliest(list, MAX_CANDIDATES)).collect()
     }
 
     /// Returns the files that may have the content of a file: those that begin with `head`, and those that it is named

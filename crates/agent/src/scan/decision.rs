@@ -50,6 +50,10 @@ pub(super) enum Age {
     Current,
     /// The file has a rotated name, and appears to have been rotated before the time that the watch covers.
     RotatedEarlier,
+    /// The file is being unpacked from this old archive.
+    Unpacked(FileId),
+    /// The file has a rotated name, but existed before its watch knew such names, or is written alongside the log.
+    Foreign,
     /// This is the first scan of a watch that skips existing content.
     Skipped,
 }
@@ -96,7 +100,9 @@ pub(super) enum Retry {
 ///
 /// | the file | case | counts |
 /// |---|---|---|
-/// | is skipped, or was rotated earlier and does not continue a log that has just gone | old | nothing |
+/// | is skipped | old | nothing |
+/// | was rotated earlier or is being unpacked, and does not continue a log that has just gone | old | nothing |
+/// | only looks rotated, and shares nothing with a counted file | old | nothing |
 /// | is a prefix of an existing file | copied | nothing |
 /// | begins with bytes of an existing file | copied | the rest |
 /// | begins with content that is gone | rotated | the rest |
@@ -120,7 +126,8 @@ pub(super) fn decide(facts: &Facts) -> Result<Decision, Retry> {
 
     let is_old = match facts.age {
         Age::Current => false,
-        Age::RotatedEarlier => facts.original != Presence::JustGone,
+        Age::Foreign => facts.overlap == Overlap::Nothing,
+        Age::RotatedEarlier | Age::Unpacked(_) => facts.original != Presence::JustGone,
         Age::Skipped => true,
     };
     let only_begins_alike = matches!(facts.overlap, Overlap::CopyOf { is_complete: false, .. });
@@ -156,6 +163,9 @@ mod tests {
             (copy(true), Case::Copied, 7_000),
             (Facts { overlap: Overlap::Edited(4_000, ORIGINAL), ..ROTATED }, Case::Edited, 4_000),
             (Facts { age: Age::Skipped, ..ROTATED }, Case::Old, 5_000),
+            (Facts { age: Age::Unpacked(ORIGINAL), ..NEW }, Case::Old, 0),
+            (Facts { age: Age::Foreign, ..NEW }, Case::Old, 0),
+            (Facts { age: Age::Foreign, ..ROTATED }, Case::Rotated, 5_000),
             (Facts { age: Age::RotatedEarlier, ..NEW }, Case::Old, 0),
             (Facts { age: Age::RotatedEarlier, ..ROTATED }, Case::Rotated, 5_000),
         ] {

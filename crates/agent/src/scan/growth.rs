@@ -1,18 +1,18 @@
 //! Derives from a file's times when its new bytes can have been written.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::dating::Usage;
 use crate::files::file::Stamp;
 use crate::files::watched;
-use crate::scan::names::names_before_rotation;
+use crate::scan::names::{Naming, possible_log_paths};
 use crate::scan::walk::FoundFile;
 use crate::spool::origin::Origin;
 use crate::spool::state::Label;
 
 /// Maximum time that copying a log takes. A file that was written for longer is a log of its own.
-const MAX_COPY_MS: u64 = 600_000;
+pub(super) const MAX_COPY_MS: u64 = 600_000;
 
 /// The new bytes of one file.
 #[derive(Debug)]
@@ -31,6 +31,11 @@ impl NewBytes {
         let to_ms = stamp.modified_ms().max(scanned_ms.unwrap_or(0)).min(now_ms);
         let from_ms = scanned_ms.unwrap_or(to_ms).min(to_ms);
         let origin = if scanned_ms.is_some() { Origin::Watched } else { Origin::Existing };
+        NewBytes::between(label, bytes, origin, from_ms, to_ms)
+    }
+
+    /// Returns bytes whose times are known.
+    pub(super) const fn between(label: Label, bytes: u64, origin: Origin, from_ms: u64, to_ms: u64) -> NewBytes {
         NewBytes { usage: Usage { owner: None, origin, label, bytes, from_ms, to_ms }, starts: None, copy_of: None }
     }
 
@@ -62,9 +67,7 @@ fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
     }
 
     // The copy may be in a subdirectory, as with logrotate's `olddir`.
-    let names = names_before_rotation(found.path.file_name()?);
-    let directories = found.path.ancestors().skip(1).take(2);
-    let nearby = directories.flat_map(|directory| names.iter().map(|name| directory.join(name)));
+    let nearby = possible_log_paths(&found.path);
     let (metadata, log) = found
         .rotated_from
         .clone()
@@ -78,18 +81,37 @@ fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
     (created_ms < copied_ms && !found.stamp.is_written_after(&stamp)).then_some((log, created_ms))
 }
 
-/// Returns the usage of a scan. Content that follows a `copytruncate` is no older than that copy.
-pub(super) fn usage(all: Vec<NewBytes>) -> Vec<Usage> {
-    let mut truncations: BTreeMap<PathBuf, BTreeSet<u64>> = BTreeMap::new();
+/// Returns true if a file that only has a rotated name is the live log of another program. A renamed file is older than
+/// its log, and a copy is complete soon after its creation.
+pub(super) fn is_written_beside(path: &Path, stamp: &Stamp, log: &Path) -> bool {
+    let Some(created_ms) = stamp.created_ms() else { return false };
+    if stamp.modified_ms() <= created_ms + MAX_COPY_MS {
+        return false;
+    }
+    let Ok(log_stamp) = watched::metadata(log).map(|metadata| Stamp::from_metadata(&metadata)) else { return false };
+    let Some(log_ms) = log_stamp.created_ms() else { return false };
+
+    // A program may keep writing to `app.log.1`, but one that rotates its own log to `app.1.log` has closed that file.
+    let naming = Naming::of(path.file_name().unwrap_or_default(), log.file_name().unwrap_or_default());
+    let outlives_rotation = log_stamp.size > 0 && stamp.modified_ms() > log_ms + MAX_COPY_MS;
+    log_ms < created_ms || naming == Naming::InnerNumber && outlives_rotation
+}
+
+/// The times at which logs were rotated, by their paths.
+pub(super) type RotationTimes = BTreeMap<PathBuf, BTreeSet<u64>>;
+
+/// Returns the usage of a scan. Content that follows a rotation is no older than that rotation. The times of the archives
+/// are given, and those of the copies are added.
+pub(super) fn usage(all: Vec<NewBytes>, mut rotations: RotationTimes) -> Vec<Usage> {
     for new in &all {
         if let Some(log) = &new.copy_of {
-            truncations.entry(log.clone()).or_default().insert(new.usage.to_ms);
+            rotations.entry(log.clone()).or_default().insert(new.usage.to_ms);
         }
     }
 
     let narrow = |NewBytes { mut usage, starts, copy_of }| {
         let before_ms = if copy_of.is_some() { usage.to_ms } else { usage.to_ms + 1 };
-        if let Some(at_ms) = starts.and_then(|log| truncations.get(&log)?.range(..before_ms).next_back()) {
+        if let Some(at_ms) = starts.and_then(|log| rotations.get(&log)?.range(..before_ms).next_back()) {
             usage.from_ms = usage.from_ms.max(*at_ms);
         }
         usage

@@ -8,8 +8,13 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::Watch;
 use crate::dating::SLOT_MS;
-use crate::scan::names::rotated_log_path;
+use crate::files::file::{FileId, Stamp};
+use crate::scan::families::Family;
+use crate::scan::links;
+use crate::scan::names::{dated_log_path, possible_log_paths, rotated_log_path};
+use crate::scan::walk::FoundFile;
 use crate::spool::Spool;
 use crate::spool::disk::Disk;
 use crate::spool::state::AgentState;
@@ -18,10 +23,39 @@ use crate::spool::state::AgentState;
 const NAME: &str = "scanned";
 /// Maximum number of unread paths that keep the time of their own last scan.
 const MAX_UNREAD_PATHS: usize = 1_000;
+/// The amount by which a file's times may lag behind the agent's clock. Some file systems round them to two seconds.
+pub(super) const CLOCK_MARGIN_MS: u64 = 2_000;
+/// The longest time between two scans that is not an absence. What rotation takes away within it is not reported.
+pub(super) const MAX_UNNOTICED_MS: u64 = 60_000;
+
+/// The bytes that a file held when its watch started, and the time in which they were written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ExistingPart {
+    pub(super) bytes: u64,
+    pub(super) from_ms: u64,
+    pub(super) to_ms: u64,
+}
+
+impl ExistingPart {
+    pub(super) fn whole(stamp: &Stamp) -> ExistingPart {
+        let to_ms = stamp.modified_ms();
+        ExistingPart { bytes: stamp.size, from_ms: stamp.created_ms().unwrap_or(to_ms).min(to_ms), to_ms }
+    }
+}
+
+/// A file that has never been readable.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct UnreadFile {
+    log: String,
+    /// The inode and creation time of the file that holds the existing part now.
+    inode: u64,
+    created_ms: Option<u64>,
+    existing: ExistingPart,
+}
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-struct Stored {
+struct Record {
     /// The start of the last complete scan.
     scanned_ms: Option<u64>,
     /// The sum of the counted offsets.
@@ -30,24 +64,33 @@ struct Stored {
     upgraded_ms: u64,
     /// The paths that this scan could not read, each with its last successful scan, if any.
     unread: BTreeMap<String, Option<u64>>,
+    /// The first scan of each watch. If an older version made that, its last scan stands in.
+    started: BTreeMap<String, u64>,
+    unread_files: Vec<UnreadFile>,
 }
 
 #[derive(Debug)]
 pub(crate) struct ScanHistory {
     disk: Disk,
-    stored: Stored,
+    stored: Record,
     /// The time at which this process last wrote the file.
     saved_ms: Option<u64>,
     /// The paths that the current scan cannot read.
     unread: BTreeSet<PathBuf>,
     /// True if the current scan is the first of any watch.
     has_new_watch: bool,
+    /// For each log, the earliest time in `unread` of itself and of its rotated files.
+    unread_logs: BTreeMap<PathBuf, Option<u64>>,
+    /// The inodes whose entries in `unread_files` are still needed after the current scan.
+    unread_inodes: BTreeSet<u64>,
+    /// True if more than the time of the last scan has changed since the file was written.
+    has_changed: bool,
 }
 
 impl ScanHistory {
     pub(crate) fn open(spool: &Spool) -> ScanHistory {
         let disk = spool.disk().clone();
-        let upgraded = Stored { upgraded_ms: spool.inherited_ms.unwrap_or(0), ..Stored::default() };
+        let upgraded = Record { upgraded_ms: spool.inherited_ms.unwrap_or(0), ..Record::default() };
         let mut stored = disk.read_json(NAME).unwrap_or(upgraded);
         let offsets = offsets(spool.state());
         let is_stale = stored.scanned_ms.is_none() || stored.offsets != offsets;
@@ -56,7 +99,16 @@ impl ScanHistory {
             stored.offsets = offsets;
         }
 
-        let history = ScanHistory { disk, stored, saved_ms: None, unread: BTreeSet::new(), has_new_watch: false };
+        let history = ScanHistory {
+            disk,
+            stored,
+            saved_ms: None,
+            unread: BTreeSet::new(),
+            has_new_watch: false,
+            unread_logs: BTreeMap::new(),
+            unread_inodes: BTreeSet::new(),
+            has_changed: false,
+        };
         // The spool may be written again before the first scan.
         if is_stale {
             history.save();
@@ -77,6 +129,89 @@ impl ScanHistory {
         self.unread_entry(path).unwrap_or(self.stored.scanned_ms)
     }
 
+    /// Returns the same for a file that is not tracked. It may have been unreadable under any of its log's names.
+    pub(super) fn unseen_since_ms(&self, path: &Path) -> Option<u64> {
+        self.unseen_entry(path).unwrap_or(self.stored.scanned_ms)
+    }
+
+    pub(super) fn file_unseen_since_ms(&self, found: &FoundFile) -> Option<u64> {
+        let own_ms = self.unseen_since_ms(&found.path);
+        found.rotated_from.as_ref().map_or(own_ms, |log| own_ms.min(self.family_read_ms(log)))
+    }
+
+    /// Returns the time of the last scan that could read a log and all of its rotated files.
+    pub(super) fn family_read_ms(&self, log: &Path) -> Option<u64> {
+        let read_ms = self.last_read_ms(log);
+        self.unread_logs.get(log).map_or(read_ms, |family_ms| read_ms.min(*family_ms))
+    }
+
+    /// Returns true if the previous scan was recent, and could read everything.
+    pub(super) fn is_up_to_date(&self, now_ms: u64) -> bool {
+        self.stored.unread.is_empty()
+            && self.stored.unread_files.is_empty()
+            && now_ms.saturating_sub(self.scanned_ms()) <= MAX_UNNOTICED_MS
+    }
+
+    /// Returns true if the previous scan has left a path in this directory unread.
+    pub(super) fn has_unread_in(&self, directory: &Path) -> bool {
+        self.stored.unread.keys().any(|path| Path::new(path).parent() == Some(directory))
+    }
+
+    pub(super) fn started_ms(&self, watch: &Watch) -> u64 {
+        self.stored.started.get(&watch.name).copied().unwrap_or(0)
+    }
+
+    /// Returns the start of the newest watch.
+    pub(super) fn last_start_ms(&self) -> u64 {
+        self.stored.started.values().max().copied().unwrap_or(self.scanned_ms())
+    }
+
+    /// Returns what an unreadable file, or the log that it was rotated from, held before anything was missed.
+    pub(super) fn existing_part(&self, id: FileId, stamp: &Stamp) -> Option<ExistingPart> {
+        let is_holder = |file: &&UnreadFile| file.inode == id.inode() && file.created_ms == stamp.created_ms();
+        self.stored.unread_files.iter().find(is_holder).map(|file| file.existing)
+    }
+
+    /// Records the size of a file that cannot be read, and has not grown under its watch.
+    pub(super) fn add_existing_part(&mut self, path: &Path, id: FileId, stamp: &Stamp) {
+        if self.existing_part(id, stamp).is_some() || self.stored.unread_files.len() >= MAX_UNREAD_PATHS {
+            return;
+        }
+        let log = dated_log_path(path).as_deref().unwrap_or(path).to_string_lossy().into_owned();
+        let existing = ExistingPart::whole(stamp);
+        self.stored.unread_files.push(UnreadFile { log, inode: id.inode(), created_ms: stamp.created_ms(), existing });
+        self.has_changed = true;
+    }
+
+    /// Keeps a file's existing part for the next scan. All others have been counted, or are gone.
+    pub(super) fn keep_existing_part(&mut self, id: FileId) {
+        self.unread_inodes.insert(id.inode());
+    }
+
+    /// Follows a log's existing part through rotation. It is in the oldest file that was written no earlier than it.
+    pub(super) fn move_existing_part(&mut self, family: &Family) {
+        let log = family.log.to_string_lossy();
+        let parts = self.stored.unread_files.iter_mut().filter(|file| file.log == log && file.existing.bytes > 0);
+        let Some(file) = parts.max_by_key(|file| file.existing.to_ms) else { return };
+
+        let mut members = family.members.iter().filter(|member| !member.is_ambiguous);
+        if let Some(holder) = members.find(|member| member.stamp.modified_ms() >= file.existing.to_ms)
+            && (holder.id.inode() != file.inode || holder.stamp.created_ms() != file.created_ms)
+        {
+            file.inode = holder.id.inode();
+            file.created_ms = holder.stamp.created_ms();
+            self.has_changed = true;
+        }
+    }
+
+    fn unseen_entry(&self, path: &Path) -> Option<Option<u64>> {
+        if self.stored.unread.is_empty() {
+            return None;
+        }
+        let logs = possible_log_paths(path);
+        logs.iter().filter_map(|log| self.unread_logs.get(log).copied()).chain(self.unread_entry(path)).min()
+    }
+
     fn unread_entry(&self, path: &Path) -> Option<Option<u64>> {
         if self.stored.unread.is_empty() {
             return None;
@@ -89,10 +224,32 @@ impl ScanHistory {
         places.find_map(|place| self.stored.unread.get(&*place.to_string_lossy())).copied()
     }
 
-    pub(super) fn begin_scan(&mut self, has_new_watch: bool, now_ms: u64) {
-        self.stored.scanned_ms.get_or_insert(now_ms);
-        self.has_new_watch = has_new_watch;
+    pub(super) fn begin_scan(&mut self, state: &AgentState, watches: &[Watch], now_ms: u64) {
+        let scanned_ms = *self.stored.scanned_ms.get_or_insert(now_ms);
         self.unread.clear();
+        self.unread_inodes.clear();
+
+        self.has_new_watch = false;
+        for watch in watches {
+            let is_new = !state.scanned_watches.contains(&watch.name);
+            if is_new || !self.stored.started.contains_key(&watch.name) {
+                self.stored.started.insert(watch.name.clone(), if is_new { now_ms } else { scanned_ms });
+                self.has_changed = true;
+            }
+            self.has_new_watch |= is_new;
+        }
+
+        self.unread_logs.clear();
+        for (path, read_ms) in &self.stored.unread {
+            // The rotated files of a link are named after its target.
+            let mut logs = possible_log_paths(Path::new(path));
+            logs.push(path.into());
+            logs.extend(links::current_target(Path::new(path)));
+            for log in logs {
+                let earliest_ms = self.unread_logs.entry(log).or_insert(*read_ms);
+                *earliest_ms = (*earliest_ms).min(*read_ms);
+            }
+        }
     }
 
     /// Notes that the current scan leaves a path to a later one.
@@ -103,18 +260,24 @@ impl ScanHistory {
     }
 
     /// Records a scan that began at `now_ms`, once its result is in the spool.
-    pub(crate) fn end_scan(&mut self, state: &AgentState, is_complete: bool, now_ms: u64) {
+    pub(super) fn end_scan(&mut self, state: &AgentState, is_complete: bool, now_ms: u64) {
         if is_complete {
             let last_ms = if self.has_new_watch { None } else { self.stored.scanned_ms };
             let entry =
-                |path: &PathBuf| (path.to_string_lossy().into_owned(), self.unread_entry(path).unwrap_or(last_ms));
-            self.stored.unread = self.unread.iter().map(entry).collect();
+                |path: &PathBuf| (path.to_string_lossy().into_owned(), self.unseen_entry(path).unwrap_or(last_ms));
+            let unread: BTreeMap<_, _> = self.unread.iter().map(entry).collect();
+            let unread_files = self.stored.unread_files.len();
+            self.stored.unread_files.retain(|file| self.unread_inodes.contains(&file.inode));
+
+            self.has_changed |= unread != self.stored.unread || unread_files != self.stored.unread_files.len();
+            self.stored.unread = unread;
             self.stored.scanned_ms = Some(now_ms);
         }
 
         // An idle agent rarely writes, because an earlier time in the same quarter of an hour is on the same day.
         let before = std::mem::replace(&mut self.stored.offsets, offsets(state));
-        if before != self.stored.offsets || self.saved_ms.is_none_or(|at_ms| at_ms / SLOT_MS != now_ms / SLOT_MS) {
+        let has_changed = std::mem::take(&mut self.has_changed) || before != self.stored.offsets;
+        if has_changed || self.saved_ms.is_none_or(|at_ms| at_ms / SLOT_MS != now_ms / SLOT_MS) {
             self.saved_ms = is_complete.then_some(now_ms);
             self.save();
         }

@@ -1,5 +1,5 @@
-//! Searches nearby directories for a tracked file that no longer matches any watch. Each directory is read once per
-//! scan.
+//! Searches nearby directories for a tracked file that no longer matches any watch, and for unwatched copies. Each
+//! directory is read once per scan.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,22 +8,60 @@ use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::config::Watch;
-use crate::files::file::{FileId, Stamp};
+use crate::files::file::{FileId, Fingerprint, HEAD_BYTES, Stamp};
 use crate::files::watched;
+use crate::scan::names::{file_name, original_names, unpacked_name};
 use crate::scan::result::ScanResult;
-use crate::scan::walk::FoundFile;
+use crate::scan::walk::{FoundFile, MAX_SUBDIRECTORIES};
 
-/// Maximum number of subdirectories that are searched for a file that was moved or copied there.
-const MAX_SUBDIRECTORIES: usize = 1_000;
 /// Maximum number of times per scan that a changed directory is read again.
 const MAX_REREADS: usize = 32;
+/// Maximum number of files with unrelated names that are compared with one truncated log.
+const MAX_UNRELATED_COPIES: usize = 16;
 
-/// Directories by path; each is a map from inode to name, and whether the name is a directory.
+#[derive(Default)]
+struct Listing {
+    /// The names that are not directories, by inode.
+    files: BTreeMap<u64, OsString>,
+    subdirectories: Vec<PathBuf>,
+}
+
+/// The unwatched files in a directory and its subdirectories. With these indexes, finding the copies of all logs takes
+/// linear time.
+#[derive(Default)]
+struct UnwatchedFiles {
+    files: Vec<FoundFile>,
+    /// Indexes of `files`, by the names that their originals may have.
+    by_name: BTreeMap<Vec<u8>, Vec<usize>>,
+    /// The same by their beginnings, which are read on first use.
+    by_head: Option<BTreeMap<Fingerprint, Vec<usize>>>,
+}
+
+impl UnwatchedFiles {
+    fn beginning_with(&mut self, head: Fingerprint) -> Vec<usize> {
+        let by_head = self.by_head.get_or_insert_with(|| {
+            let mut by_head: BTreeMap<Fingerprint, Vec<usize>> = BTreeMap::new();
+            for (index, found) in self.files.iter().enumerate().filter(|(_, found)| found.stamp.size > HEAD_BYTES) {
+                // A file that cannot be read is not a copy that could count.
+                if let Ok(Some(head)) =
+                    watched::open(&found.path).and_then(|file| Fingerprint::read(&file, 0, HEAD_BYTES))
+                {
+                    by_head.entry(head).or_default().push(index);
+                }
+            }
+            by_head
+        });
+        by_head.get(&head).into_iter().flatten().take(MAX_UNRELATED_COPIES).copied().collect()
+    }
+}
+
+/// The directories that one scan has read.
 #[derive(Default)]
 pub(crate) struct Listings {
-    directories: BTreeMap<PathBuf, BTreeMap<u64, (OsString, bool)>>,
-    /// How often one was read again.
-    reread: usize,
+    directories: BTreeMap<PathBuf, Listing>,
+    unwatched: BTreeMap<PathBuf, UnwatchedFiles>,
+    /// The number of times that a directory was read again.
+    rereads: usize,
 }
 
 impl Listings {
@@ -34,41 +72,42 @@ impl Listings {
         if let Some(found) = self.find_in(directory, id) {
             return Some(found);
         }
-        let below = if deep { self.directories(directory) } else { Vec::new() };
+        let below = if deep { self.read(directory).subdirectories.clone() } else { Vec::new() };
         below.iter().find_map(|directory| self.find_in(directory, id))
     }
 
     fn find_in(&mut self, directory: &Path, id: FileId) -> Option<(PathBuf, Stamp)> {
         loop {
-            let path = directory.join(&self.read(directory).get(&id.inode())?.0);
+            let path = directory.join(self.read(directory).files.get(&id.inode())?);
             match watched::symlink_metadata(&path) {
                 Ok(metadata) if metadata.ino() == id.inode() => {
                     let is_same = metadata.is_file() && FileId::from_metadata(&metadata) == id;
                     return is_same.then(|| (path, Stamp::from_metadata(&metadata)));
                 }
                 // The file was renamed since the directory was read.
-                _ if self.reread < MAX_REREADS => self.directories.remove(directory),
+                _ if self.rereads < MAX_REREADS => self.directories.remove(directory),
                 _ => return None,
             };
-            self.reread += 1;
+            self.rereads += 1;
         }
     }
 
-    fn read(&mut self, directory: &Path) -> &BTreeMap<u64, (OsString, bool)> {
+    fn read(&mut self, directory: &Path) -> &Listing {
         self.directories.entry(directory.to_owned()).or_insert_with(|| {
-            let entries = watched::read_dir(directory).into_iter().flatten().flatten();
-            let is_directory = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
-            entries.map(|entry| (entry.ino(), (entry.file_name(), is_directory(&entry)))).collect()
+            let mut listing = Listing::default();
+            for entry in watched::read_dir(directory).into_iter().flatten().flatten() {
+                if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    listing.files.insert(entry.ino(), entry.file_name());
+                } else if listing.subdirectories.len() < MAX_SUBDIRECTORIES {
+                    listing.subdirectories.push(entry.path());
+                }
+            }
+            listing
         })
     }
 
-    fn directories(&mut self, directory: &Path) -> Vec<PathBuf> {
-        let names = self.read(directory).values().filter(|(_, is_directory)| *is_directory);
-        names.take(MAX_SUBDIRECTORIES).map(|(name, _)| directory.join(name)).collect()
-    }
-
-    /// Files that no watch selects and that begin with the content of a truncated one: log rotation made them, and they
-    /// may hold bytes that were appended to the log after its last scan. They are searched for around `beside`.
+    /// Returns the files that no watch selects and that begin with the content of a truncated one. Log rotation made them,
+    /// and they may hold bytes that were appended to the log after its last scan. They are searched for around `beside`.
     pub(crate) fn unwatched_copies(
         &mut self,
         scan: &ScanResult<'_>,
@@ -79,25 +118,48 @@ impl Listings {
         let Some(log) = scan.file(content) else { return Vec::new() };
         let Some(watch) = watches.iter().position(|watch| watch.covers(log.origin())) else { return Vec::new() };
         let Some(directory) = beside.parent() else { return Vec::new() };
-        let mut copies = Vec::new();
-        for directory in std::iter::once(directory.to_owned()).chain(self.directories(directory)) {
-            for (name, is_directory) in self.read(&directory).values() {
-                let path = directory.join(name);
-                let Some(metadata) = watched::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else {
-                    continue;
-                };
-                let found = FoundFile::new(path, &metadata, watch);
-                if *is_directory || scan.present.contains(&found.id) || found.stamp.size <= log.mark.offset {
-                    continue;
-                }
-                let begins_with =
-                    watched::open(&found.path).and_then(|file| log.mark.is_prefix_of(&file, metadata.len()));
-                // what cannot be read is no copy that could count
-                if begins_with.unwrap_or(false) {
-                    copies.push(found);
+        let unwatched = self.unwatched_files(scan, directory);
+
+        let copies_among = |files: &[FoundFile], indexes: &[usize]| -> Vec<FoundFile> {
+            let longer = indexes.iter().map(|index| &files[*index]).filter(|found| found.stamp.size > log.mark.offset);
+            let is_copy = |found: &&FoundFile| {
+                let begins_with_log = || log.mark.is_prefix_of(&watched::open(&found.path)?, found.stamp.size);
+                !scan.present.contains(&found.id) && begins_with_log().unwrap_or(false)
+            };
+            longer.filter(is_copy).map(|found| FoundFile { watch, ..found.clone() }).collect()
+        };
+
+        // A short copy is only recognized by its name.
+        let named = unwatched.by_name.get(file_name(beside)).cloned().unwrap_or_default();
+        let copies = copies_among(&unwatched.files, &named);
+        if !copies.is_empty() || log.mark.head.length < HEAD_BYTES {
+            return copies;
+        }
+        let alike = unwatched.beginning_with(log.mark.head);
+        copies_among(&unwatched.files, &alike)
+    }
+
+    fn unwatched_files(&mut self, scan: &ScanResult<'_>, top: &Path) -> &mut UnwatchedFiles {
+        if !self.unwatched.contains_key(top) {
+            let mut unwatched = UnwatchedFiles::default();
+            for directory in std::iter::once(top.to_owned()).chain(self.read(top).subdirectories.clone()) {
+                for name in self.read(&directory).files.values().filter(|name| unpacked_name(name).is_none()) {
+                    let path = directory.join(name);
+                    let Some(metadata) = watched::symlink_metadata(&path).ok().filter(fs::Metadata::is_file) else {
+                        continue;
+                    };
+                    if scan.present.contains(&FileId::from_metadata(&metadata)) {
+                        continue;
+                    }
+
+                    for original in original_names(file_name(&path)) {
+                        unwatched.by_name.entry(original).or_default().push(unwatched.files.len());
+                    }
+                    unwatched.files.push(FoundFile::new(path, &metadata, 0));
                 }
             }
+            self.unwatched.insert(top.to_owned(), unwatched);
         }
-        copies
+        self.unwatched.entry(top.to_owned()).or_default()
     }
 }

@@ -5,17 +5,15 @@
 //! location. A shorter match could be a coincidence, so it is only accepted if one file's name is derived from the
 //! other's.
 
-use std::collections::BTreeMap;
 use std::io;
 
-use crate::files::file::{
-    FileId, Fingerprint, HEAD_BYTES, Mark, Stamp, TAIL_BYTES, bytes_at, common_length, is_prefix, is_restored,
-};
+use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp, bytes_at, common_length, is_prefix, is_restored};
 use crate::files::holes::{self, data_bytes};
 use crate::files::open_files::OpenFiles;
 use crate::files::watched::File;
 use crate::scan::contents::{Contents, MIN_COMPARED_BYTES};
 use crate::scan::decision::Overlap;
+use crate::scan::edits::Edit;
 use crate::scan::names::{file_name, is_rotated, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
@@ -23,8 +21,6 @@ use crate::spool::state::Tracked;
 
 /// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
 const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
-/// Maximum number of bytes of an edited file that are searched for the last counted bytes.
-const MAX_EDIT_SEARCH_BYTES: u64 = 4 << 20;
 
 /// An open file whose content has to be looked up.
 #[derive(Debug)]
@@ -79,8 +75,8 @@ impl<'a> Lookup<'a> {
 
         let mut best = Overlap::Nothing;
         let mut best_rank = (0, false);
-        let mut tails = BTreeMap::new();
-        for id in contents.candidates(self.new.found, head) {
+        let candidates = contents.candidates(self.new.found, head);
+        for &id in &candidates {
             let Some(original) = self.scan.file(id).filter(|original| original.mark.offset >= MIN_COMPARED_BYTES)
             else {
                 continue;
@@ -91,12 +87,6 @@ impl<'a> Lookup<'a> {
             let overlap = if self.scan.present.contains(&id) {
                 self.compare_with_file(id, original)?
             } else {
-                if self.is_in_place_of(original)
-                    && original.mark.tail.length == TAIL_BYTES
-                    && !self.is_after_truncation(original)
-                {
-                    tails.insert(original.mark.tail, id);
-                }
                 self.compare_with_content(id, original)?
             };
             let rank = (self.length(overlap), original.copy_of.is_none());
@@ -106,7 +96,18 @@ impl<'a> Lookup<'a> {
             }
         }
 
-        if best == Overlap::Nothing && !tails.is_empty() { self.find_edited(&tails) } else { Ok(best) }
+        if best != Overlap::Nothing {
+            return Ok(best);
+        }
+
+        let edit = self.edit();
+        let mut originals = edit.replaced_contents(&candidates);
+        originals.retain(|(_, original)| !self.is_after_truncation(original));
+        edit.find_end(&originals)
+    }
+
+    fn edit(&self) -> Edit<'_> {
+        Edit { scan: self.scan, new: self.new, head: &self.head }
     }
 
     /// Returns the number of known bytes for ranking. An unclear result outranks everything but a match of the whole
@@ -122,9 +123,8 @@ impl<'a> Lookup<'a> {
 
     /// Returns true if the file cannot have this content, by its first bytes alone. In its place it may be edited.
     fn begins_otherwise(&self, original: &Tracked) -> bool {
-        let known = &original.mark.head;
-        let begin = usize::try_from(known.length).ok().and_then(|length| self.head.get(..length));
-        !self.is_in_place_of(original) && begin.is_some_and(|begin| Fingerprint::of(begin) != *known)
+        let is_comparable = original.mark.head.length <= self.head.len() as u64;
+        !self.is_in_place_of(original) && is_comparable && !original.mark.has_head(&self.head)
     }
 
     /// Returns true if the file has the name that the other one had.
@@ -253,10 +253,9 @@ impl<'a> Lookup<'a> {
         }
 
         // The file was changed in place, as databases and login tables are.
-        let changed = in_place && known.is_same_file(&self.new.mark);
-        let same_end = known.tail.length == TAIL_BYTES && known.has_tail(&self.new.file)?;
-        let same = changed && (same_end || alike && size == known.offset);
-        Ok(if same { Overlap::Edited(known.offset, id) } else { Overlap::Nothing })
+        let is_same_file = in_place && known.is_same_file(&self.new.mark);
+        let is_changed = is_same_file && self.edit().is_in_place(known, alike && size == known.offset)?;
+        Ok(if is_changed { Overlap::Edited(known.offset, id) } else { Overlap::Nothing })
     }
 
     /// Returns true if rotation made this file before the log was counted last: the log went on between copying and
@@ -265,24 +264,6 @@ impl<'a> Lookup<'a> {
         let Some(counted) = self.scan.truncated.get(&id) else { return Ok(false) };
         let stamp = Stamp::from_metadata(&self.new.file.metadata()?);
         Ok(is_rotated(&self.new.found.path, log.path()) && !stamp.is_written_after(counted))
-    }
-
-    /// Searches for the last counted bytes in a file that was edited or whose older lines were deleted.
-    fn find_edited(&self, tails: &BTreeMap<Fingerprint, FileId>) -> io::Result<Overlap> {
-        let size = self.new.mark.offset;
-        let from = size.saturating_sub(MAX_EDIT_SEARCH_BYTES);
-        let bytes = bytes_at(&self.new.file, from, size - from)?.unwrap_or_default();
-        let lines = bytes.iter().enumerate().rev().filter(|(_, byte)| **byte == b'\n').map(|(at, _)| at + 1);
-        for end in std::iter::once(bytes.len()).chain(lines) {
-            let Some(begin) = end.checked_sub(usize::try_from(TAIL_BYTES).unwrap_or(usize::MAX)) else { break };
-            let tail = &bytes[begin..end];
-            if let Some(id) = tails.get(&Fingerprint::of(tail))
-                && !is_repetitive(tail)
-            {
-                return Ok(Overlap::Edited(from + end as u64, *id));
-            }
-        }
-        Ok(Overlap::Nothing)
     }
 }
 

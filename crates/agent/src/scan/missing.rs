@@ -107,11 +107,12 @@ impl MissingList {
         all
     }
 
-    /// Adds a gap, unless an interrupted scan has already found it. A full list loses its oldest gap.
+    /// Adds a gap, or extends one that begins at the same scan. A full list loses its oldest gap.
     pub(super) fn add_gap(&mut self, log: &Path, from_ms: u64, to_ms: u64, reason: String) {
         let path = log.to_string_lossy().into_owned();
         let gaps = &mut self.entries.gaps;
-        if gaps.iter().any(|gap| gap.data.path == path && gap.data.from_ms == from_ms) {
+        if let Some(gap) = gaps.iter_mut().find(|gap| gap.data.path == path && gap.data.from_ms == from_ms) {
+            gap.data.to_ms = gap.data.to_ms.max(to_ms);
             return;
         }
 

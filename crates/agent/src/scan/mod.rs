@@ -1,8 +1,14 @@
-//! Finds new data in the watched files. A scan has no side effects: it only produces state changes (steps) to be
-//! written to the spool. `docs/contributing/agent.md` defines the terms, and follows one byte through the agent.
+//! Finds new data in the watched files. A scan does not change the counted offsets: it produces state changes
+//! (steps) to be written to the spool.
+//!
+//! `docs/contributing/agent.md` defines the terms, and follows one byte through the agent.
 
+pub(crate) mod archives;
 mod contents;
 mod decision;
+mod edits;
+mod existing;
+mod families;
 mod growth;
 pub(crate) mod history;
 mod links;
@@ -13,9 +19,12 @@ mod names;
 mod new_files;
 mod notices;
 mod observations;
+mod periods;
 pub(crate) mod result;
+mod rotations;
 pub(crate) mod tailer;
 mod tracked_files;
+mod unreadable;
 pub(crate) mod usage_log;
 mod walk;
 

@@ -5,10 +5,14 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
+use crate::config::COMPRESSED_NAMES;
+
 /// Maximum number of words of a name that are looked at.
 const MAX_WORDS: usize = 12;
 /// Minimum number of digits in a date, as in `2026-11`.
 const MIN_DATE_DIGITS: usize = 6;
+/// Maximum number of digits in the number of a worker, which may be its process id.
+const MAX_WORKER_DIGITS: usize = 7;
 
 /// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
@@ -88,9 +92,121 @@ fn is_rotation_suffix(suffix: &[u8]) -> bool {
     is_number || (b".-_".contains(&suffix[0]) && digits >= MIN_DATE_DIGITS)
 }
 
+/// How a file's name is derived from a log's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Naming {
+    /// As in `app.log.1` and `app-2026-11-25.log`. Only rotation makes such names.
+    Usual,
+    /// As in `app.1.log`, which may also be the live log of another worker.
+    InnerNumber,
+    /// As in `app.log.gz` and `app-1.log.gz`.
+    Loose,
+}
+
+impl Naming {
+    /// Classifies a name, given one of its [`names_before_rotation`].
+    pub(super) fn of(name: &OsStr, log: &OsStr) -> Naming {
+        let name = name.as_bytes();
+        let log = log.as_bytes();
+        let Some(dot) = log.iter().rposition(|byte| *byte == b'.') else { return Naming::Usual };
+        let inserted = name.strip_prefix(&log[..=dot]).and_then(|rest| rest.strip_suffix(&log[dot..]));
+        let is_number =
+            inserted.is_some_and(|text| text.len() <= MAX_WORKER_DIGITS && text.iter().all(u8::is_ascii_digit));
+        if is_number && !name.starts_with(log) { Naming::InnerNumber } else { Naming::Usual }
+    }
+}
+
+/// The rotated files in one directory whose names differ only in their digits and their compression.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Series(PathBuf);
+
+impl Series {
+    pub(super) fn of(path: &Path) -> Series {
+        let mut name = file_name(&unpacked_path(path)).to_vec();
+        name.retain(|byte| !byte.is_ascii_digit());
+        Series(path.with_file_name(OsString::from_vec(name)))
+    }
+}
+
+/// Returns an archive's name without its extension, or `None` for any other name.
+pub(super) fn unpacked_name(name: &OsStr) -> Option<&OsStr> {
+    let name = name.as_bytes();
+    let dot = memchr::memrchr(b'.', name).filter(|dot| *dot > 0)?;
+    let is_archive = COMPRESSED_NAMES.iter().any(|pattern| pattern.as_bytes()[1..] == name[dot..]);
+    is_archive.then(|| OsStr::from_bytes(&name[..dot]))
+}
+
+/// Returns the path that a file has when it is not compressed.
+pub(super) fn unpacked_path(path: &Path) -> PathBuf {
+    path.file_name().and_then(unpacked_name).map_or_else(|| path.to_owned(), |name| path.with_file_name(name))
+}
+
+/// Returns the names of the logs that a rotated file or an archive may come from, the likeliest first.
+pub(super) fn possible_logs(name: &OsStr) -> Vec<(OsString, Naming)> {
+    let unpacked = unpacked_name(name);
+    let plain = unpacked.unwrap_or(name);
+    let mut names = names_before_rotation(plain);
+    names.sort_by_key(|log| log.len());
+
+    let mut logs: Vec<_> = names.into_iter().map(|log| (log.clone(), Naming::of(plain, &log))).collect();
+    if unpacked.is_some() {
+        logs.push((plain.to_owned(), Naming::Loose));
+        logs.extend(without_counter(plain.as_bytes()).map(|log| (log, Naming::Loose)));
+    }
+    logs
+}
+
+/// Returns `app.log` for `app-1.log`.
+fn without_counter(name: &[u8]) -> Option<OsString> {
+    let (stem, extension) = name.split_at(memchr::memrchr(b'.', name)?);
+    let separator = stem.iter().rposition(|byte| !byte.is_ascii_digit())?;
+    let has_counter = separator > 0 && separator + 1 < stem.len() && b"-_".contains(&stem[separator]);
+    has_counter.then(|| OsString::from_vec([&stem[..separator], extension].concat()))
+}
+
+/// Returns the paths of the logs that a file may have been rotated from, in its directory or the one above.
+pub(super) fn possible_log_paths(path: &Path) -> Vec<PathBuf> {
+    let plain = unpacked_path(path);
+    let names = names_before_rotation(plain.file_name().unwrap_or_default());
+    let directories = path.ancestors().skip(1).take(2);
+    directories.flat_map(|directory| names.iter().map(|name| directory.join(name))).collect()
+}
+
+/// Returns true if rotation gives files and archives such a name.
+pub(super) fn has_rotated_name(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| !possible_logs(name).is_empty())
+}
+
+/// Returns `app.log` for `app-2026-11-25.log`, which may be the file that a program currently writes to.
+pub(super) fn dated_log_path(path: &Path) -> Option<PathBuf> {
+    let name = path.file_name()?;
+    let log = names_before_rotation(name).into_iter().min_by_key(|log| log.len())?;
+    let has_inner_date = !name.as_bytes().starts_with(log.as_bytes()) && Naming::of(name, &log) == Naming::Usual;
+    has_inner_date.then(|| path.with_file_name(log))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_shows_how_certainly_it_belongs_to_a_log() {
+        for (name, expected) in [
+            ("app.log.2", Some(Naming::Usual)),
+            ("app.log-20261125.gz", Some(Naming::Usual)),
+            ("app.20261125.log", Some(Naming::Usual)),
+            ("app-2026-11-25-3.log.xz", Some(Naming::Usual)),
+            ("app.2.log", Some(Naming::InnerNumber)),
+            ("app.4194303.log.gz", Some(Naming::InnerNumber)),
+            ("app.log.gz", Some(Naming::Loose)),
+            ("app-2.log.gz", Some(Naming::Loose)),
+            ("app-2.log", None),
+            ("app.log.tar.gz", None),
+        ] {
+            let found = possible_logs(name.as_ref()).into_iter().find(|(log, _)| log == "app.log");
+            assert_eq!(found.map(|(_, naming)| naming), expected, "{name}");
+        }
+    }
 
     #[test]
     fn a_copy_is_named_after_its_original() {

@@ -8,9 +8,9 @@ use crate::files::file::{Comparison, FileId, Mark, growth};
 use crate::files::watched::File;
 use crate::scan::contents::Contents;
 use crate::scan::decision::{Age, Case, Decision, Facts, Overlap, Presence, Retry, decide};
-use crate::scan::growth::NewBytes;
+use crate::scan::existing::Uncounted;
 use crate::scan::lookup::{Lookup, NewFile};
-use crate::scan::names::{is_rotated, rotated_log_path};
+use crate::scan::names::{is_rotated, possible_log_paths, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new, skips};
 use crate::scan::walk::FoundFile;
@@ -33,6 +33,13 @@ impl Tailer {
             return;
         }
 
+        for found in &files {
+            let logs = found.rotated_from.clone().map_or_else(|| possible_log_paths(&found.path), |log| vec![log]);
+            for log in logs {
+                scan.rotated.entry(log).or_default().push(found.path.clone());
+            }
+        }
+
         // A copy is only recognized after its original, so likely originals come first: files that are back in their
         // place, then those with shorter names, then the larger ones.
         let mut contents = Contents::new(scan);
@@ -52,6 +59,7 @@ impl Tailer {
                     Ok(Some(Retry::NextScan)) => {
                         self.is_restless |= skips(scan.state, &self.watches[found.watch]);
                         self.history.postpone(&found.path);
+                        self.history.keep_existing_part(found.id);
                     }
                     Err(error) => scan.add_problem(&found.path, &error),
                 }
@@ -74,7 +82,7 @@ impl Tailer {
         let Some(file) = self.open_files.reader(found.id, &found.path)? else { return Ok(None) };
         let Some(new) = self.read_new_file(scan, found, file)? else { return Ok(Some(Retry::NextScan)) };
 
-        let age = self.age(scan, &new);
+        let age = self.age(scan, &new)?;
         // If content is skipped, only a copy that is still being written matters, because its growth must not count.
         let may_be_unfinished_copy = !new.is_settled && rotated_log_path(&found.path) != found.path;
         let overlap = if new.mark.offset == 0 || age == Age::Skipped && !may_be_unfinished_copy {
@@ -103,25 +111,6 @@ impl Tailer {
         Ok(Some(NewFile { found, file, mark, before: scan.file(found.id).cloned(), is_settled }))
     }
 
-    fn age(&self, scan: &ScanResult<'_>, new: &NewFile<'_>) -> Age {
-        let watch = &self.watches[new.found.watch];
-        if new.before.is_some() {
-            return Age::Current;
-        }
-        if skips(scan.state, watch) {
-            return Age::Skipped;
-        }
-
-        // The `existing` setting applies to the files that the pattern names, and an older version has dealt with the
-        // files that were rotated before the upgrade.
-        let is_earlier = if is_new(scan.state, watch) {
-            watch.existing.is_some()
-        } else {
-            new.found.stamp.modified_ms() < self.history.upgraded_ms()
-        };
-        if is_earlier && new.found.rotated_from.is_some() { Age::RotatedEarlier } else { Age::Current }
-    }
-
     /// Counts and tracks a file as it was decided. Returns when to try again if it or its original has changed since.
     fn apply(
         &mut self,
@@ -138,24 +127,18 @@ impl Tailer {
             return Ok(Some(Retry::NextScan));
         }
 
-        let mut tracked = Tracked::continuing(new.origin(), &found.path, new.mark);
-        if let Overlap::CopyOf { original, .. } = facts.overlap {
-            tracked.copy_of = Some(original);
-        }
-        if decision.is_provisional {
-            tracked.mark = new.mark.uncertain();
-        }
-
+        let mut tracked = self.first_entry(scan, new, facts, decision);
         let mut label = self.label(found.source());
-        let mut scanned_ms = self.previous_scan(scan, new, found.id);
+        let mut seen_ms = new.before.as_ref().map(|_| self.last_seen_ms(scan, found.id, &found.path, &new.mark));
         match original {
             Some(original) if facts.original == Presence::Present => {
-                if !self.update_original(scan, new, facts, decision, original)? {
+                let is_intact = self.update_original(scan, new, facts, decision, original)?;
+                if !is_intact {
                     return Ok(Some(Retry::NextScan));
                 }
             }
             Some(original) => {
-                scanned_ms = self.previous_scan(scan, new, original.id);
+                seen_ms = Some(self.last_seen_ms(scan, original.id, &found.path, &new.mark));
                 label = self.take_over(scan, &original, &mut tracked).unwrap_or(label);
             }
             None => {}
@@ -166,13 +149,37 @@ impl Tailer {
             self.notices.add_existing(found.watch, decision.case == Case::Old, bytes);
         }
         if decision.case != Case::Old {
-            let new_bytes = NewBytes::new(label, bytes, grown.stamp, scanned_ms, scan.now_ms);
-            scan.count(new_bytes.in_new_file(found, decision.first_new_byte == 0));
+            let is_whole = decision.first_new_byte == 0;
+            self.count_new_file(scan, new, Uncounted { label, bytes, stamp: grown.stamp, is_whole, seen_ms });
         }
 
+        if let Age::Unpacked(archive) = facts.age
+            && decision.case == Case::Old
+        {
+            // As a copy, the file is looked up again whenever it grows.
+            tracked.copy_of = Some(archive);
+        }
         contents.add(found.id, &tracked);
         self.track(scan, found.id, tracked, &new.file, &grown);
         Ok(None)
+    }
+
+    /// Returns the entry for a file, as long as it does not continue one that is gone.
+    fn first_entry(&self, scan: &ScanResult<'_>, new: &NewFile<'_>, facts: &Facts, decision: Decision) -> Tracked {
+        // A file that had a rotated name before the watch knew it may be another program's log. Under its own path, which
+        // no watch selects, its growth does not count.
+        let found = new.found;
+        let predates_watch = new.before.is_none() && is_new(scan.state, &self.watches[found.watch]);
+        let is_stranger = facts.overlap == Overlap::Nothing
+            && (facts.age == Age::Foreign || facts.size > 0 && (predates_watch || facts.age == Age::RotatedEarlier));
+        let origin = if is_stranger && found.rotated_from.is_some() { found.path.as_path() } else { new.origin() };
+
+        let mark = if decision.is_provisional { new.mark.uncertain() } else { new.mark };
+        let mut tracked = Tracked::continuing(origin, &found.path, mark);
+        if let Overlap::CopyOf { original, .. } = facts.overlap {
+            tracked.copy_of = Some(original);
+        }
+        tracked
     }
 
     /// Updates the existing original of a copy. Returns false if it was truncated meanwhile.
@@ -209,20 +216,6 @@ impl Tailer {
         let watch = self.watch_of(old.origin())?;
         *new = Tracked::continuing(old.origin(), new.path(), new.mark);
         Some(watch.label(old.origin()))
-    }
-
-    /// Returns the time after which the uncounted bytes of a file were written, or `None` if they predate its watch. `id`
-    /// is the file or content that it may continue.
-    fn previous_scan(&self, scan: &ScanResult<'_>, new: &NewFile<'_>, id: FileId) -> Option<u64> {
-        let path = &new.found.path;
-        if scan.file(id).is_some() {
-            return Some(self.last_seen_ms(scan, id, path, &new.mark));
-        }
-
-        let watch = &self.watches[new.found.watch];
-        let read_ms = if is_new(scan.state, watch) { None } else { self.history.last_read_ms(path) };
-        // With an explicit setting, existing content is usage of the current day.
-        read_ms.or(watch.existing.map(|_| scan.now_ms))
     }
 }
 

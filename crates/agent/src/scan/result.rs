@@ -9,7 +9,8 @@ use quartermaster_client::Row;
 use crate::dating::{DAY_MS, Usage};
 use crate::files::file::{FileId, Mark, Stamp};
 use crate::scan::decision::Presence;
-use crate::scan::growth::{self, NewBytes};
+use crate::scan::growth::{self, NewBytes, RotationTimes};
+use crate::scan::missing::UnreadablePath;
 use crate::spool::state::{AgentState, Label, Step, Tracked};
 
 /// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
@@ -29,13 +30,21 @@ pub(crate) struct ScanResult<'a> {
     counted: Vec<NewBytes>,
     pub(crate) weight: u64,
     /// What was remembered in this scan, by the id of its content.
-    pub(crate) remembered: Vec<FileId>,
+    pub(crate) remembered: BTreeSet<FileId>,
     /// Of those contents that were truncated: the metadata of their file when it was counted last.
     pub(crate) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(crate) present: BTreeSet<FileId>,
     /// Paths that could not be read, and why.
     pub(super) problems: BTreeMap<PathBuf, String>,
+    /// Those of them that keep a watch from matching any file.
+    pub(super) blocking: BTreeSet<PathBuf>,
+    /// The archives with uncounted bytes that could not be opened.
+    pub(super) unreadable: Vec<UnreadablePath>,
+    pub(super) archive_directories: BTreeSet<PathBuf>,
+    /// The rotated files and archives that have appeared since the previous scan, by the paths of their logs.
+    pub(super) rotated: BTreeMap<PathBuf, Vec<PathBuf>>,
+    pub(super) rotation_times: RotationTimes,
 }
 
 impl<'a> ScanResult<'a> {
@@ -47,10 +56,15 @@ impl<'a> ScanResult<'a> {
             changed: BTreeMap::new(),
             counted: Vec::new(),
             weight: 0,
-            remembered: Vec::new(),
+            remembered: BTreeSet::new(),
             truncated: BTreeMap::new(),
             present,
             problems: BTreeMap::new(),
+            blocking: BTreeSet::new(),
+            unreadable: Vec::new(),
+            archive_directories: BTreeSet::new(),
+            rotated: BTreeMap::new(),
+            rotation_times: RotationTimes::new(),
         }
     }
 
@@ -98,6 +112,11 @@ impl<'a> ScanResult<'a> {
         }
     }
 
+    /// Records that an archive is not to be unpacked.
+    pub(super) fn pass_over_archive(&mut self, id: FileId, stamp: Stamp, path: &Path) {
+        self.put(FileId::of_archive(id, &stamp), Tracked::new(path, Mark::default()).missing(self.now_ms));
+    }
+
     /// Returns true if this content is counted.
     pub(crate) fn knows(&self, content: &Mark) -> bool {
         self.file(FileId::of_content(content)).is_some()
@@ -120,7 +139,7 @@ impl<'a> ScanResult<'a> {
             tracked.copy_of = None;
             self.put(content, tracked);
         }
-        self.remembered.push(content);
+        self.remembered.insert(content);
     }
 
     /// Forgets the missing files that are too many.
@@ -159,7 +178,7 @@ impl<'a> ScanResult<'a> {
             Some(tracked) => Some(Step::Tracked(id, Box::new(tracked))),
             None => self.state.files.contains_key(&id).then_some(Step::Forgotten(id)),
         };
-        (self.changed.into_iter().filter_map(step).collect(), growth::usage(self.counted))
+        (self.changed.into_iter().filter_map(step).collect(), growth::usage(self.counted, self.rotation_times))
     }
 }
 

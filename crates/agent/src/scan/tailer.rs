@@ -11,6 +11,7 @@ use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare};
 use crate::files::open_files::OpenFiles;
 use crate::files::syncs::Syncs;
 use crate::files::watched::File;
+use crate::scan::archives::ArchiveQueue;
 use crate::scan::history::ScanHistory;
 use crate::scan::links;
 use crate::scan::listings::Listings;
@@ -19,6 +20,7 @@ use crate::scan::names::rotated_log_path;
 use crate::scan::notices::Notices;
 use crate::scan::observations::Observations;
 use crate::scan::result::ScanResult;
+use crate::scan::usage_log;
 use crate::scan::walk::{Walk, walk};
 use crate::spool::Spool;
 use crate::spool::state::{AgentState, Label, Step, Tracked};
@@ -28,7 +30,9 @@ use crate::spool::state::{AgentState, Label, Step, Tracked};
 pub(crate) struct ScanOutcome {
     pub(crate) steps: Vec<Step>,
     pub(crate) usage: Vec<Usage>,
-    /// True if the size limit ended the scan early.
+    /// True if the size limit did not end the scan early.
+    pub(crate) is_complete: bool,
+    /// True if the next scan should follow at once.
     pub(crate) more: bool,
 }
 
@@ -42,7 +46,8 @@ pub(crate) struct Tailer {
     pub(super) open_files: OpenFiles,
     syncs: Syncs,
     pub(super) notices: Notices,
-    pub(crate) history: ScanHistory,
+    pub(super) history: ScanHistory,
+    pub(super) archives: ArchiveQueue,
     pub(crate) missing: MissingList,
     /// True if a file that is to be skipped changed too fast to be read.
     pub(super) is_restless: bool,
@@ -58,6 +63,7 @@ impl Tailer {
             syncs: Syncs::default(),
             notices: Notices::default(),
             history: ScanHistory::open(spool),
+            archives: ArchiveQueue::open(spool.disk()),
             missing: MissingList::open(spool.disk()),
             is_restless: false,
         }
@@ -73,15 +79,28 @@ impl Tailer {
         self.observations = Observations::default();
     }
 
-    /// Scans all files once; stops when the rows reach about `budget` bytes.
+    /// Scans all files once; stops when the rows reach about `budget` bytes. The unreadable usage `logs` join the list of
+    /// missing data.
     ///
-    /// Tracked files come first, because a new file can only be recognized as a copy once it is known which contents
-    /// have been truncated or deleted.
-    pub(crate) fn scan(&mut self, state: &AgentState, now_ms: u64, budget: u64) -> ScanOutcome {
-        let walk = self.begin_scan(state, now_ms);
-        let mut scan = ScanResult::new(state, now_ms, budget, walk.ids);
-        scan.problems = walk.problems;
+    /// Rotations come first, while the state still shows which file was the log. Tracked files follow, because a new file
+    /// or an archive can only be recognized as a copy once it is known which contents have been truncated or deleted.
+    pub(crate) fn scan(
+        &mut self,
+        state: &AgentState,
+        now_ms: u64,
+        budget: u64,
+        logs: &usage_log::Outcome,
+    ) -> ScanOutcome {
+        let mut walk = self.begin_scan(state, now_ms);
+        let mut scan = ScanResult::new(state, now_ms, budget, std::mem::take(&mut walk.ids));
         let mut listings = Listings::default();
+
+        let rotated = self.follow_rotations(&mut scan, &walk);
+        walk.files.extend(rotated);
+        scan.problems = walk.problems;
+        scan.blocking = walk.blocking;
+        let with_archives = walk.directories.into_iter().filter(|(_, directory)| directory.has_archives);
+        scan.archive_directories = with_archives.map(|(path, _)| path).collect();
 
         let mut unknown = self.update_files(&mut scan, walk.files);
         unknown.extend(self.find_missing_files(&mut scan, &mut listings));
@@ -91,7 +110,27 @@ impl Tailer {
 
         self.add_files(&mut scan, unknown);
         self.skip_late_files(&mut scan);
-        self.finish_scan(scan)
+        let is_unpacking = self.unpack_archives(&mut scan, &mut listings);
+
+        self.notices.log_problems(scan.problems.clone());
+        scan.problems.extend(logs.unreadable.clone());
+        scan.blocking.extend(logs.blocking.clone());
+        self.list_unreadable(&mut scan, &mut listings);
+        self.finish_scan(scan, is_unpacking)
+    }
+
+    /// Records a scan that began at `now_ms`, once its result is in the spool.
+    pub(crate) fn end_scan(&mut self, state: &AgentState, is_complete: bool, now_ms: u64) {
+        self.archives.remove_finished();
+        for archive in self.archives.pending() {
+            self.history.keep_existing_part(archive.file);
+        }
+        self.history.end_scan(state, is_complete, now_ms);
+    }
+
+    #[cfg(test)]
+    pub(crate) const fn limit_unpacking(&mut self, limits: crate::scan::archives::Limits) {
+        self.archives.limits = limits;
     }
 
     fn begin_scan(&mut self, state: &AgentState, now_ms: u64) -> Walk {
@@ -100,7 +139,7 @@ impl Tailer {
 
         let walk = self.walk();
         self.notices.log_unmatched(&self.watches, &walk.unmatched);
-        self.history.begin_scan(self.watches.iter().any(|watch| is_new(state, watch)), now_ms);
+        self.history.begin_scan(state, &self.watches, now_ms);
         for path in walk.problems.keys() {
             self.history.postpone(path);
         }
@@ -131,31 +170,31 @@ impl Tailer {
         self.add_files(scan, late);
     }
 
-    fn finish_scan(&mut self, mut scan: ScanResult<'_>) -> ScanOutcome {
-        for path in scan.problems.keys() {
-            self.history.postpone(path);
-        }
-        self.notices.log_problems(std::mem::take(&mut scan.problems));
-
+    fn finish_scan(&mut self, mut scan: ScanResult<'_>, is_unpacking: bool) -> ScanOutcome {
+        self.archives.save();
+        self.missing.save();
         self.syncs.finish();
         scan.forget_oldest_missing();
         self.open_files.retain(|id| scan.present.contains(&id) || scan.file(id).is_some());
         self.observations.retain(|id| scan.present.contains(&id) || self.open_files.get(id).is_some());
 
         let state = scan.state;
-        let more = scan.is_full();
+        let is_complete = !scan.is_full();
         let (mut steps, usage) = scan.steps();
-        if !more && !self.is_restless {
+        if is_complete && !self.is_restless {
             self.notices.log_existing(&self.watches);
             let new_watches = self.watches.iter().filter(|watch| is_new(state, watch));
             steps.extend(new_watches.map(|watch| Step::Begun(watch.name.clone())));
         }
-        ScanOutcome { steps, usage, more }
+        ScanOutcome { steps, usage, is_complete, more: !is_complete || is_unpacking }
     }
 
     /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.
     pub(super) fn last_seen_ms(&self, scan: &ScanResult<'_>, id: FileId, path: &Path, mark: &Mark) -> u64 {
-        let read_ms = self.history.last_read_ms(path).unwrap_or(self.history.scanned_ms());
+        // The file may have been unreadable under its previous name.
+        let previous_path = scan.state.files.get(&id).or_else(|| scan.file(id)).map_or(path, Tracked::path);
+        let read_ms = [path, previous_path].into_iter().filter_map(|path| self.history.last_read_ms(path)).min();
+        let read_ms = read_ms.unwrap_or(self.history.scanned_ms());
         match scan.state.files.get(&id) {
             Some(Tracked { gone_ms: Some(gone_ms), mark: old, .. })
                 if !id.is_content() && old.created_ns == mark.created_ns =>

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::files::file::{Comparison, FileId, Mark, Stamp, growth};
 use crate::files::watched::File;
-use crate::scan::growth::NewBytes;
+use crate::scan::growth::{NewBytes, is_written_beside};
 use crate::scan::links;
 use crate::scan::listings::Listings;
 use crate::scan::result::ScanResult;
@@ -246,15 +246,25 @@ impl Tailer {
             return Ok(false);
         }
 
-        let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
-        let scanned_ms = self.last_seen_ms(scan, id, tracked.path(), &mark);
-        scan.count(NewBytes::new(self.label(tracked.origin()), bytes, grown.stamp, Some(scanned_ms), scan.now_ms));
+        if grown.bytes > 0 && self.is_another_log(&tracked, &grown.stamp) {
+            tracked = Tracked::new(tracked.path(), mark);
+        } else {
+            let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
+            let scanned_ms = self.last_seen_ms(scan, id, tracked.path(), &mark);
+            scan.count(NewBytes::new(self.label(tracked.origin()), bytes, grown.stamp, Some(scanned_ms), scan.now_ms));
+        }
 
         if !tracked.mark.is_uncertain() || mark.offset > tracked.mark.offset {
             tracked.mark = mark;
         }
         self.track(scan, id, tracked, file, &grown);
         Ok(true)
+    }
+
+    /// Returns true if a growing file is only watched for its rotated name, and has never been the log.
+    fn is_another_log(&self, tracked: &Tracked, stamp: &Stamp) -> bool {
+        self.watch_of(tracked.path()).is_none()
+            && (self.watch_of(tracked.origin()).is_none() || is_written_beside(tracked.path(), stamp, tracked.origin()))
     }
 }
 

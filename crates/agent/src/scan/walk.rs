@@ -13,12 +13,14 @@ use crate::config::Watch;
 use crate::config::pattern::Part;
 use crate::files::file::{FileId, Stamp};
 use crate::files::watched;
-use crate::scan::names::names_before_rotation;
+use crate::scan::names::{Naming, names_before_rotation, unpacked_name};
 
 /// Maximum number of files that one agent measures; each uses about half a kilobyte of memory.
 pub(crate) const MAX_FILES: usize = 1_000_000;
 /// Maximum depth of directories below a watch.
 const MAX_DEPTH: usize = 64;
+/// Maximum number of subdirectories that are searched for the rotated files of a directory's logs.
+pub(super) const MAX_SUBDIRECTORIES: usize = 1_000;
 /// Maximum number of unreadable paths that are logged.
 const MAX_PROBLEMS: usize = 1_000;
 
@@ -51,6 +53,29 @@ impl FoundFile {
     }
 }
 
+/// What a walk has seen in a directory, apart from the files that it selects.
+#[derive(Debug, Default)]
+pub(super) struct Directory {
+    /// True if a watch selects files in it, and not only a subdirectory.
+    pub(super) is_watched: bool,
+    pub(super) has_archives: bool,
+    /// True if it has a name with [`Naming::InnerNumber`].
+    pub(super) has_inner_numbers: bool,
+    pub(super) subdirectories: BTreeSet<OsString>,
+    /// The watched links that lead here, by the names of their targets.
+    pub(super) links: BTreeMap<OsString, PathBuf>,
+}
+
+impl Directory {
+    fn add(&mut self, name: &OsStr, is_directory: bool) {
+        if !is_directory {
+            self.has_archives = self.has_archives || unpacked_name(name).is_some();
+        } else if self.subdirectories.len() < MAX_SUBDIRECTORIES {
+            self.subdirectories.insert(name.to_owned());
+        }
+    }
+}
+
 /// The result of a walk.
 #[derive(Debug, Default)]
 pub(crate) struct Walk {
@@ -58,6 +83,9 @@ pub(crate) struct Walk {
     pub(crate) ids: BTreeSet<FileId>,
     /// Paths that could not be read, and why.
     pub(crate) problems: BTreeMap<PathBuf, String>,
+    /// Those of them that keep a watch from matching any file.
+    pub(crate) blocking: BTreeSet<PathBuf>,
+    pub(super) directories: BTreeMap<PathBuf, Directory>,
     /// The watches that match no file.
     pub(crate) unmatched: Vec<usize>,
     watch: usize,
@@ -65,6 +93,8 @@ pub(crate) struct Walk {
     exists: bool,
     /// True if the current watch matches a file.
     matches: bool,
+    /// The paths that the current watch could not read.
+    unread: Vec<PathBuf>,
     rotated: Vec<FoundFile>,
     /// For each directory, its rotated files by their earlier names.
     rotated_names: BTreeMap<PathBuf, BTreeMap<OsString, Vec<PathBuf>>>,
@@ -84,8 +114,11 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
                 walk.step(watch, Path::new("/"), parts, 0);
             }
         }
+
+        let unread = std::mem::take(&mut walk.unread);
         if !walk.matches {
             walk.unmatched.push(index);
+            walk.blocking.extend(unread);
         }
     }
 
@@ -105,6 +138,10 @@ impl Walk {
                 let log = path.join(log);
                 self.take_rotated(watch, &log, &log);
             }
+
+            let directory = self.directories.entry(path.to_owned()).or_default();
+            directory.is_watched |=
+                !matches!(last, Part::Name(name) if directory.subdirectories.contains(OsStr::from_bytes(name)));
         }
 
         match rest.split_first() {
@@ -150,7 +187,14 @@ impl Walk {
                 self.add(FoundFile::new(path.to_owned(), &metadata, self.watch));
             }
             Ok(metadata) if metadata.is_dir() && depth < MAX_DEPTH => {
-                for (name, kind) in self.entries(path) {
+                let entries = self.entries(path);
+                let directory = self.directories.entry(path.to_owned()).or_default();
+                directory.is_watched = true;
+                for (name, kind) in &entries {
+                    directory.add(name, kind.is_dir());
+                }
+
+                for (name, kind) in entries {
                     let below = path.join(name);
                     // Links to directories are not followed, because they could form a cycle.
                     if kind.is_symlink() && watched::metadata(&below).is_ok_and(|metadata| metadata.is_dir()) {
@@ -179,7 +223,14 @@ impl Walk {
         }
 
         let Some((directory, name)) = target.parent().zip(target.file_name()) else { return };
-        for path in self.rotated_in(directory).get(name).cloned().unwrap_or_default() {
+        let paths = self.rotated_in(directory).get(name).cloned().unwrap_or_default();
+        if log != target {
+            let directory = self.directories.entry(directory.to_owned()).or_default();
+            directory.is_watched = true;
+            directory.links.entry(name.to_owned()).or_insert_with(|| log.to_owned());
+        }
+
+        for path in paths {
             if !watch.excludes(&path)
                 && !watch.pattern.covers(&path)
                 && self.rotated.len() < MAX_FILES
@@ -195,10 +246,18 @@ impl Walk {
     fn rotated_in(&mut self, directory: &Path) -> &BTreeMap<OsString, Vec<PathBuf>> {
         self.rotated_names.entry(directory.to_owned()).or_insert_with(|| {
             let mut logs: BTreeMap<OsString, Vec<PathBuf>> = BTreeMap::new();
+            let seen = self.directories.entry(directory.to_owned()).or_default();
             // A watch that names its file needs no permission to list the directory, so an error is not a problem.
             for entry in watched::read_dir(directory).into_iter().flatten().flatten() {
-                for log in names_before_rotation(&entry.file_name()) {
-                    logs.entry(log).or_default().push(entry.path());
+                let name = entry.file_name();
+                seen.add(&name, entry.file_type().is_ok_and(|kind| kind.is_dir()));
+                for log in names_before_rotation(&name) {
+                    // Such a name alone does not make a file the log's.
+                    if Naming::of(&name, &log) == Naming::InnerNumber {
+                        seen.has_inner_numbers = true;
+                    } else {
+                        logs.entry(log).or_default().push(entry.path());
+                    }
                 }
             }
             for paths in logs.values_mut() {
@@ -241,6 +300,7 @@ impl Walk {
     fn complain(&mut self, path: &Path, why: impl ToString) {
         if self.problems.len() < MAX_PROBLEMS {
             self.problems.insert(path.to_owned(), why.to_string());
+            self.unread.push(path.to_owned());
         }
     }
 }

@@ -3,19 +3,8 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use quartermaster_testkit::Command;
-
 use crate::config::WatchSettings;
-use crate::tests::fixture::{Fixture, lines, text};
-
-fn shell(fixture: &Fixture, script: &str) {
-    Command::shell(script).current_dir(fixture.logs()).run().succeeds();
-}
-
-/// Returns an agent that watches `path` below the fixture's directory.
-fn watching(path: &str, settings: &WatchSettings) -> Fixture {
-    Fixture::watching(|logs| vec![WatchSettings { path: text(&logs.join(path)), ..settings.clone() }])
-}
+use crate::tests::fixture::{Fixture, lines};
 
 fn excluding_debug() -> WatchSettings {
     WatchSettings { exclude: Some(vec!["debug*".to_owned()]), ..WatchSettings::default() }
@@ -24,7 +13,7 @@ fn excluding_debug() -> WatchSettings {
 #[test]
 fn a_compressed_log_does_not_count_again_under_any_name() {
     for compress in ["gzip -c", "xz -c", "xz -c --format=lzma", "tar c", "tar --format=posix -c"] {
-        let mut fixture = watching("", &excluding_debug());
+        let mut fixture = Fixture::watching_pattern("", &excluding_debug());
         fixture.append("app.log", &lines(600));
         fixture.measure();
         // The first copy is seen while it is empty and while it is incomplete.
@@ -34,7 +23,7 @@ fn a_compressed_log_does_not_count_again_under_any_name() {
             "tail -c +3001 ../packed >>app.log.1.tmp",
             "mv app.log.1.tmp app.log.1.gz; cp ../packed other; rm app.log",
         ] {
-            shell(&fixture, step);
+            fixture.shell(step);
             fixture.measure();
         }
         fixture.restart();
@@ -56,8 +45,8 @@ fn text_that_resembles_a_magic_number_counts() {
 fn compressed_files_count_if_the_watch_asks_for_them() {
     let count_compressed = WatchSettings { count_compressed: Some(true), ..WatchSettings::default() };
     for (path, settings) in [("*.gz", excluding_debug()), ("", count_compressed)] {
-        let mut fixture = watching(path, &settings);
-        shell(&fixture, "seq 1000 | gzip >upload.gz");
+        let mut fixture = Fixture::watching_pattern(path, &settings);
+        fixture.shell("seq 1000 | gzip >upload.gz");
         assert_eq!(fixture.finish(), fs::metadata(fixture.log("upload.gz")).unwrap().len(), "{path}");
     }
 }
@@ -77,14 +66,14 @@ fn a_log_behind_a_link_is_followed_through_rotation_while_the_agent_is_stopped()
     ] {
         // A log of less than a kilobyte is recognized only by its name.
         for count in [5, 60] {
-            let mut fixture = watching(watch, &WatchSettings::default());
-            shell(&fixture, "mkdir -p real/a other watched");
+            let mut fixture = Fixture::watching_pattern(watch, &WatchSettings::default());
+            fixture.shell("mkdir -p real/a other watched");
             symlink(target, fixture.log(link)).unwrap();
             fixture.append("real/a/0.log", &lines(count));
             fixture.measure();
             fixture.kill();
             fixture.append("real/a/0.log", &lines(7));
-            shell(&fixture, rotate);
+            fixture.shell(rotate);
             fixture.append(next, &lines(3));
             let expected = 35 * (count as u64 + 10);
             for _ in 0..2 {
@@ -98,12 +87,12 @@ fn a_log_behind_a_link_is_followed_through_rotation_while_the_agent_is_stopped()
 
 #[test]
 fn a_target_whose_link_was_removed_no_longer_counts_after_a_restart() {
-    let mut fixture = watching("watched", &WatchSettings::default());
-    shell(&fixture, "mkdir watched; ln -s ../app.log watched/");
+    let mut fixture = Fixture::watching_pattern("watched", &WatchSettings::default());
+    fixture.shell("mkdir watched; ln -s ../app.log watched/");
     fixture.append("app.log", &lines(60));
     fixture.measure();
     fixture.kill();
-    shell(&fixture, "rm watched/app.log");
+    fixture.shell("rm watched/app.log");
     fixture.append("app.log", &lines(7));
     fixture.restart();
     assert_eq!(fixture.finish(), 2_100);

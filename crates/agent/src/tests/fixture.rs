@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use quartermaster_client::{Acknowledged, AnsweringCluster, Delivery, Report, ReportResult, Row};
+use quartermaster_testkit::Command;
 use tempfile::TempDir;
 
 use crate::config::{AgentConfig, AgentSettings, WatchSettings};
@@ -157,6 +158,11 @@ impl Fixture {
         Fixture::watching(|logs| vec![WatchSettings { path: text(logs), ..WatchSettings::default() }])
     }
 
+    /// An agent that watches `pattern` below the directory `logs`.
+    pub(crate) fn watching_pattern(pattern: &str, settings: &WatchSettings) -> Fixture {
+        Fixture::watching(|logs| vec![WatchSettings { path: text(&logs.join(pattern)), ..settings.clone() }])
+    }
+
     pub(crate) fn watching(watch: impl Fn(&Path) -> Vec<WatchSettings>) -> Fixture {
         let folder = tempfile::tempdir().expect("a directory");
         let (logs, state) = (folder.path().join("logs"), folder.path().join("state"));
@@ -221,6 +227,11 @@ impl Fixture {
 
     pub(crate) fn state(&mut self) -> &AgentState {
         self.meter().state()
+    }
+
+    /// Runs a script in the directory `logs`.
+    pub(crate) fn shell(&self, script: &str) {
+        Command::shell(script).current_dir(self.logs()).run().succeeds();
     }
 
     pub(crate) fn append(&self, name: &str, bytes: &[u8]) {
@@ -349,6 +360,12 @@ pub(crate) fn lines(count: usize) -> Vec<u8> {
         *first = first_byte();
     }
     lines
+}
+
+/// Unique JSON lines of one length, which all end in the same 300 bytes.
+pub(crate) fn json_lines(count: usize) -> Vec<u8> {
+    let line = |_| format!("{{\"id\":\"{}\"{}}}\n", uuid::Uuid::new_v4(), r#","team":"shop0""#.repeat(20));
+    (0..count).map(line).collect::<String>().into_bytes()
 }
 
 /// `length` unique bytes.

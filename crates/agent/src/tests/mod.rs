@@ -1,9 +1,11 @@
 //! Tests of whole agents, with real files and a simulated cluster.
 
 mod age;
+mod archives;
 mod archives_and_links;
 mod counters;
 mod crash;
+mod edits;
 mod exporter;
 mod exposition;
 mod files;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use crate::config::WatchSettings;
+use crate::config::{Existing, WatchSettings};
 use crate::tests::fixture::{Fixture, bytes, text};
 
 fn watching(patterns: &[&str]) -> Fixture {
@@ -54,4 +54,47 @@ fn a_copy_in_an_unwatched_directory_is_found_in_the_inode_of_the_previous_copy()
         fixture.restart();
         assert_eq!(fixture.finish(), round * 150);
     }
+}
+
+#[test]
+fn another_programs_live_log_is_not_a_rotated_file() {
+    for other in ["w.1.log", "w.log.1"] {
+        for is_upgrade in [false, true] {
+            let settings = WatchSettings { existing: Some(Existing::Skip), ..WatchSettings::default() };
+            let mut fixture = Fixture::watching_pattern("w.log", &settings);
+            fixture.append("w.log", &bytes(100));
+            if is_upgrade {
+                // An older version has not tracked the other log, which it has seen for a while.
+                fixture.append("../other", &bytes(5_000));
+                fixture.shell("sleep 0.02");
+                fixture.finish();
+                fs::remove_file(fixture.state_dir().join("scanned")).unwrap();
+                fixture.rename("../other", other);
+            } else {
+                fixture.append(other, &bytes(5_000));
+                fixture.finish();
+            }
+
+            for round in 1..=2 {
+                fixture.append(other, &bytes(700));
+                fixture.append("w.log", &bytes(10));
+                fixture.restart();
+                assert_eq!(fixture.finish(), round * 10, "{other}, upgrade: {is_upgrade}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_worker_that_starts_later_is_not_a_rotated_file() {
+    let mut fixture = watching(&["w.log"]);
+    fixture.append("w.log", &bytes(100));
+    fixture.finish();
+    fixture.append("w.2.log", &bytes(5_000));
+    assert_eq!(fixture.finish(), 100);
+
+    fixture.shell("mv w.log w.log.1; mv w.2.log w.2.log.1");
+    fixture.append("w.2.log", &bytes(700));
+    fixture.append("w.log", &bytes(10));
+    assert_eq!(fixture.finish(), 110);
 }

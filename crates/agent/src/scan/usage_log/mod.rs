@@ -37,6 +37,10 @@ pub(crate) struct Outcome {
     pub(crate) steps: Vec<Step>,
     /// True if there is more to read at once.
     pub(crate) more: bool,
+    /// The paths that could not be read, and why.
+    pub(super) unreadable: BTreeMap<PathBuf, String>,
+    /// Those of them that keep a watch from matching any file.
+    pub(super) blocking: BTreeSet<PathBuf>,
 }
 
 /// The watched logs of Splunk license masters.
@@ -66,7 +70,8 @@ impl UsageLogs {
         if self.watches.is_empty() {
             return Outcome::default();
         }
-        let Walk { files, mut problems, unmatched, .. } = walk(&self.watches);
+        let Walk { files, mut problems, blocking, unmatched, .. } = walk(&self.watches);
+        let mut unreadable = problems.clone();
         for watch in unmatched.iter().map(|index| &self.watches[*index]) {
             problems.insert(watch.name.clone().into(), "no files match: check the path".to_owned());
         }
@@ -84,6 +89,9 @@ impl UsageLogs {
                 let existing = if watch.existing.is_some() { Origin::Requested } else { Origin::Existing };
                 reading.read(&file, Terms { skips, cutoff_ms, started_ms, existing, is_main: present.insert(file.id) })
             });
+            if let Err(error) = &read {
+                unreadable.insert(found.path.clone(), error.to_string());
+            }
             let problem = read.map_or_else(|error| Some(error.to_string()), |remark| remark.map(str::to_owned));
             problems.extend(problem.map(|why| (found.path, why)));
             if reading.is_full() {
@@ -105,7 +113,7 @@ impl UsageLogs {
             steps.extend(begun.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
             steps.extend(forget_oldest(state, &present));
         }
-        Outcome { steps, more }
+        Outcome { steps, more, unreadable, blocking }
     }
 
     /// Originals before copies and excerpts: the file that Splunk writes to, and then the largest.

@@ -1,0 +1,447 @@
+//! Unpacks the gzip archives that may hold uncounted bytes.
+//!
+//! Each scan unpacks a limited amount after it has measured the other files, so an archive may take several scans. The
+//! queue is therefore written to its own file, before the scan that adds to it. The spool then gets the archive's bytes
+//! together with an entry for its content, which keeps it from being counted twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp};
+use crate::files::gzip::{Unpacker, unpacked_head};
+use crate::files::watched::{self, File};
+use crate::machine;
+use crate::scan::contents::Contents;
+use crate::scan::growth::NewBytes;
+use crate::scan::listings::Listings;
+use crate::scan::lookup::is_repetitive;
+use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
+use crate::scan::names::{possible_log_paths, unpacked_path};
+use crate::scan::result::ScanResult;
+use crate::scan::tailer::Tailer;
+use crate::spool::disk::Disk;
+use crate::spool::origin::Origin;
+use crate::spool::state::Tracked;
+
+/// The file in the state directory.
+const NAME: &str = "archives";
+/// Maximum size of an archive's content. The rest is a gap.
+const MAX_UNPACKED_BYTES: u64 = 64 << 30;
+/// Maximum number of bytes that one scan unpacks, so that the other files are not delayed.
+const MAX_BYTES_PER_SCAN: u64 = 64 << 20;
+/// The share of that amount that finishing an archive takes up, however small it is.
+const MIN_BYTES_PER_ARCHIVE: u64 = 16 << 10;
+/// The time without a change after which an incomplete archive is taken to be damaged.
+const MAX_INCOMPLETE_MS: u64 = 3_600_000;
+
+/// An archive's place in the sequence of its log's files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Role {
+    /// It is older than the log of the previous scan, and counts only where it continues counted content.
+    Earlier,
+    /// It begins like that log, which was counted up to this mark.
+    Successor(Mark),
+    /// It is newer than the successor.
+    Later,
+    /// It was written since the previous scan, but no successor is known.
+    Unknown,
+}
+
+/// An archive in the queue.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct PendingArchive {
+    pub(super) file: FileId,
+    pub(super) created_ms: Option<u64>,
+    /// The path at which it was found. It may have been renumbered since.
+    pub(super) path: OsString,
+    /// The path under which its bytes are reported.
+    pub(super) source: OsString,
+    pub(super) role: Role,
+    /// True if data is missing for as long as it is not counted.
+    pub(super) is_missed: bool,
+    /// The last scan of its log before it was found.
+    pub(super) since_ms: u64,
+    /// The time in which its uncounted bytes were written.
+    pub(super) from_ms: u64,
+    pub(super) to_ms: u64,
+}
+
+/// Identifies an archive while it is written and renamed. The creation time distinguishes a reused inode.
+type Key = (FileId, Option<u64>);
+
+impl PendingArchive {
+    const fn key(&self) -> Key {
+        (self.file, self.created_ms)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        Path::new(&self.path)
+    }
+
+    pub(super) fn source(&self) -> &Path {
+        Path::new(&self.source)
+    }
+}
+
+/// The archive that is being unpacked.
+#[derive(Debug)]
+struct Work {
+    key: Key,
+    path: PathBuf,
+    stamp: Stamp,
+    unpacker: Unpacker,
+    /// The counted files and contents that begin like it.
+    relatives: Vec<(FileId, Mark)>,
+}
+
+/// The result of one scan's work on an archive.
+enum Progress {
+    Finished,
+    /// The scan has unpacked as much as it may.
+    Interrupted,
+    /// The archive is incomplete or cannot be opened.
+    Waiting,
+}
+
+/// The archives that are yet to be counted.
+#[derive(Debug)]
+pub(super) struct ArchiveQueue {
+    disk: Disk,
+    pending: Vec<PendingArchive>,
+    keys: BTreeSet<Key>,
+    is_saved: bool,
+    work: Option<Work>,
+    /// The stamps of the incomplete archives, which are not read again until they change.
+    incomplete: BTreeMap<Key, Stamp>,
+    /// The archives that the current scan has finished. They stay in the queue until the spool has its result.
+    finished: BTreeSet<Key>,
+    pub(super) limits: Limits,
+}
+
+/// The amounts that are unpacked, in bytes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) per_archive: u64,
+    pub(crate) per_scan: u64,
+}
+
+impl ArchiveQueue {
+    pub(super) fn open(disk: &Disk) -> ArchiveQueue {
+        let pending: Vec<PendingArchive> = disk.read_json(NAME).unwrap_or_default();
+        ArchiveQueue {
+            disk: disk.clone(),
+            keys: pending.iter().map(PendingArchive::key).collect(),
+            pending,
+            is_saved: true,
+            work: None,
+            incomplete: BTreeMap::new(),
+            finished: BTreeSet::new(),
+            limits: Limits { per_archive: MAX_UNPACKED_BYTES, per_scan: MAX_BYTES_PER_SCAN },
+        }
+    }
+
+    pub(super) fn contains(&self, file: FileId, stamp: &Stamp) -> bool {
+        self.keys.contains(&(file, stamp.created_ms()))
+    }
+
+    pub(super) fn pending(&self) -> &[PendingArchive] {
+        &self.pending
+    }
+
+    pub(super) fn push(&mut self, archive: PendingArchive) {
+        self.keys.insert(archive.key());
+        self.pending.push(archive);
+        self.is_saved = false;
+    }
+
+    /// Removes the archives that a scan has finished, once the spool has its result.
+    pub(super) fn remove_finished(&mut self) {
+        if self.finished.is_empty() {
+            return;
+        }
+        self.pending.retain(|archive| !self.finished.contains(&archive.key()));
+        for key in std::mem::take(&mut self.finished) {
+            self.keys.remove(&key);
+            self.incomplete.remove(&key);
+        }
+        self.is_saved = false;
+        self.save();
+    }
+
+    pub(super) fn save(&mut self) {
+        if self.is_saved {
+            return;
+        }
+        match self.disk.replace(NAME, &serde_json::to_vec(&self.pending).unwrap_or_default()) {
+            Ok(_) => self.is_saved = true,
+            Err(error) => tracing::warn!(%error, "cannot save the list of archives to unpack; will retry"),
+        }
+    }
+}
+
+/// One scan's share of the work.
+struct Turn<'a> {
+    listings: &'a mut Listings,
+    /// The index of the counted contents, once an archive has needed it.
+    contents: Option<Contents>,
+    remaining_bytes: u64,
+}
+
+impl Tailer {
+    /// Works on the queue for a while. Returns true if there is more to do at once.
+    pub(super) fn unpack_archives(&mut self, scan: &mut ScanResult<'_>, listings: &mut Listings) -> bool {
+        self.archives.finished.clear();
+        let mut turn = Turn { listings, contents: None, remaining_bytes: self.archives.limits.per_scan };
+
+        // The interrupted archive comes first, because only one is open at a time.
+        let mut queue = self.archives.pending.clone();
+        let interrupted = self.archives.work.as_ref().map(|work| work.key);
+        queue.sort_by_key(|archive| Some(archive.key()) != interrupted);
+
+        for archive in queue {
+            if scan.is_full() || turn.remaining_bytes == 0 {
+                return true;
+            }
+            match self.unpack(scan, &archive, &mut turn) {
+                Progress::Finished => {
+                    self.archives.finished.insert(archive.key());
+                    turn.remaining_bytes = turn.remaining_bytes.saturating_sub(MIN_BYTES_PER_ARCHIVE);
+                }
+                Progress::Interrupted => return true,
+                Progress::Waiting => {}
+            }
+        }
+        false
+    }
+
+    fn unpack(&mut self, scan: &mut ScanResult<'_>, archive: &PendingArchive, turn: &mut Turn<'_>) -> Progress {
+        let mut work = match self.archives.work.take() {
+            Some(work) if work.key == archive.key() => work,
+            Some(_) | None => match self.begin_unpacking(scan, archive, turn) {
+                Ok(work) => work,
+                Err(progress) => return progress,
+            },
+        };
+
+        let max_bytes = self.archives.limits.per_archive;
+        loop {
+            match work.unpacker.unpack_piece() {
+                Ok(0) => break,
+                Ok(length) => turn.remaining_bytes = turn.remaining_bytes.saturating_sub(length),
+                Err(error) => return self.wait_or_give_up(scan, archive, &work.path, work.stamp, &error),
+            }
+            if work.unpacker.position().offset > max_bytes {
+                self.give_up(archive, &work.path, &format!("unpacks to more than {max_bytes} bytes"));
+                scan.pass_over_archive(archive.file, work.stamp, &work.path);
+                return Progress::Finished;
+            }
+            if turn.remaining_bytes == 0 {
+                self.archives.work = Some(work);
+                return Progress::Interrupted;
+            }
+        }
+
+        self.count_archive(scan, archive, &work, turn);
+        Progress::Finished
+    }
+
+    /// Opens an archive and reads its beginning, or returns why there is nothing to unpack now.
+    fn begin_unpacking(
+        &mut self,
+        scan: &mut ScanResult<'_>,
+        archive: &PendingArchive,
+        turn: &mut Turn<'_>,
+    ) -> Result<Work, Progress> {
+        if self.watch_of(archive.source()).is_none() {
+            return Err(Progress::Finished);
+        }
+        let Some((path, stamp)) = locate(archive, turn.listings) else {
+            // The directory may be on a disk that is not mounted.
+            if archive.path().parent().is_some_and(|directory| watched::read_dir(directory).is_err()) {
+                return Err(Progress::Waiting);
+            }
+            self.give_up(archive, archive.path(), "was deleted before the agent could read it");
+            return Err(Progress::Finished);
+        };
+        if scan.file(FileId::of_archive(archive.file, &stamp)).is_some() {
+            return Err(Progress::Finished);
+        }
+        if self.archives.incomplete.get(&archive.key()) == Some(&stamp) && !is_abandoned(&stamp) {
+            return Err(Progress::Waiting);
+        }
+
+        let file = self.open_archive(scan, archive, &path, stamp)?;
+        let head = unpacked_head(&file).map_err(|error| self.wait_or_give_up(scan, archive, &path, stamp, &error))?;
+        let relatives = relatives(scan, turn.contents.get_or_insert_with(|| Contents::new(scan)), archive, &head);
+
+        // While the file that is being compressed exists, it is counted like any other.
+        let plain_path = unpacked_path(&path);
+        let is_source =
+            |id: &FileId| scan.present.contains(id) && scan.file(*id).is_some_and(|file| file.path() == plain_path);
+        if relatives.iter().any(|(id, _)| is_source(id)) || archive.role == Role::Earlier && relatives.is_empty() {
+            scan.pass_over_archive(archive.file, stamp, &path);
+            return Err(Progress::Finished);
+        }
+
+        let mut marks: Vec<Mark> = relatives.iter().map(|(_, mark)| *mark).collect();
+        if let Role::Successor(mark) = archive.role
+            && !mark.is_uncertain()
+        {
+            marks.push(mark);
+        }
+        Ok(Work { key: archive.key(), path, stamp, unpacker: Unpacker::new(&file, &head, marks), relatives })
+    }
+
+    fn open_archive(
+        &self,
+        scan: &mut ScanResult<'_>,
+        archive: &PendingArchive,
+        path: &Path,
+        stamp: Stamp,
+    ) -> Result<File, Progress> {
+        let error = match self.open_files.reader(archive.file, path) {
+            Ok(Some(file)) => return Ok(file),
+            Ok(None) => return Err(Progress::Waiting),
+            Err(error) => error,
+        };
+        if archive.role == Role::Earlier {
+            scan.pass_over_archive(archive.file, stamp, path);
+            return Err(Progress::Finished);
+        }
+
+        if archive.is_missed {
+            let PendingArchive { from_ms, to_ms, .. } = *archive;
+            let path = path.to_string_lossy().into_owned();
+            let data = MissingData { path, kind: MissingKind::Unreadable, from_ms, to_ms, reason: error.to_string() };
+            scan.unreadable.push(UnreadablePath { data, file: None });
+        }
+        Err(Progress::Waiting)
+    }
+
+    /// Handles an archive that cannot be unpacked to its end.
+    fn wait_or_give_up(
+        &mut self,
+        scan: &mut ScanResult<'_>,
+        archive: &PendingArchive,
+        path: &Path,
+        stamp: Stamp,
+        error: &io::Error,
+    ) -> Progress {
+        if !is_abandoned(&stamp) {
+            self.archives.incomplete.insert(archive.key(), stamp);
+            return Progress::Waiting;
+        }
+
+        // An interrupted gzip leaves its input in place.
+        if watched::metadata(&unpacked_path(path)).is_err() {
+            self.give_up(archive, path, &format!("is damaged: {error}"));
+        }
+        scan.pass_over_archive(archive.file, stamp, path);
+        Progress::Finished
+    }
+
+    fn give_up(&mut self, archive: &PendingArchive, path: &Path, why: &str) {
+        if archive.is_missed {
+            let reason = format!("{} {why}", path.display());
+            self.missing.add_gap(archive.source(), archive.from_ms, archive.to_ms, reason);
+        }
+    }
+
+    /// Counts the new bytes of an archive that has been unpacked to its end, and remembers its content.
+    fn count_archive(&self, scan: &mut ScanResult<'_>, archive: &PendingArchive, work: &Work, turn: &mut Turn<'_>) {
+        let mark = work.unpacker.mark();
+        let counted = work.unpacker.counted;
+        let mut bytes = work.unpacker.position().data_bytes.saturating_sub(counted.data_bytes);
+        if self.is_counted_elsewhere(scan, archive, work, &mark) {
+            bytes = 0;
+        }
+
+        let label = self.label(archive.source());
+        if counted.offset == 0
+            && let Some(watch) = self.watch_of(archive.source())
+            && let Some(part) = self.history.existing_part(archive.file, &work.stamp)
+        {
+            bytes -= self.count_existing_part(scan, watch, &label, part, bytes);
+        }
+        let to_ms = archive.to_ms.min(scan.now_ms);
+        scan.count(NewBytes::between(label, bytes, Origin::Watched, archive.from_ms.min(to_ms), to_ms));
+
+        // Dated before the previous scan, this entry cannot be mistaken for a short file that another archive continues.
+        let id = FileId::of_archive(archive.file, &work.stamp);
+        let content =
+            Tracked::continuing(archive.source(), &work.path, mark).missing(archive.since_ms.saturating_sub(1));
+        if let Some(contents) = &mut turn.contents {
+            contents.add(id, &content);
+        }
+        scan.put(id, content);
+    }
+
+    /// Returns true if all of an archive's content is in a longer file or content, or is too old to count.
+    fn is_counted_elsewhere(&self, scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work, mark: &Mark) -> bool {
+        let is_in_file = |id: FileId| {
+            let Some(tracked) = scan.file(id) else { return false };
+            let Ok(Some(file)) = self.open_files.reader(id, tracked.path()) else { return false };
+            mark.is_prefix_of(&file, mark.offset).unwrap_or(false)
+        };
+        if work.relatives.iter().any(|(id, _)| scan.present.contains(id) && is_in_file(*id)) {
+            return true;
+        }
+
+        // Only a mark's end can be compared, so a shorter archive may also be another log with the same header.
+        let counted_bytes = work.unpacker.counted.offset;
+        let has_longer_relative = work.relatives.iter().any(|(_, relative)| relative.offset > mark.offset);
+        match archive.role {
+            Role::Earlier => counted_bytes == 0 || has_longer_relative,
+            Role::Successor(previous) => previous.offset > mark.offset,
+            Role::Later | Role::Unknown => counted_bytes > 0 && has_longer_relative,
+        }
+    }
+}
+
+/// Returns an archive's current path and stamp.
+fn locate(archive: &PendingArchive, listings: &mut Listings) -> Option<(PathBuf, Stamp)> {
+    let (path, stamp) = match watched::symlink_metadata(archive.path()) {
+        Ok(metadata) if FileId::from_metadata(&metadata) == archive.file => {
+            (archive.path().to_owned(), Stamp::from_metadata(&metadata))
+        }
+        Ok(_) | Err(_) => listings.find(archive.path(), archive.file, true)?,
+    };
+    (stamp.created_ms() == archive.created_ms).then_some((path, stamp))
+}
+
+fn is_abandoned(stamp: &Stamp) -> bool {
+    machine::now_ms().saturating_sub(stamp.changed_ms()) > MAX_INCOMPLETE_MS
+}
+
+/// Returns the counted files and contents that an archive with this `head` may continue.
+///
+/// A distinct kilobyte identifies a log anywhere. A shorter or repetitive beginning only identifies a file of the same
+/// log that has disappeared since the previous scan.
+fn relatives(scan: &ScanResult<'_>, contents: &Contents, archive: &PendingArchive, head: &[u8]) -> Vec<(FileId, Mark)> {
+    let is_distinct = !is_repetitive(head);
+    let plain_path = unpacked_path(archive.path());
+    let is_relative = |id: FileId, tracked: &Tracked| {
+        if tracked.mark.head.length == HEAD_BYTES && is_distinct {
+            return true;
+        }
+        let has_just_gone =
+            !scan.present.contains(&id) && tracked.gone_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
+        match archive.role {
+            Role::Successor(previous) => has_just_gone && tracked.mark.created_ns == previous.created_ns,
+            Role::Earlier | Role::Unknown => has_just_gone || tracked.path() == plain_path && tracked.gone_ms.is_none(),
+            Role::Later => false,
+        }
+    };
+
+    let mut places = possible_log_paths(archive.path());
+    places.extend([archive.source().to_owned(), plain_path.clone()]);
+    let candidates = contents.beginning_with(head, &places).into_iter();
+    let known = candidates.filter_map(|id| Some((id, scan.file(id)?)));
+    // A copy never has more counted bytes than its original, but it may have bytes that were skipped.
+    let originals = known.filter(|(_, tracked)| tracked.copy_of.is_none() && tracked.mark.has_head(head));
+    originals.filter(|(id, tracked)| is_relative(*id, tracked)).map(|(id, tracked)| (id, tracked.mark)).collect()
+}

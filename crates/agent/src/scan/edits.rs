@@ -1,0 +1,141 @@
+//! Recognizes a log that was edited, or whose oldest lines were removed, by the last bytes that were counted.
+//!
+//! Mistaking a new log for an edited one loses everything before the match, so an edit needs more evidence than a
+//! rotation does. The bytes must be those of the content that the file replaces, they must occur only once, and no
+//! rotated file may have appeared.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use memchr::memmem;
+
+use crate::files::file::{FileId, Fingerprint, Mark, bytes_at};
+use crate::files::tail::{MAX_TAIL_BYTES, MIN_TAIL_BYTES};
+use crate::files::watched;
+use crate::scan::decision::Overlap;
+use crate::scan::lookup::{NewFile, is_repetitive};
+use crate::scan::names::{has_rotated_name, possible_log_paths};
+use crate::scan::result::ScanResult;
+use crate::spool::state::Tracked;
+
+/// Maximum number of bytes at the end of an edited file that are searched for the last counted bytes.
+const MAX_SEARCHED_BYTES: u64 = 4 << 20;
+/// Maximum number of bytes that this search hashes, however short the lines are.
+const MAX_HASHED_BYTES: u64 = 256 << 20;
+/// Maximum number of contents that a file is compared with if it is not known which of them was the last.
+const MAX_ORIGINALS: usize = 4;
+
+/// A file that may be an edited version of what was at its path.
+pub(super) struct Edit<'a> {
+    pub(super) scan: &'a ScanResult<'a>,
+    pub(super) new: &'a NewFile<'a>,
+    /// The file's first bytes.
+    pub(super) head: &'a [u8],
+}
+
+impl<'a> Edit<'a> {
+    /// Returns the content among `candidates` that was last at the file's path, unless it still exists.
+    pub(super) fn replaced_contents(&self, candidates: &BTreeSet<FileId>) -> Vec<(FileId, &'a Tracked)> {
+        let scan = self.scan;
+        let path = &self.new.found.path;
+        let mut ranked = Vec::new();
+        for &id in candidates.iter().filter(|id| **id != self.new.found.id) {
+            let Some(tracked) = scan.file(id) else { continue };
+            let before = scan.state.files.get(&id);
+            let was_just_here = before.is_some_and(|before| before.gone_ms.is_none() && before.path() == path)
+                || scan.remembered.contains(&id) && tracked.path() == path;
+            // An editor may keep the original under another name for a moment.
+            let was_here = tracked.path() == path || tracked.origin() == path && !has_rotated_name(tracked.path());
+            if was_just_here || was_here && !scan.present.contains(&id) {
+                let left_ms = if was_just_here { None } else { tracked.gone_ms };
+                ranked.push(((was_just_here, left_ms.unwrap_or(u64::MAX), tracked.mark.created_ns), id, tracked));
+            }
+        }
+
+        let last = ranked.iter().map(|(rank, ..)| *rank).max();
+        ranked.retain(|(rank, id, _)| Some(*rank) == last && !scan.present.contains(id));
+        ranked.into_iter().take(MAX_ORIGINALS).map(|(_, id, tracked)| (id, tracked)).collect()
+    }
+
+    /// Searches the file for the end of one of the `originals`.
+    pub(super) fn find_end(&self, originals: &[(FileId, &Tracked)]) -> io::Result<Overlap> {
+        let size = self.new.mark.offset;
+        let is_possible = |tracked: &Tracked| (MIN_TAIL_BYTES..=size).contains(&tracked.mark.tail.length);
+        if !originals.iter().any(|(_, original)| is_possible(original)) {
+            return Ok(Overlap::Nothing);
+        }
+
+        let from = size.saturating_sub(MAX_SEARCHED_BYTES);
+        let bytes = bytes_at(&self.new.file, from, size - from)?.unwrap_or_default();
+        let mut best = None;
+        for (id, original) in originals.iter().filter(|(_, original)| is_possible(original)) {
+            let Some(end) = find_tail(&bytes, original.mark.tail) else { continue };
+            let end = from + end as u64;
+            if !self.was_rotated(&original.mark, end) {
+                best = best.max(Some((end, *id)));
+            }
+        }
+        Ok(best.map_or(Overlap::Nothing, |(end, id)| Overlap::Edited(end, id)))
+    }
+
+    /// Returns true if the file was changed without moving its end, as databases and login tables are.
+    pub(super) fn is_in_place(&self, known: &Mark, has_same_head_and_size: bool) -> io::Result<bool> {
+        let has_same_end = known.tail.length >= MIN_TAIL_BYTES && known.has_tail(&self.new.file)?;
+        if !has_same_end && !has_same_head_and_size {
+            return Ok(false);
+        }
+        // A binary file is not rotated, and its records may well be alike.
+        if self.head.contains(&0) {
+            return Ok(true);
+        }
+        if self.was_rotated(known, known.offset) {
+            return Ok(false);
+        }
+        if has_same_head_and_size {
+            return Ok(true);
+        }
+
+        // Among lines of equal length and ending, any line of a new log could be at this offset.
+        let length = known.offset.min(2 * MAX_TAIL_BYTES);
+        let bytes = bytes_at(&self.new.file, known.offset - length, length)?.unwrap_or_default();
+        Ok(is_unique(&bytes, &bytes[bytes.len().saturating_sub(known.tail.length as usize)..]))
+    }
+
+    /// Returns true if a rotated file has appeared, unless it shows that the log has kept its last `kept_bytes`.
+    fn was_rotated(&self, original: &Mark, kept_bytes: u64) -> bool {
+        let found = self.new.found;
+        let mut logs = possible_log_paths(&found.path);
+        logs.push(found.source().to_owned());
+        let rotated = logs.iter().filter_map(|log| self.scan.rotated.get(log)).flatten();
+        let rotated: Vec<_> = rotated.filter(|path| **path != found.path).collect();
+
+        let Some(start) = original.offset.checked_sub(kept_bytes) else { return !rotated.is_empty() };
+        let head = &self.head[..self.head.len().min(kept_bytes as usize)];
+        let has_kept_lines = rotated.iter().take(MAX_ORIGINALS).any(|path| {
+            let copied = watched::open(path).and_then(|copy| bytes_at(&copy, start, head.len() as u64));
+            start > 0 && copied.is_ok_and(|copied| copied.as_deref() == Some(head))
+        });
+        !rotated.is_empty() && !has_kept_lines
+    }
+}
+
+/// Returns the offset after the only occurrence of a tail.
+fn find_tail(bytes: &[u8], tail: Fingerprint) -> Option<usize> {
+    let length = tail.length as usize;
+    // A tail of the minimum length usually ends with a line, and a longer one always begins with one.
+    let boundaries = memchr::memrchr_iter(b'\n', bytes).map(|at| at + 1);
+    let boundaries = std::iter::once(bytes.len()).chain(boundaries).chain(std::iter::once(0));
+    let mut ranges = boundaries
+        .filter_map(|at| {
+            if tail.length == MIN_TAIL_BYTES { Some(at.checked_sub(length)?..at) } else { Some(at..at + length) }
+        })
+        .filter(|range| range.end <= bytes.len())
+        .take((MAX_HASHED_BYTES / tail.length) as usize);
+
+    let range = ranges.find(|range| Fingerprint::of(&bytes[range.clone()]) == tail)?;
+    is_unique(bytes, &bytes[range.clone()]).then_some(range.end)
+}
+
+fn is_unique(bytes: &[u8], tail: &[u8]) -> bool {
+    !is_repetitive(tail) && memmem::find_iter(bytes, tail).nth(1).is_none()
+}

@@ -1,0 +1,228 @@
+//! Groups rotated files and archives by their log. Only the directories that have changed since the previous scan are
+//! read, so that old archives cost an idle scan nothing.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+
+use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
+use crate::files::gzip::unpacked_head;
+use crate::files::watched;
+use crate::scan::history::CLOCK_MARGIN_MS;
+use crate::scan::names::{Naming, dated_log_path, possible_logs, unpacked_name};
+use crate::scan::tailer::{Tailer, is_new};
+use crate::scan::walk::{Directory, FoundFile, Walk};
+use crate::spool::state::{AgentState, Tracked};
+
+/// A file whose name suggests that it was rotated from a log.
+#[derive(Debug)]
+pub(super) struct Member {
+    pub(super) id: FileId,
+    pub(super) path: PathBuf,
+    pub(super) stamp: Stamp,
+    pub(super) is_archive: bool,
+    pub(super) naming: Naming,
+    /// True if its name or its directory may also be another program's.
+    pub(super) is_ambiguous: bool,
+}
+
+impl Member {
+    /// Returns the beginning of its unpacked content, or `None` if that cannot be read.
+    pub(super) fn head(&self) -> Option<Vec<u8>> {
+        let file = watched::open(&self.path).ok()?;
+        if self.is_archive {
+            unpacked_head(&file).ok()
+        } else {
+            bytes_at(&file, 0, self.stamp.size.min(HEAD_BYTES)).ok()?
+        }
+    }
+}
+
+/// A log with its rotated files.
+#[derive(Debug)]
+pub(super) struct Family {
+    /// The watched path, which need not exist.
+    pub(super) log: PathBuf,
+    /// The path that the members are named after. It differs from `log` if that is a link.
+    pub(super) target: PathBuf,
+    pub(super) watch: usize,
+    /// The file that is at the log's path now.
+    pub(super) live: Option<FoundFile>,
+    /// From the oldest to the newest.
+    pub(super) members: Vec<Member>,
+}
+
+/// The logs that exist, or that the state knows. The indexes are built on first use.
+pub(super) struct Logs<'a> {
+    state: &'a AgentState,
+    files: &'a [FoundFile],
+    live: OnceCell<HashMap<&'a OsStr, &'a FoundFile>>,
+    entries: OnceCell<HashMap<OsString, Vec<FileId>>>,
+}
+
+impl<'a> Logs<'a> {
+    pub(super) const fn new(state: &'a AgentState, files: &'a [FoundFile]) -> Logs<'a> {
+        Logs { state, files, live: OnceCell::new(), entries: OnceCell::new() }
+    }
+
+    fn live(&self, log: &Path) -> Option<&'a FoundFile> {
+        let live = self.live.get_or_init(|| {
+            let named = self.files.iter().filter(|found| found.rotated_from.is_none());
+            named.map(|found| (found.path.as_os_str(), found)).collect()
+        });
+        live.get(log.as_os_str()).copied()
+    }
+
+    /// Returns the files and contents that have had the log's path, or that path with a date in it.
+    pub(super) fn entries(&self, log: &Path) -> Vec<(FileId, &'a Tracked)> {
+        let entries = self.entries.get_or_init(|| {
+            let mut entries: HashMap<OsString, Vec<FileId>> = HashMap::new();
+            for (id, tracked) in &self.state.files {
+                let renamed = (tracked.path() != tracked.origin()).then(|| tracked.path().to_owned());
+                for path in [Some(tracked.origin().to_owned()), renamed, dated_log_path(tracked.origin())] {
+                    let Some(path) = path else { continue };
+                    entries.entry(path.into_os_string()).or_default().push(*id);
+                }
+            }
+            entries
+        });
+        let state = self.state;
+        entries.get(log.as_os_str()).into_iter().flatten().map(|id| (*id, &state.files[id])).collect()
+    }
+
+    fn is_known(&self, log: &Path) -> bool {
+        self.live(log).is_some() || !self.entries(log).is_empty()
+    }
+}
+
+/// A directory with logs, and the one that is searched for their rotated files: itself or a subdirectory.
+struct Place<'a> {
+    home: &'a Path,
+    directory: &'a Directory,
+    searched: &'a Path,
+}
+
+/// The log that a name belongs to.
+struct Owner {
+    log: PathBuf,
+    target: PathBuf,
+    watch: usize,
+    naming: Naming,
+}
+
+impl Tailer {
+    /// Returns the logs that have rotated files in a directory that has changed.
+    pub(super) fn families(&self, walk: &Walk, logs: &Logs<'_>, now_ms: u64) -> Vec<Family> {
+        let has_new_watch = self.watches.iter().any(|watch| is_new(logs.state, watch));
+        let mut families = BTreeMap::new();
+        // A parent comes before its subdirectories, so it has the first claim to their files.
+        let mut claimed = BTreeSet::new();
+
+        for (home, directory) in walk.directories.iter().filter(|(_, directory)| directory.is_watched) {
+            // If the walk finds every rotated file by itself, only an absence or an unreadable log leaves work to do.
+            let is_simple = !directory.has_archives && !directory.has_inner_numbers;
+            let skips_home = is_simple && directory.subdirectories.is_empty() && self.history.is_up_to_date(now_ms);
+            if skips_home {
+                continue;
+            }
+
+            let subdirectories = directory.subdirectories.iter().map(|name| home.join(name));
+            for searched in std::iter::once(home.clone()).chain(subdirectories) {
+                if has_new_watch || self.has_changed(&searched) {
+                    let place = Place { home, directory, searched: &searched };
+                    self.add_members(&place, logs, &mut claimed, &mut families);
+                }
+            }
+        }
+
+        let mut families: Vec<Family> = families.into_values().collect();
+        for family in &mut families {
+            family.members.sort_by_cached_key(|member| (member.stamp.modified_ns(), member.path.clone()));
+        }
+        families
+    }
+
+    fn has_changed(&self, directory: &Path) -> bool {
+        let Ok(metadata) = watched::metadata(directory) else { return false };
+        let changed_ms = Stamp::from_metadata(&metadata).changed_ms();
+        self.history.has_unread_in(directory)
+            || self.history.last_read_ms(directory).is_none_or(|read_ms| changed_ms + CLOCK_MARGIN_MS >= read_ms)
+    }
+
+    fn add_members(
+        &self,
+        place: &Place<'_>,
+        logs: &Logs<'_>,
+        claimed: &mut BTreeSet<PathBuf>,
+        families: &mut BTreeMap<PathBuf, Family>,
+    ) {
+        let entries = watched::read_dir(place.searched).into_iter().flatten().flatten();
+        let names: BTreeSet<OsString> = entries.map(|entry| entry.file_name()).collect();
+
+        for name in &names {
+            let Some(Owner { log, target, watch, naming }) = self.owner(place, logs, name, &names) else { continue };
+            let path = place.searched.join(name);
+            let unpacked = unpacked_name(name);
+            let plain_path = place.searched.join(unpacked.unwrap_or(name));
+            let is_below = place.searched != place.home;
+            let settings = &self.watches[watch];
+            if settings.excludes(&plain_path) || is_below && settings.excludes(place.searched) {
+                continue;
+            }
+            let Ok(metadata) = watched::symlink_metadata(&path) else { continue };
+            if !metadata.is_file() || !claimed.insert(path.clone()) {
+                continue;
+            }
+
+            let is_selected = naming != Naming::Loose && settings.covers(&plain_path);
+            let member = Member {
+                id: FileId::from_metadata(&metadata),
+                path,
+                stamp: Stamp::from_metadata(&metadata),
+                is_archive: unpacked.is_some(),
+                naming,
+                is_ambiguous: !is_selected && (is_below || naming != Naming::Usual),
+            };
+            let live = logs.live(&log).cloned();
+            let family = Family { log: log.clone(), target, watch, live, members: Vec::new() };
+            families.entry(log).or_insert(family).members.push(member);
+        }
+    }
+
+    /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
+    fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
+        let is_below = place.searched != place.home;
+        let mut unknown = None;
+        for (log_name, naming) in possible_logs(name) {
+            if naming == Naming::Loose && unknown.is_some() {
+                break;
+            }
+            // A subdirectory with a log of this name keeps its own rotated files.
+            if is_below && (names.contains(&log_name) || logs.is_known(&place.searched.join(&log_name))) {
+                return None;
+            }
+
+            let target = place.home.join(&log_name);
+            let link = place.directory.links.get(&log_name).filter(|link| logs.live(link).is_some());
+            let log = link.unwrap_or(&target).clone();
+            // A program that puts the date into its file's name never writes to the log's own path.
+            let plain_path = place.home.join(unpacked_name(name).unwrap_or(name));
+            let dated_watch = || if naming == Naming::Usual { self.watch_index(&plain_path) } else { None };
+            let Some(watch) = self.watch_index(&log).or_else(dated_watch) else { continue };
+            if self.is_read_elsewhere(&log) || self.watches[watch].excludes(&log) {
+                return None;
+            }
+
+            let owner = Owner { log, target, watch, naming };
+            if logs.is_known(&owner.log) {
+                return Some(owner);
+            }
+            let is_directory = || watched::metadata(&owner.log).is_ok_and(|metadata| metadata.is_dir());
+            if unknown.is_none() && !is_below && naming != Naming::Loose && !is_directory() {
+                unknown = Some(owner);
+            }
+        }
+        unknown
+    }
+}

@@ -1,0 +1,419 @@
+//! Works out what rotation has done to a log since the previous scan, and which of its rotated files have to be counted.
+//!
+//! The method follows the file that was the log at that scan, the *previous log*, to its *successor*: the rotated file
+//! that begins with its content. Files that are older than the successor were counted before, and newer ones were never
+//! seen. If the agent has been away and one of those cannot be read, or there is no successor, the log has a gap.
+//!
+//! For example, `app.log` was counted up to byte 5,000 before three rotations with `delaycompress`. `app.log.3.gz` begins
+//! with those bytes, so the rest of it counts. `app.log.2.gz` is newer and counts in full, while `app.log.4.gz` is left
+//! alone. The walk finds `app.log.1` and the new `app.log` by itself.
+
+use std::collections::BTreeSet;
+
+use crate::files::file::{FileId, Mark, Stamp};
+use crate::files::gzip::is_gzip;
+use crate::files::watched;
+use crate::scan::archives::{PendingArchive, Role};
+use crate::scan::contents::MIN_COMPARED_BYTES;
+use crate::scan::families::{Family, Logs, Member};
+use crate::scan::history::{CLOCK_MARGIN_MS, MAX_UNNOTICED_MS};
+use crate::scan::lookup::is_repetitive;
+use crate::scan::names::{Naming, Series, dated_log_path, unpacked_path};
+use crate::scan::periods::archive_periods;
+use crate::scan::result::ScanResult;
+use crate::scan::tailer::{Tailer, is_new};
+use crate::scan::walk::{FoundFile, Walk};
+use crate::spool::state::Tracked;
+
+/// The size of the largest archive without content, which is that of xz.
+const MAX_EMPTY_ARCHIVE_BYTES: u64 = 32;
+/// Maximum number of files that are opened to find out whether their directory or naming is a log's.
+const MAX_SAMPLES: usize = 3;
+
+/// What has become of the previous log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Unrotated,
+    /// The member with this index is its successor.
+    Rotated(usize),
+    /// It is gone, or there is no content to recognize it by.
+    Unknown,
+}
+
+/// The file that was the log at the previous scan.
+#[derive(Debug, Clone, Copy)]
+struct PreviousLog<'a> {
+    id: FileId,
+    tracked: &'a Tracked,
+}
+
+/// What is known about the rotations of one log.
+struct Rotation<'a> {
+    family: &'a Family,
+    previous: Option<PreviousLog<'a>>,
+    fate: Fate,
+    /// The last scan that could read all files of the log.
+    since_ms: u64,
+    /// True if a later scan has failed to read one of them.
+    was_unreadable: bool,
+    /// True if that scan was too long ago for a running agent.
+    was_away: bool,
+    /// The stamp of the previous log, if it was deleted but is still open, so that it is counted to its end.
+    open_stamp: Option<Stamp>,
+}
+
+impl Tailer {
+    /// Queues the archives that may have uncounted bytes, and records gaps. Returns the rotated files that the walk has
+    /// not found.
+    pub(super) fn follow_rotations(&mut self, scan: &mut ScanResult<'_>, walk: &Walk) -> Vec<FoundFile> {
+        let logs = Logs::new(scan.state, &walk.files);
+        let mut files = Vec::new();
+        for family in self.families(walk, &logs, scan.now_ms) {
+            self.history.move_existing_part(&family);
+            files.extend(self.follow_rotation(scan, &family, &logs));
+        }
+        files
+    }
+
+    fn follow_rotation(&mut self, scan: &mut ScanResult<'_>, family: &Family, logs: &Logs<'_>) -> Vec<FoundFile> {
+        let watch = &self.watches[family.watch];
+        let is_first_scan = is_new(scan.state, watch);
+        let read_ms = self.history.family_read_ms(&family.log).min(self.history.family_read_ms(&family.target));
+        let since_ms = if is_first_scan { scan.now_ms } else { read_ms.unwrap_or(self.history.started_ms(watch)) };
+
+        let is_unseen = |member: &Member| has_appeared(member, since_ms) && !self.has_seen(scan, member);
+        let unseen: Vec<usize> = (0..family.members.len()).filter(|at| is_unseen(&family.members[*at])).collect();
+        if unseen.is_empty() {
+            return Vec::new();
+        }
+        if is_first_scan {
+            for member in unseen.iter().map(|at| &family.members[*at]).filter(|member| member.is_archive) {
+                scan.pass_over_archive(member.id, member.stamp, &member.path);
+            }
+            return Vec::new();
+        }
+
+        let entries = logs.entries(&family.log);
+        let rotation = self.examine(scan, family, &entries, since_ms);
+        let own_series = rotation.own_series(&entries);
+        let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));
+
+        let mut files = Vec::new();
+        let (own, foreign): (Vec<usize>, Vec<usize>) = unseen.iter().partition(|at| is_own(&family.members[**at]));
+        for member in own.iter().map(|at| &family.members[*at]) {
+            scan.rotated.entry(family.log.clone()).or_default().push(member.path.clone());
+            if !member.is_archive && rotation.may_be_uncounted(member) && scan.present.insert(member.id) {
+                let Member { id, stamp, .. } = *member;
+                let rotated_from = Some(family.log.clone());
+                files.push(FoundFile { id, path: member.path.clone(), stamp, watch: family.watch, rotated_from });
+            }
+        }
+
+        let members: Vec<usize> = (0..family.members.len()).filter(|at| is_own(&family.members[*at])).collect();
+        // An archive that an earlier scan could not read may hold the previous log.
+        let has_waiting_archive = family.members.iter().any(|member| self.archives.contains(member.id, &member.stamp));
+        self.queue_archives(scan, &rotation, &members, &own);
+        self.report_foreign(scan, &rotation, &foreign);
+        if !has_waiting_archive && let Some(next) = rotation.first_file_after_deletion(&own) {
+            let reason = "it was rotated and deleted before the agent could read it".to_owned();
+            let to_ms = next.stamp.created_ms().unwrap_or(u64::MAX).min(next.stamp.modified_ms());
+            self.missing.add_gap(&family.log, since_ms, to_ms, reason);
+        }
+        files
+    }
+
+    /// Returns true if a file is tracked, or an archive has been dealt with.
+    fn has_seen(&self, scan: &ScanResult<'_>, member: &Member) -> bool {
+        if member.is_archive {
+            return scan.file(FileId::of_archive(member.id, &member.stamp)).is_some()
+                || self.archives.contains(member.id, &member.stamp);
+        }
+        scan.file(member.id).is_some_and(|tracked| tracked.mark.may_belong_to(&member.stamp))
+    }
+
+    fn examine<'a>(
+        &self,
+        scan: &ScanResult<'_>,
+        family: &'a Family,
+        entries: &[(FileId, &'a Tracked)],
+        since_ms: u64,
+    ) -> Rotation<'a> {
+        let previous = previous_log(family, entries);
+        let fate = previous.map_or(Fate::Unknown, |previous| self.fate(family, previous, since_ms));
+
+        let is_live = |id: FileId| family.live.as_ref().is_some_and(|live| live.id == id);
+        let open = previous.filter(|previous| !is_live(previous.id)).and_then(|log| self.open_files.get(log.id));
+        Rotation {
+            family,
+            previous,
+            fate,
+            since_ms,
+            was_unreadable: since_ms < self.history.scanned_ms(),
+            was_away: scan.now_ms.saturating_sub(since_ms) > MAX_UNNOTICED_MS,
+            open_stamp: open.and_then(|file| Some(Stamp::from_metadata(&file.metadata().ok()?))),
+        }
+    }
+
+    fn fate(&self, family: &Family, previous: PreviousLog<'_>, since_ms: u64) -> Fate {
+        let mark = &previous.tracked.mark;
+        if family.live.as_ref().is_some_and(|live| self.is_unrotated(live, mark, since_ms)) {
+            return Fate::Unrotated;
+        }
+
+        let is_renamed = |member: &Member| !member.is_archive && member.id == previous.id;
+        let renamed = family.members.iter().position(|member| is_renamed(member) && mark.may_belong_to(&member.stamp));
+        let copied = || {
+            family.members.iter().position(|member| {
+                let min_bytes = if member.is_ambiguous { MIN_COMPARED_BYTES } else { 1 };
+                mark.offset >= min_bytes && is_recent(member, since_ms) && continues(member, mark)
+            })
+        };
+        renamed.or_else(copied).map_or(Fate::Unknown, Fate::Rotated)
+    }
+
+    fn is_unrotated(&self, live: &FoundFile, mark: &Mark, since_ms: u64) -> bool {
+        // An empty log may have been filled, copied and emptied again.
+        if mark.offset == 0 {
+            return mark.may_belong_to(&live.stamp) && !is_recent_stamp(&live.stamp, since_ms);
+        }
+        let Ok(Some(file)) = self.open_files.reader(live.id, &live.path) else { return false };
+        mark.matches(&file).unwrap_or(false)
+    }
+
+    /// Queues the `unseen` archives among a log's own `members`, or records a gap for one that cannot be unpacked.
+    fn queue_archives(
+        &mut self,
+        scan: &mut ScanResult<'_>,
+        rotation: &Rotation<'_>,
+        members: &[usize],
+        unseen: &[usize],
+    ) {
+        let Rotation { family, since_ms, .. } = *rotation;
+        for period in archive_periods(family, members, since_ms) {
+            // The rotation comes after the archive's last byte, which may also be counted from a file that is still open.
+            for log in [&family.log, &family.target] {
+                scan.rotation_times.entry(log.clone()).or_default().insert(period.to_ms + 1);
+            }
+            let member = &family.members[period.member];
+            if unseen.binary_search(&period.member).is_err() || self.counts_as_it_is(member) {
+                continue;
+            }
+
+            let role = rotation.role(period.member);
+            let is_missed = role != Role::Earlier && rotation.is_missed(member);
+            if let Some(obstacle) = self.obstacle(family, member) {
+                scan.pass_over_archive(member.id, member.stamp, &member.path);
+                if is_missed {
+                    let reason = format!("{} {obstacle}", member.path.display());
+                    self.missing.add_gap(&family.log, since_ms, period.to_ms, reason);
+                }
+                continue;
+            }
+
+            // The successor's new bytes are younger than the last scan of the log, even if another file was unreadable.
+            let log_read_ms = self.history.last_read_ms(&family.log).unwrap_or(since_ms);
+            let from_ms = if matches!(role, Role::Successor(_)) { log_read_ms.max(since_ms) } else { period.from_ms };
+            let is_dated = family.live.is_none() && self.watch_index(&unpacked_path(&member.path)).is_some();
+            self.archives.push(PendingArchive {
+                file: member.id,
+                created_ms: member.stamp.created_ms(),
+                path: member.path.clone().into(),
+                source: if is_dated { unpacked_path(&member.path) } else { family.log.clone() }.into(),
+                role,
+                is_missed,
+                since_ms,
+                from_ms,
+                to_ms: period.to_ms.max(from_ms),
+            });
+        }
+    }
+
+    /// Returns true if a watch counts an archive's size on disk.
+    fn counts_as_it_is(&self, archive: &Member) -> bool {
+        self.watch_of(&archive.path).is_some_and(|watch| watch.count_compressed)
+    }
+
+    /// Returns the reason why an archive will never be unpacked.
+    fn obstacle(&self, family: &Family, archive: &Member) -> Option<&'static str> {
+        if self.watches[family.watch].excludes_explicitly(&archive.path) {
+            return Some("is excluded by the watch");
+        }
+
+        // An archive that cannot be opened may become readable.
+        let has_gzip_name = archive.path.extension().is_some_and(|extension| extension == "gz");
+        let may_be_gzip = has_gzip_name && watched::open(&archive.path).and_then(|file| is_gzip(&file)).unwrap_or(true);
+        (!may_be_gzip).then_some("is not in gzip format")
+    }
+
+    /// Leaves the files alone that may be another program's. They are a gap if nothing else explains a rotation.
+    fn report_foreign(&mut self, scan: &mut ScanResult<'_>, rotation: &Rotation<'_>, foreign: &[usize]) {
+        let family = rotation.family;
+        let was_rotated = rotation.fate == Fate::Unknown && (rotation.previous.is_some() || rotation.was_unreadable);
+
+        for member in foreign.iter().rev().map(|at| &family.members[*at]) {
+            if member.is_archive {
+                scan.pass_over_archive(member.id, member.stamp, &member.path);
+            }
+            let is_another_worker =
+                member.naming == Naming::InnerNumber && member.path.parent() == family.target.parent();
+            if was_rotated && rotation.is_missed(member) && (!is_another_worker || rotation.was_unreadable) {
+                let reason = format!("nothing shows that {} was rotated from it", member.path.display());
+                self.missing.add_gap(&family.log, rotation.since_ms, member.stamp.modified_ms(), reason);
+            }
+        }
+    }
+}
+
+impl Rotation<'_> {
+    /// Returns the ambiguous directories and namings that this log is known to be rotated to.
+    fn own_series(&self, entries: &[(FileId, &Tracked)]) -> BTreeSet<Series> {
+        let members = &self.family.members;
+        let mut open: BTreeSet<Series> =
+            members.iter().filter(|member| member.is_ambiguous).map(|member| Series::of(&member.path)).collect();
+        if open.is_empty() {
+            return open;
+        }
+
+        let moved = entries.iter().filter(|(_, tracked)| tracked.path() != tracked.origin());
+        let mut own: BTreeSet<Series> = moved.map(|(_, tracked)| Series::of(tracked.path())).collect();
+        if let Fate::Rotated(successor) = self.fate {
+            own.insert(Series::of(&members[successor].path));
+        }
+
+        if self.fate == Fate::Unknown {
+            open.retain(|series| !own.contains(series) && self.is_own_series(series, entries));
+            own.append(&mut open);
+        }
+        own
+    }
+
+    /// Looks for evidence that a series is the log's, although the previous log has no successor in it.
+    fn is_own_series(&self, series: &Series, entries: &[(FileId, &Tracked)]) -> bool {
+        let members = self.family.members.iter().filter(|member| Series::of(&member.path) == *series);
+        let mut members: Vec<&Member> = members.collect();
+
+        // Another worker's live log would be older than the previous scan, or would be written after this one.
+        let is_fresh_copy = |member: &&Member| {
+            member.naming == Naming::InnerNumber
+                && member.path.parent() == self.family.target.parent()
+                && member.stamp.created_ms().is_some_and(|created_ms| created_ms > self.since_ms)
+                && self.family.live.as_ref().is_some_and(|live| !member.stamp.is_written_after(&live.stamp))
+        };
+        if members.iter().any(is_fresh_copy) {
+            return true;
+        }
+
+        members.sort_by_key(|member| {
+            (is_recent(member, self.since_ms), member.stamp.modified_ms().abs_diff(self.since_ms))
+        });
+        let heads =
+            members.iter().filter(|member| has_content(member)).take(MAX_SAMPLES).filter_map(|member| member.head());
+        heads.filter(|head| !is_repetitive(head)).any(|head| {
+            entries.iter().any(|(_, tracked)| tracked.mark.offset >= MIN_COMPARED_BYTES && tracked.mark.has_head(&head))
+        })
+    }
+
+    /// Returns true if a plain file can have been rotated from the log since it was read.
+    fn may_be_uncounted(&self, member: &Member) -> bool {
+        member.stamp.modified_ms() > self.since_ms && (self.fate != Fate::Unrotated || self.was_unreadable)
+    }
+
+    /// Places the archive with this index in the sequence of the log's files.
+    fn role(&self, index: usize) -> Role {
+        let members = &self.family.members;
+        // A plain file that is younger than its content has been unpacked.
+        let was_archive = |file: &Member| file.is_archive || file.stamp.created_ms() > Some(file.stamp.modified_ms());
+        let is_after = |other: &Member| was_archive(other) && !other.stamp.is_written_after(&members[index].stamp);
+        match (self.fate, self.previous) {
+            (Fate::Rotated(successor), Some(previous)) if successor == index => Role::Successor(previous.tracked.mark),
+            _ if members[index].stamp.modified_ms() <= self.since_ms => Role::Earlier,
+            _ if self.is_being_compressed(&members[index]) => Role::Earlier,
+            _ if self.was_unreadable => Role::Unknown,
+            (Fate::Rotated(successor), _) if is_after(&members[successor]) => Role::Later,
+            // Older files are compressed first, so an archive is older than any plain file.
+            (Fate::Rotated(_) | Fate::Unrotated, _) => Role::Earlier,
+            (Fate::Unknown, _) => Role::Unknown,
+        }
+    }
+
+    /// Returns true if the file that an archive is made from still exists, and is counted like any other.
+    fn is_being_compressed(&self, archive: &Member) -> bool {
+        let plain_path = unpacked_path(&archive.path);
+        let plain = self.family.members.iter().find(|member| member.path == plain_path);
+        plain.is_some_and(|plain| plain.stamp.created_ms() <= archive.stamp.created_ms())
+    }
+
+    /// Returns true if a file may hold more than the few seconds of the log that a running agent can miss.
+    fn is_missed(&self, member: &Member) -> bool {
+        let is_written = |member: &Member| member.stamp.modified_ms() > self.since_ms && has_content(member);
+        if !self.was_away || !is_written(member) {
+            return false;
+        }
+
+        // The oldest such file may be the previous log, of which nothing is lost while it is open.
+        let is_oldest =
+            self.family.members.iter().find(|other| is_written(other)).is_some_and(|oldest| oldest.id == member.id);
+        let has_own_time = member.stamp.created_ms().is_some_and(|created_ms| created_ms <= member.stamp.modified_ms());
+        let is_open = self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_own_time);
+        !(is_oldest && is_open)
+    }
+
+    /// Returns the oldest file that is left, if rotation has deleted the previous log while the agent was away.
+    fn first_file_after_deletion(&self, unseen: &[usize]) -> Option<&Member> {
+        let previous = self.previous?.tracked;
+        let Family { log, live, members, .. } = self.family;
+        if !self.was_away || self.fate != Fate::Unknown || self.open_stamp.is_some() || previous.path() != log {
+            return None;
+        }
+
+        // The previous log may be in a file that cannot be read, or in an old one if it was idle until its rotation.
+        let mut unseen = unseen.iter().map(|at| &members[*at]).filter(|member| has_content(member));
+        let newest_old = members.iter().rfind(|member| !is_recent(member, self.since_ms) && has_content(member));
+        let is_accounted_for = if previous.is_empty() {
+            let is_same_file = live.as_ref().is_none_or(|live| previous.mark.may_belong_to(&live.stamp));
+            is_same_file || members.iter().any(|member| member.is_archive)
+        } else {
+            unseen.clone().any(|member| member.head().is_none())
+                || newest_old.is_some_and(|old| old.head().is_none_or(|head| previous.mark.has_head(&head)))
+        };
+        if is_accounted_for { None } else { unseen.find(|member| member.stamp.modified_ms() > self.since_ms) }
+    }
+}
+
+/// Returns the newest file that existed at the log's path, or else at that path with a date in it.
+fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a Tracked)]) -> Option<PreviousLog<'a>> {
+    let existing = entries.iter().filter(|(id, tracked)| !id.is_content() && tracked.gone_ms.is_none());
+    let at_path = existing.clone().filter(|(_, tracked)| tracked.path() == family.log);
+
+    // The creation time of a dated file means little, because an old one may have been unpacked.
+    let dated = existing.filter(|(_, tracked)| {
+        family.live.is_none() && dated_log_path(tracked.path()).is_some_and(|log| log == family.log)
+    });
+    let newest = at_path
+        .max_by_key(|(_, tracked)| tracked.mark.created_ns)
+        .or_else(|| dated.max_by_key(|(_, tracked)| tracked.path()));
+    let (id, tracked) = *newest?;
+    Some(PreviousLog { id, tracked })
+}
+
+/// Returns true if a file was written after a scan, or was made after it from content that may be as recent.
+fn has_appeared(member: &Member, since_ms: u64) -> bool {
+    member.stamp.modified_ms() > since_ms
+        || is_recent(member, since_ms) && member.stamp.created_ms().is_none_or(|created_ms| created_ms >= since_ms)
+}
+
+fn is_recent(member: &Member, since_ms: u64) -> bool {
+    is_recent_stamp(&member.stamp, since_ms)
+}
+
+fn is_recent_stamp(stamp: &Stamp, since_ms: u64) -> bool {
+    stamp.modified_ms() + CLOCK_MARGIN_MS >= since_ms
+}
+
+const fn has_content(member: &Member) -> bool {
+    member.stamp.size > if member.is_archive { MAX_EMPTY_ARCHIVE_BYTES } else { 0 }
+}
+
+fn continues(member: &Member, mark: &Mark) -> bool {
+    member.head().is_some_and(|head| mark.has_head(&head))
+}
