@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -23,6 +24,8 @@ pub struct FileTimes {
 pub trait Machine {
     fn now_ms(&self) -> u64;
     fn file_times(&self, about: &Metadata) -> FileTimes;
+    /// Returns true if the agent may open a watched file. Real permissions would not stop a test that runs as root.
+    fn may_read(&self, path: &Path) -> bool;
     fn random(&self) -> u128;
     /// Returns the response to a scrape.
     fn metrics(&self) -> String;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use rustix::fs::{OFlags, SeekFrom};
 
+use crate::machine::simulated;
 #[cfg(test)]
 use crate::tests::{power::sync, race::before_operation};
 
@@ -75,6 +76,10 @@ impl File {
 /// Opens a file for reading. Never blocks, even if the path has become a pipe or a device since it was found.
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     before_operation();
+    if simulated(|machine| machine.may_read(path)) == Some(false) {
+        return Err(rustix::io::Errno::ACCESS.into());
+    }
+
     let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
     OpenOptions::new().read(true).custom_flags(flags.bits().cast_signed()).open(path).map(File::from)
 }

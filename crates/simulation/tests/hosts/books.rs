@@ -11,6 +11,16 @@ pub(crate) const fn day(ms: u64) -> u32 {
     (ms / DAY_MS) as u32
 }
 
+/// What the product owes for some usage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Duty {
+    Billed,
+    /// The agent may be unable to read the bytes, but it can tell that they are missing.
+    BilledOrReported,
+    /// The bytes were deleted without a trace, or are in an old file that the watch does not look at.
+    None,
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Usage {
     pub(crate) pool: String,
@@ -19,8 +29,7 @@ pub(crate) struct Usage {
     pub(crate) last_day: u32,
     /// True if it was written before the agent's first look.
     pub(crate) predates_watch: bool,
-    /// False if its file was deleted before the agent looked. A running agent may still have had the file open.
-    pub(crate) was_readable: bool,
+    pub(crate) duty: Duty,
 }
 
 impl Usage {
@@ -31,7 +40,7 @@ impl Usage {
             first_day: day(from_ms),
             last_day: day(to_ms),
             predates_watch: false,
-            was_readable: true,
+            duty: Duty::Billed,
         }
     }
 

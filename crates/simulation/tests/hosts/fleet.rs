@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 
 use crate::books::day;
 use crate::host::{Host, Setup};
-use crate::logs::Style;
 use crate::site::Site;
+use crate::styles::Style;
 
 const DEFAULT_POOL: &str = "auto_generated_pool_enterprise";
 /// The only name that a pool lists exactly.

@@ -16,9 +16,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::books::{Usage, day};
-use crate::logs::{Log, Style};
+use crate::logs::{Log, Look};
 use crate::machine::SimulatedMachine;
 use crate::shipper::TEAMS;
+use crate::styles::Style;
 
 /// The time within which a running agent scans its files: the default interval, and a second for rounding.
 pub(crate) const SCAN_SECONDS: u64 = 6;
@@ -50,7 +51,7 @@ pub(crate) struct Host {
     pub(crate) settings: Value,
     /// The day by which the content that predates the watches had reached the cluster.
     pub(crate) first_delivery: Option<u32>,
-    logs: Vec<Log>,
+    pub(crate) logs: Vec<Log>,
     process: Option<Process>,
     token: String,
     random: Rng,
@@ -102,6 +103,14 @@ impl Host {
         }
     }
 
+    /// Unpacks an old archive of each log.
+    pub(crate) fn unpack(&mut self) {
+        self.pass(1);
+        for log in &mut self.logs {
+            log.unpack(&mut self.random);
+        }
+    }
+
     fn pass(&self, ms: u64) {
         self.machine.cluster.advance_to(self.machine.now_ms() + ms);
     }
@@ -126,8 +135,10 @@ impl Host {
     /// and any other process is killed.
     pub(crate) fn run(&mut self, seconds: u64) -> Option<Result<(), AgentError>> {
         simulate(self.machine.clone());
+        let was_running = self.process.is_some();
         let mut process = self.process.take().unwrap_or_else(|| self.start());
-        let mut looked_ms = self.machine.now_ms();
+        let started_ms = self.machine.now_ms();
+        let mut scanned_ms = started_ms;
 
         let mut result = None;
         for _ in 0..seconds.max(SCAN_SECONDS) {
@@ -143,11 +154,11 @@ impl Host {
 
         if process.keeps_scanning {
             assert_eq!(result, None, "the service has exited");
-            looked_ms = self.machine.now_ms() - SCAN_SECONDS * 1_000;
+            scanned_ms = self.machine.now_ms() - SCAN_SECONDS * 1_000;
             self.process = Some(process);
         }
         for log in &mut self.logs {
-            log.note_look(looked_ms);
+            log.note_look(Look { started_ms, scanned_ms, ended_ms: self.machine.now_ms(), was_running });
         }
         if self.first_delivery.is_none() && self.status("pending_bytes") == 0 {
             self.first_delivery = Some(day(self.machine.now_ms()));
@@ -182,6 +193,6 @@ impl Host {
 
     /// Returns the usage that the agent has had a chance to see.
     pub(crate) fn seen(&self) -> Vec<Usage> {
-        self.logs.iter().flat_map(|log| &log.seen).chain(&self.machine.shipper.borrow().seen).cloned().collect()
+        self.logs.iter().flat_map(Log::seen).chain(&self.machine.shipper.borrow().seen).cloned().collect()
     }
 }

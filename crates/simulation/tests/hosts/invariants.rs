@@ -10,7 +10,7 @@ use quartermaster_core::domain::time::Day;
 use quartermaster_testkit::world::START;
 use serde_json::Value;
 
-use crate::books::{Days, Usage, day, unmatched};
+use crate::books::{Days, Duty, Usage, day, unmatched};
 use crate::host::Host;
 use crate::logs::INDEXERS;
 use crate::site::{QUOTA, Site};
@@ -103,6 +103,7 @@ impl Site {
         }
 
         self.check_nothing_is_missing(&bills);
+        self.check_missing_data_is_listed(&bills);
         // After a restore, late usage also replaces what was billed in time.
         if !self.was_restored {
             self.check_final_days(&state);
@@ -123,28 +124,56 @@ impl Site {
     fn check_nothing_is_missing(&self, listed: &Bills) {
         let mut required: BTreeMap<String, Vec<Usage>> = BTreeMap::new();
         let mut expected = 0;
+        let mut all_left_out = 0;
         for host in &self.hosts {
             let first_open_day = host.first_delivery.expect("the agent has delivered") - OPEN_DAYS;
             let mut may_be_left_out = 0;
-            for usage in host.seen().into_iter().filter(|usage| usage.was_readable) {
-                expected += usage.bytes;
-                if usage.predates_watch && usage.first_day < first_open_day {
+            for usage in host.seen() {
+                let is_owed = usage.duty == Duty::Billed;
+                if is_owed {
+                    expected += usage.bytes;
+                }
+                if usage.predates_watch && (usage.first_day < first_open_day || !is_owed) {
                     may_be_left_out += usage.bytes;
-                } else {
+                } else if is_owed {
                     required.entry(usage.pool.clone()).or_default().push(usage);
                 }
             }
 
             let left_out = host.status("left_out_bytes");
             assert!(left_out <= may_be_left_out, "{left_out} bytes were left out, but only {may_be_left_out} were old");
-            expected -= left_out;
+            all_left_out += left_out;
         }
 
         for (pool, usage) in required {
             let (missing, _) = unmatched(usage.iter(), listed.get(&pool).cloned().unwrap_or_default());
             assert!(missing.is_empty(), "bytes are missing from their days: {missing:?}");
         }
-        assert!(total(listed) >= expected, "only {} of {expected} bytes are accounted for", total(listed));
+        let accounted = total(listed) + all_left_out;
+        assert!(accounted >= expected, "only {accounted} of {expected} bytes are accounted for");
+    }
+
+    /// Returns the reasons for which the statement lists a slave's data as missing, apart from its silence.
+    pub(crate) fn missing_data(&self, slave: &str) -> Vec<String> {
+        let statement = self.ask(&format!("GET statement?from={FIRST_DAY}"), Value::Null);
+        let entries = statement["missing_data"].as_array().into_iter().flatten();
+        let entries = entries.filter(|entry| entry["slave"] == slave && entry["reason"] != "silent");
+        entries.map(|entry| entry["reason"].as_str().expect("a reason").to_owned()).collect()
+    }
+
+    /// Checks that the statement says so if the agent can tell that bytes are missing, and not if it has missed nothing.
+    fn check_missing_data_is_listed(&self, listed: &Bills) {
+        for host in &self.hosts {
+            let name = &host.setup.name;
+            let reasons = self.missing_data(name);
+            let may_have_gap = host.logs.iter().any(|log| log.may_have_gap);
+            assert!(reasons.iter().all(|reason| reason == "gap" && may_have_gap), "{name} is healthy, but {reasons:?}");
+
+            let seen = self.seen(name);
+            let noticeable = seen.iter().filter(|usage| usage.duty != Duty::None && !usage.predates_watch);
+            let (missing, _) = unmatched(noticeable, listed.get(name).cloned().unwrap_or_default());
+            assert!(missing.is_empty() || !reasons.is_empty(), "the statement hides missing bytes: {missing:?}");
+        }
     }
 
     fn check_final_days(&self, state: &State) {

@@ -1,11 +1,11 @@
 //! A host's clocks. Its files are real, but have simulated times, because no program can set a file's creation time.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,8 @@ pub(crate) struct SimulatedMachine {
     pub(crate) shipper: RefCell<Shipper>,
     random: RefCell<Rng>,
     times_by_inode: RefCell<BTreeMap<u64, FileTimes>>,
+    /// The directories whose files the agent may not open.
+    private: RefCell<BTreeSet<PathBuf>>,
 }
 
 impl SimulatedMachine {
@@ -29,6 +31,7 @@ impl SimulatedMachine {
             shipper: Shipper::new(cluster.now_ms()).into(),
             random: random.into(),
             times_by_inode: RefCell::default(),
+            private: RefCell::default(),
         }
     }
 
@@ -36,6 +39,7 @@ impl SimulatedMachine {
     pub(crate) fn create(&self, path: &Path) {
         self.truncate(path);
         self.touch(path, |times| times.created = Some(times.modified));
+        self.touch_directory_of(path);
     }
 
     pub(crate) fn truncate(&self, path: &Path) {
@@ -51,6 +55,31 @@ impl SimulatedMachine {
     pub(crate) fn rename(&self, from: &Path, to: &Path) {
         fs::rename(from, to).expect("the file exists");
         self.touch(to, |_| {});
+        self.touch_directory_of(from);
+        self.touch_directory_of(to);
+    }
+
+    pub(crate) fn remove(&self, path: &Path) {
+        fs::remove_file(path).expect("the file exists");
+        self.touch_directory_of(path);
+    }
+
+    pub(crate) fn copy_modification_time(&self, from: &Path, to: &Path) {
+        let modified = self.file_times(&fs::metadata(from).expect("the file exists")).modified;
+        self.touch(to, |times| times.modified = modified);
+    }
+
+    pub(crate) fn set_private(&self, directory: &Path, is_private: bool) {
+        let mut private = self.private.borrow_mut();
+        if is_private {
+            private.insert(directory.to_owned());
+        } else {
+            private.remove(directory);
+        }
+    }
+
+    fn touch_directory_of(&self, path: &Path) {
+        self.touch(path.parent().expect("a directory"), |times| times.modified = times.changed);
     }
 
     fn touch(&self, path: &Path, change: impl FnOnce(&mut FileTimes)) {
@@ -66,8 +95,14 @@ impl Machine for SimulatedMachine {
         self.cluster.now_ms()
     }
 
-    fn file_times(&self, about: &Metadata) -> FileTimes {
-        self.times_by_inode.borrow()[&about.ino()]
+    /// A directory in which nothing was created has no times, and appears to be older than any scan.
+    fn file_times(&self, metadata: &Metadata) -> FileTimes {
+        let times = self.times_by_inode.borrow().get(&metadata.ino()).copied();
+        times.or(metadata.is_dir().then(FileTimes::default)).expect("the simulation has created the file")
+    }
+
+    fn may_read(&self, path: &Path) -> bool {
+        !self.private.borrow().iter().any(|directory| path.starts_with(directory))
     }
 
     fn random(&self) -> u128 {

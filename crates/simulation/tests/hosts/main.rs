@@ -5,14 +5,17 @@
 //! has looked, and the [`invariants`] compare the cluster with them.
 
 mod books;
+mod files;
 mod fleet;
 mod host;
 mod invariants;
+mod lines;
 mod logs;
 mod machine;
 mod scenarios;
 mod shipper;
 mod site;
+mod styles;
 
 use quartermaster_testkit::for_each_seed;
 

@@ -9,15 +9,16 @@ use serde_json::{Value, json};
 
 use crate::books::day;
 use crate::host::Setup;
-use crate::logs::{INDEXERS, Rotation, Style};
+use crate::logs::INDEXERS;
 use crate::site::Site;
+use crate::styles::{Rotation, Style};
 
-fn host(name: &str, style: Style) -> Setup {
+pub(crate) fn host(name: &str, style: Style) -> Setup {
     Setup { name: name.to_owned(), logs: vec![style], ..Setup::default() }
 }
 
 /// Returns a site with one host, whose logs are created a second after midnight.
-fn site(rules: u32, setup: Setup) -> Site {
+pub(crate) fn site(rules: u32, setup: Setup) -> Site {
     let mut site = Site::new(rules, 0);
     site.pass(DAY_MS / 2 + 1_000);
     site.create_pool("web-1", "web-1");
@@ -27,7 +28,7 @@ fn site(rules: u32, setup: Setup) -> Site {
 }
 
 /// Writes 1,000 bytes at each noon, and rotates the logs a second after each midnight.
-fn write_daily(site: &mut Site, days: u32) {
+pub(crate) fn write_daily(site: &mut Site, days: u32) {
     for _ in 0..days {
         site.pass(DAY_MS / 2);
         site.hosts[0].write(1_000);
@@ -37,7 +38,7 @@ fn write_daily(site: &mut Site, days: u32) {
 }
 
 /// Returns the bytes of all pools for each day of the host, up to today.
-fn daily(site: &Site) -> Vec<u64> {
+pub(crate) fn daily(site: &Site) -> Vec<u64> {
     let bills = site.bills();
     let days = day(START) + 1..=day(site.cluster.now_ms());
     days.map(|day| bills.values().filter_map(|days| days.get(&day)).sum()).collect()

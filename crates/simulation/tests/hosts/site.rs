@@ -14,8 +14,9 @@ use tokio::runtime::Runtime;
 
 use crate::books::day;
 use crate::host::{Host, SCAN_SECONDS, Setup, paused_runtime};
-use crate::logs::{INDEXERS, Style};
+use crate::logs::INDEXERS;
 use crate::shipper::TEAMS;
+use crate::styles::Style;
 
 /// The quota of each pool, which a busy day exceeds.
 pub(crate) const QUOTA: u64 = 6_000;
@@ -128,6 +129,7 @@ impl Site {
         }
 
         self.settle();
+        self.reveal_private_logs();
         self.check_at_the_end();
         std::mem::take(&mut self.trace)
     }
@@ -157,12 +159,42 @@ impl Site {
                     self.hosts[host].rotate();
                     self.note(&format!("host {host} rotates"));
                 }
+                self.disturb_files(host);
                 if self.hosts[host].setup.has_counter && self.random.u8(..30) == 0 {
                     self.pass(5_000);
                     self.hosts[host].machine.shipper.borrow_mut().restart(self.cluster.now_ms());
                     self.note(&format!("host {host} restarts its shipper"));
                 }
             }
+        }
+    }
+
+    fn disturb_files(&mut self, host: usize) {
+        if self.random.u8(..5) == 0 {
+            self.hosts[host].unpack();
+            self.note(&format!("host {host} unpacks an archive"));
+        }
+
+        let Some(log) = self.hosts[host].logs.iter().find(|log| log.style.changes_permissions) else { return };
+        if self.random.u8(..6) == 0 {
+            let is_private = !log.is_private();
+            log.set_private(is_private);
+            self.note(&format!("host {host} makes its log private: {is_private}"));
+        }
+    }
+
+    /// Checks that a log which is still private is missing data when it grows, and then lets the agent read it.
+    fn reveal_private_logs(&mut self) {
+        for host in 0..self.hosts.len() {
+            let Some(log) = self.hosts[host].logs.iter().position(|log| log.is_private()) else { continue };
+            self.hosts[host].write(100);
+            self.settle();
+            let listed = self.missing_data(&self.hosts[host].setup.name);
+            assert!(listed.iter().any(|reason| reason == "unreadable"), "the statement hides an unreadable log");
+
+            self.hosts[host].logs[log].set_private(false);
+            self.note(&format!("host {host} makes its log readable"));
+            self.settle();
         }
     }
 
