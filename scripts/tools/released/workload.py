@@ -67,6 +67,8 @@ class Workload:
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 11:
             self.share_queue(client)
             self.report_gap(client)
+            # The state then remembers which API token has obtained a seat token.
+            client.call(201, "POST", f"/api/v1/sessions/{self.long_job}/claim")
         client.check()
 
         for node in self.cluster.members:
