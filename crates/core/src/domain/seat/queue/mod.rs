@@ -69,10 +69,16 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
             break;
         };
         apply::fold(&mut draft, &event, state.now, state.calendar.today);
-        spent += if let SeatEvent::Ended { ids, .. } = &event { ids.len() } else { 1 };
+        spent += cost(&event);
         events.push(Event::Seat(event));
     }
     events
+}
+
+/// Returns how much of a batch's budget a step uses. A dismissed entry counts twice as much as an expired one, because it
+/// also ends in the copy.
+fn cost(step: &SeatEvent) -> usize {
+    if let SeatEvent::Ended { ids, cause: EndCause::Released | EndCause::Denied } = step { 2 * ids.len() } else { 1 }
 }
 
 /// Returns true if a type's queue has a step to take. A reading counts as current until its expiry is recorded.
