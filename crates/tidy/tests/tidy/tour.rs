@@ -46,9 +46,11 @@ fn defines(path: &str, source: &str, name: &str) -> bool {
 
 #[test]
 fn the_tour_links_to_functions_that_exist() {
-    let tour = read(&root().join("docs/contributing/tour.md"));
-    assert!(!broken_links(&tour, |_| String::new()).is_empty(), "the tour has no source links");
-    expect_none(&broken_links(&tour, |path| std::fs::read_to_string(root().join(path)).unwrap_or_default()));
+    for page in ["docs/contributing/tour.md", "docs/contributing/agent.md"] {
+        let tour = read(&root().join(page));
+        assert!(!broken_links(&tour, |_| String::new()).is_empty(), "{page} has no source links");
+        expect_none(&broken_links(&tour, |path| std::fs::read_to_string(root().join(path)).unwrap_or_default()));
+    }
 }
 
 #[test]
