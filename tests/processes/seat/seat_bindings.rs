@@ -95,6 +95,23 @@ fn a_requeued_job_gets_the_same_input_or_is_not_requeued() {
 }
 
 #[test]
+fn every_run_of_a_requeued_job_is_protected_by_nohup() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    fs::write(cluster.path("job-token"), &cluster.token).unwrap();
+
+    let command =
+        Command::new("nohup").arg(BINARY).args("seat run sim --wait 1h --requeue-on 3 --max-requeues 1 -- sh -c");
+    let mut job = cluster.with_token("job-token", command.arg("kill -HUP $$; echo alive >>runs; exit 3")).spawn();
+    wait_for("the job's end", || {
+        read(&cluster, 0);
+        if job.is_running() { Err("it is running".to_owned()) } else { Ok(()) }
+    });
+    job.wait().exits(3);
+    assert_eq!(fs::read_to_string(cluster.path("runs")).unwrap(), "alive\nalive\n");
+}
+
+#[test]
 fn each_type_has_its_own_amount_also_when_nested() {
     let cluster = Cluster::start(1);
     cluster.install(&cluster.signed(&json!({"label": "base", "seats": [{"type": "base", "count": 1, "workers": 1}]})));

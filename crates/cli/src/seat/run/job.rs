@@ -16,7 +16,7 @@ use super::job_control::{JobControl, Remedy};
 use super::members::{Members, Phase};
 use super::messages::say;
 use super::processes::{self, POLL_INTERVAL, ProcessTable};
-use super::relay::{Event, Received, Relay};
+use super::relay::{Event, FORWARDED, Received, Relay};
 use super::{FAILED, Linger, Outcome, platform};
 use crate::seat::job_seats::{Control, MAX_NOTICE};
 use crate::seat::signals::{Signals, TERMINATING, not_ignored};
@@ -89,9 +89,10 @@ impl Job {
     /// renewing the seats during Ctrl-Z, and can return them after the group has been killed.
     pub(super) fn start(
         spawn: impl FnOnce() -> io::Result<Pid>,
-        signals: Signals,
+        mut signals: Signals,
         wrapper: Pid,
         linger: Linger,
+        may_requeue: bool,
     ) -> io::Result<Job> {
         let group = processes::group_of(process::getpid());
         let terminating = not_ignored(&TERMINATING);
@@ -101,6 +102,13 @@ impl Job {
         let mut members = members_before_start(wrapper, group);
 
         let program = spawn()?;
+
+        // The program may install a handler for a signal that it has inherited as ignored, so those are forwarded too. But
+        // a signal cannot be ignored again once it is handled, and the next run would no longer be protected by `nohup`.
+        if !may_requeue {
+            // This can only fail for an invalid signal number.
+            drop(signals.add(&FORWARDED));
+        }
         let relay = Relay::start(signals, group);
         if let Err(error) = process::setpgid(None, None) {
             say(&format!("warning: cannot leave the job's process group: {error}"));

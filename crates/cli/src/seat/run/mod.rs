@@ -268,7 +268,8 @@ impl Run {
             taken.map_err(|error| nested::explain(error, &context.client, &requests))?;
 
             let input = self.mark_input();
-            let job = match Job::start(|| self.spawn(context, &seats.promised()), signals, wrapper, self.linger) {
+            let spawn = || self.spawn(context, &seats.promised());
+            let job = match Job::start(spawn, signals, wrapper, self.linger, input.is_some()) {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;

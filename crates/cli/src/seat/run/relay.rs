@@ -58,11 +58,8 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Must be called after the program has started, because it replaces ignored signals with handlers, and while this
-    /// process is still in `group`.
-    pub(super) fn start(mut signals: Signals, group: Option<Pid>) -> Relay {
-        // This can only fail for an invalid signal number. The witness then starts with no signal ignored.
-        drop(signals.add(&FORWARDED));
+    /// Must be called while this process is still in `group`.
+    pub(super) fn start(signals: Signals, group: Option<Pid>) -> Relay {
         let witness = Witness::start(None).ok();
         Relay { signals, group, witness, witnessed: BTreeMap::new(), pending: VecDeque::new() }
     }
