@@ -147,6 +147,14 @@ pub(super) fn failure(error: SeatError) -> Failure {
         }
         Some(Refusal::NoWorkersLeft { .. }) => "request fewer workers, or use --wait 10m to wait in the queue",
         Some(Refusal::TooMany { .. }) => "use --wait, or a longer one, to wait until other jobs have finished",
+        // The node's own message is about a held seat, but here the job was still waiting.
+        Some(Refusal::SeatEnded { seat, .. }) => {
+            let message = format!(
+                "request {seat} has lost its place in the queue: it was cancelled or released, or its user was denied"
+            );
+            let hint = "if nobody did that, the job was suspended or cut off until its place expired";
+            return Failure { message, ..Failure::from(error) }.hint(hint);
+        }
         _ => return error.into(),
     };
     Failure::from(error).hint(hint)
