@@ -33,6 +33,8 @@ LOG = ["--lib", "--", "log", "--skip", "partitions"]
 # The simulator's random scenarios alone, without the hand-written ones.
 SEEDS = ["--lib", "tests::partitions::seeds::no_seed"]
 SEED_COUNT = 120
+SCANNER = ["--lib", "--", "tests::tailer::", "tests::race::", "tests::edits::"]
+HOSTS = ["--test", "hosts", "every_seed_bills"]
 
 MUTANTS = [
     Mutant(
@@ -488,6 +490,83 @@ MUTANTS = [
         "const EARLY_READINGS_MS: u64 = 5 * 60_000;",
         "const EARLY_READINGS_MS: u64 = 0;",
         [["--test", "jobs", "short_jobs::"]],
+    ),
+    Mutant(
+        "the scanner counts a rotated copy from its first byte",
+        "crates/agent/src/scan/decision.rs",
+        "(Case::Rotated, offset),",
+        "(Case::Rotated, offset.min(0)),",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner forgets what a truncated log held",
+        "crates/agent/src/scan/tracked_files.rs",
+        "scan.remember(found.id, &before);",
+        "scan.forget(found.id);",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner dates a backlog at its own scan",
+        "crates/agent/src/scan/tracked_files.rs",
+        "Some(scanned_ms), scan.now_ms",
+        "Some(scanned_ms.max(scan.now_ms)), scan.now_ms",
+        [HOSTS],
+    ),
+    Mutant(
+        "the scanner keeps the mark of a file that was truncated while it was read",
+        "crates/agent/src/scan/tracked_files.rs",
+        "if !grown.is_stable {",
+        "if false {",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner ignores a file that has left its watch",
+        "crates/agent/src/scan/tracked_files.rs",
+        "is_due && !id.is_content()",
+        "false && is_due && !id.is_content()",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner identifies a log by its last 256 bytes",
+        "crates/agent/src/files/tail.rs",
+        "let length = min_length.max(text.len() - start);",
+        "let length = min_length;",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner assumes an edit although a rotated file has appeared",
+        "crates/agent/src/scan/edits.rs",
+        "!rotated.is_empty() && !has_kept_lines",
+        "false && !has_kept_lines",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner assumes an edit although the ending recurs",
+        "crates/agent/src/scan/edits.rs",
+        ".nth(1).is_none()",
+        ".next().is_some()",
+        [SCANNER],
+    ),
+    Mutant(
+        "the scanner leaves archives alone",
+        "crates/agent/src/scan/rotations.rs",
+        "        if unseen.is_empty() {",
+        "        if true {",
+        [HOSTS],
+    ),
+    Mutant(
+        "the scanner does not report an unreadable log",
+        "crates/agent/src/scan/unreadable.rs",
+        "self.missing.replace_unreadable(unreadable)",
+        "self.missing.replace_unreadable(unreadable[..0].to_vec())",
+        [HOSTS],
+    ),
+    Mutant(
+        "the scanner counts an unpacked archive today",
+        "crates/agent/src/scan/existing.rs",
+        "if is_old && has_rotated_name(",
+        "if false && is_old && has_rotated_name(",
+        [HOSTS],
     ),
 ]
 
