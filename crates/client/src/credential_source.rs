@@ -5,6 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::send::Delivered;
 use crate::{Client, ClientError, Credential, Inner, Request, check_encrypted};
 
+/// Maximum number of new credentials that one request tries. A request that waits for a seat takes long enough for its new
+/// token to be replaced as well.
+const MAX_REPLACEMENTS: u32 = 3;
+
 pub(crate) struct CredentialSource {
     current: Mutex<Credential>,
     read: Box<dyn Fn() -> Option<Credential> + Send + Sync>,
@@ -21,17 +25,21 @@ impl CredentialSource {
         request: &Request,
         maybe_done: &mut bool,
     ) -> Result<Delivered, ClientError> {
-        let used = self.current().clone();
-        let rejection = match client.with_credential(used.clone()).try_nodes(request, maybe_done).await {
-            Err(error) if error.node_status() == Some(401) => error,
-            result => return result,
-        };
+        let mut used = self.current().clone();
+        let mut replacements = 0;
+        loop {
+            let rejection = match client.with_credential(used.clone()).try_nodes(request, maybe_done).await {
+                Err(error) if error.node_status() == Some(401) && replacements < MAX_REPLACEMENTS => error,
+                result => return result,
+            };
 
-        // Repeating a wrong password would only bring a lockout closer.
-        let Some(fresh) = (self.read)().filter(|fresh| *fresh != used) else { return Err(rejection) };
-        check_encrypted(&client.inner.nodes)?;
-        self.current().clone_from(&fresh);
-        client.with_credential(fresh).try_nodes(request, maybe_done).await
+            // Repeating a wrong password would only bring a lockout closer.
+            let Some(fresh) = (self.read)().filter(|fresh| *fresh != used) else { return Err(rejection) };
+            check_encrypted(&client.inner.nodes)?;
+            self.current().clone_from(&fresh);
+            used = fresh;
+            replacements += 1;
+        }
     }
 }
 

@@ -26,7 +26,7 @@ use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use quartermaster_testkit::for_each_seed;
 
 use crate::backlog::Team;
-use crate::plan::Plan;
+use crate::plan::{Episode, Incident, JobPlan, LONG_WAIT, Plan};
 use crate::site::Site;
 
 #[test]
@@ -42,6 +42,20 @@ fn no_seed_of_a_team_keeps_a_job_from_an_idle_seat() {
 #[test]
 fn no_seed_of_a_backlog_breaks_a_rule_or_starves_a_job() {
     for_each_seed("--test jobs", 0..40, |seed| Team::of_seed(seed, NEWEST_RULES).run());
+}
+
+#[test]
+fn a_waiting_job_outlives_two_tokens_in_one_request() {
+    let mut random = fastrand::Rng::with_seed(0);
+    let mut plan = Plan::of_team(&mut random);
+    let job = JobPlan { types: &["solver"], submitted: 0, wait: Some(LONG_WAIT), duration: 70, ..plan.jobs[0].clone() };
+    plan.jobs = vec![job; 2];
+    plan.fault_percent = 0;
+
+    // The second job's first long poll ends after 20 seconds, and is repeated with the token of that time.
+    plan.episodes = [10, 30].map(|from| Episode { from, until: from + 1, incident: Incident::ReplaceToken }).into();
+    let trace = Site::new(NEWEST_RULES, plan, &mut random).run().join("\n");
+    assert!(trace.contains("node1 starts its program"), "{trace}");
 }
 
 /// Runs seeds until each of these violations has failed one.
