@@ -18,11 +18,14 @@ from released import exits, pair, questions, rules_8, rules_9, rules_10, surface
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import (
     CORRECTED_RELEASES,
+    EARLY_DAYS,
     add_old_agents,
     add_signing_advice,
     correct_accounting,
+    correct_attention,
     correct_defaults,
     correct_demand,
+    correct_idle_days,
     correct_metrics,
     corrected,
 )
@@ -74,6 +77,10 @@ def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
     if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
         for one in asked:
             correct_accounting(one)
+    if fixtures.name in EARLY_DAYS:
+        for one in asked:
+            correct_attention(one, fixtures.name)
+            correct_idle_days(one, fixtures.name)
     if fixtures.name == "1158ab4":
         for one in asked:
             add_old_agents(one)

@@ -2,7 +2,7 @@
 
 import json
 import re
-from typing import Any
+from typing import Any, NamedTuple
 
 from released.compare import VARIES
 from released.questions import Question
@@ -17,6 +17,26 @@ VAGUE = ": what it gave counts no more"
 
 SKIPPED_DAYS = 6
 """The days of the recorded statements on which the cluster never ran, according to their own notes."""
+
+FIRST_STACK = "renewed"
+"""The only stack that the fixtures had before 26 March."""
+
+
+class EarlyDays(NamedTuple):
+    """The effect of leaving out the days before 26 March from a fixture's renewal view."""
+
+    idle: int
+    """The number of those days that were counted as idle."""
+    percentiles: dict[str, int]
+    """The percentiles of the stack `enterprise` that change."""
+
+
+EARLY_DAYS = {
+    "1158ab4": EarlyDays(6, {"p50": 66_102_441, "p90": 67_135_921}),
+    "4e5e9b6": EarlyDays(4, {"p50": 66_102_441}),
+    "2e28e24": EarlyDays(4, {"p50": 66_106_442}),
+}
+CSV_COLUMNS = {"p50": 14, "p90": 15, "idle_days": 20}
 
 REWORDED_ERRORS = {
     r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
@@ -130,6 +150,62 @@ def add_old_agents(one: Question) -> None:
     """Adds the item about the agent of version 0.4 that reported for the teams of that release's fixture."""
     if one["path"] == "/api/v1/attention" and one["status"] == 200:
         one["answer"]["items"].append({"kind": "old_agents"})
+
+
+def correct_attention(one: Question, release: str) -> None:
+    """Updates the items whose amounts had two units, and the summary that did not count its seat types."""
+    if one["path"] != "/api/v1/attention" or one["status"] != 200:
+        return
+
+    items = one["answer"]["items"]
+    omitted = 1
+    if release == "2e28e24":
+        # The bound type `burst`, which has a queue, now takes one of the three places of its kind.
+        items[:] = [item for item in items if (item["kind"], item["name"]) != ("no_seat_free", "workstation")]
+        omitted = 2
+
+    for item in items:
+        item["text"] = item["text"].replace("1.96 KB of 1000 B", "2000 B of 1000 B")
+        if item["kind"] == "no_seat_free" and item["name"] is None:
+            item.update(text=f"more seat types: {omitted}", command="quartermaster seat list")
+
+
+def correct_idle_days(one: Question, release: str) -> None:
+    """Leaves out the days before a stack existed, which were counted as idle and observed."""
+    if not one["path"].startswith("/api/v1/renewals?") or one["status"] != 200:
+        return
+
+    early = EARLY_DAYS[release]
+    if isinstance(one["answer"], list):
+        one["answer"] = [without_early_days(row, early) for row in one["answer"]]
+        return
+
+    for stack in one["answer"]["stacks"]:
+        if stack["stack"] == FIRST_STACK:
+            continue
+        stack["idle_days"] -= early.idle
+        if stack["stack"] == "enterprise":
+            stack["percentiles"].update(early.percentiles)
+        if verdict := stack.get("verdict"):
+            verdict["observed_days"] -= early.idle
+            verdict["reason"] = subtract(r"(?<=covers only )\d+", early.idle, verdict["reason"])
+
+
+def without_early_days(row: str, early: EarlyDays) -> str:
+    if ',"stack",' not in row or f'"{FIRST_STACK}"' in row:
+        return row
+
+    cells = row.split(",")
+    cells[CSV_COLUMNS["idle_days"]] = str(int(cells[CSV_COLUMNS["idle_days"]]) - early.idle)
+    if '"enterprise"' in row:
+        for name, value in early.percentiles.items():
+            cells[CSV_COLUMNS[name]] = str(value)
+    # The observed days are in the reason, and in the column after it.
+    return subtract(r'(?<=covers only )\d+|(?<=\.",)\d+(?=,$)', early.idle, ",".join(cells))
+
+
+def subtract(pattern: str, amount: int, text: str) -> str:
+    return re.sub(pattern, lambda number: str(int(number[0]) - amount), text)
 
 
 def correct_period(view: dict[str, Any]) -> None:
