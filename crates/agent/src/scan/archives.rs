@@ -317,7 +317,7 @@ impl Tailer {
             let PendingArchive { from_ms, to_ms, .. } = *archive;
             let path = path.to_string_lossy().into_owned();
             let data = MissingData { path, kind: MissingKind::Unreadable, from_ms, to_ms, reason: error.to_string() };
-            scan.unreadable.push(UnreadablePath { data, file: None });
+            scan.unreadable.push(UnreadablePath { data, file: None, size: 0 });
         }
         Err(Progress::Waiting)
     }

@@ -183,6 +183,14 @@ impl ScanHistory {
         self.has_changed = true;
     }
 
+    /// Forgets the existing part of a file that has become smaller than that part.
+    pub(super) fn forget_truncated_part(&mut self, id: FileId, stamp: &Stamp) {
+        if self.existing_part(id, stamp).is_some_and(|part| stamp.size < part.bytes) {
+            self.stored.unread_files.retain(|file| file.inode != id.inode());
+            self.has_changed = true;
+        }
+    }
+
     /// Keeps a file's existing part for the next scan. All others have been counted, or are gone.
     pub(super) fn keep_existing_part(&mut self, id: FileId) {
         self.unread_inodes.insert(id.inode());

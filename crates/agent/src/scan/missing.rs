@@ -67,6 +67,9 @@ pub(super) struct UnreadablePath {
     pub(super) data: MissingData,
     /// The file at this path, if its deletion would leave a gap.
     pub(super) file: Option<FileId>,
+    /// That file's size, which shows a truncation.
+    #[serde(default)]
+    pub(super) size: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -210,9 +210,11 @@ impl Tailer {
                 continue;
             }
 
-            // The successor's new bytes are younger than the last scan of the log, even if another file was unreadable.
+            // The successor's new bytes are younger than the last scan that saw it as the log, even if another file was
+            // unreadable.
             let log_read_ms = self.history.last_read_ms(&family.log).unwrap_or(since_ms);
-            let from_ms = if matches!(role, Role::Successor(_)) { log_read_ms.max(since_ms) } else { period.from_ms };
+            let was_log = matches!(role, Role::Successor(_)) && log_read_ms < member.stamp.modified_ms();
+            let from_ms = if was_log { log_read_ms.max(since_ms) } else { period.from_ms };
             let is_dated = family.live.is_none() && self.watch_index(&unpacked_path(&member.path)).is_some();
             self.archives.push(PendingArchive {
                 file: member.id,

@@ -5,10 +5,11 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::files::file::{Comparison, FileId, Mark, Stamp, growth};
-use crate::files::watched::File;
+use crate::files::watched::{self, File};
 use crate::scan::growth::{NewBytes, is_written_beside};
 use crate::scan::links;
 use crate::scan::listings::Listings;
+use crate::scan::names::{Naming, possible_logs};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::scan::walk::FoundFile;
@@ -246,7 +247,14 @@ impl Tailer {
             return Ok(false);
         }
 
+        if grown.bytes > 0
+            && let Some(log) = self.abandoned_log(&tracked, &grown.stamp)
+        {
+            tracked = Tracked::continuing(&log, tracked.path(), tracked.mark);
+        }
+
         if grown.bytes > 0 && self.is_another_log(&tracked, &grown.stamp) {
+            self.notices.log_another_log(tracked.path());
             tracked = Tracked::new(tracked.path(), mark);
         } else {
             let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
@@ -259,6 +267,23 @@ impl Tailer {
         }
         self.track(scan, id, tracked, file, &grown);
         Ok(true)
+    }
+
+    /// Returns the log that a growing file was renamed from before its watch started, if its program has never reopened
+    /// the log. That is then empty and younger than the file.
+    fn abandoned_log(&self, tracked: &Tracked, stamp: &Stamp) -> Option<PathBuf> {
+        let path = tracked.path();
+        if self.watch_of(tracked.origin()).is_some() || self.watch_of(path).is_some() {
+            return None;
+        }
+
+        let usual = possible_logs(path.file_name()?).into_iter().filter(|(_, naming)| *naming == Naming::Usual);
+        let log = usual.map(|(name, _)| path.with_file_name(name)).find(|log| self.watch_of(log).is_some())?;
+        let is_abandoned = match watched::metadata(&log) {
+            Ok(metadata) => metadata.len() == 0 && Stamp::from_metadata(&metadata).created_ms() >= stamp.created_ms(),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        };
+        is_abandoned.then_some(log)
     }
 
     /// Returns true if a growing file is only watched for its rotated name, and has never been the log.

@@ -18,7 +18,7 @@ use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new};
 
 impl Tailer {
-    /// Replaces the list of unreadable paths, and records a gap for each one that was deleted unread.
+    /// Replaces the list of unreadable paths, and records a gap for each one that was deleted or truncated unread.
     pub(super) fn list_unreadable(&mut self, scan: &mut ScanResult<'_>, listings: &mut Listings) {
         let mut unreadable = Vec::new();
         for (path, reason) in &scan.problems {
@@ -31,29 +31,36 @@ impl Tailer {
             return;
         }
         let still_listed: BTreeSet<FileId> = unreadable.iter().filter_map(|entry| entry.file).collect();
-        for UnreadablePath { data, file } in self.missing.replace_unreadable(unreadable) {
+        for UnreadablePath { data, file, size } in self.missing.replace_unreadable(unreadable) {
+            let Some(id) = file else { continue };
             let path = Path::new(&data.path);
-            if file.is_some_and(|id| !still_listed.contains(&id) && self.was_deleted(scan, listings, id, path)) {
-                let reason = format!("it was deleted before it could be read ({})", data.reason);
-                self.missing.add_gap(path, data.from_ms, data.to_ms, reason);
-            }
+            let fate = if was_truncated(scan, id, path, size) {
+                "truncated"
+            } else if !still_listed.contains(&id) && self.was_deleted(scan, listings, id, path) {
+                "deleted"
+            } else {
+                continue;
+            };
+            let reason = format!("it was {fate} before it could be read ({})", data.reason);
+            self.missing.add_gap(path, data.from_ms, data.to_ms, reason);
         }
     }
 
     /// Returns the entry for a path, if data is missing. Also makes sure that a later scan dates that data correctly.
     fn assess(&mut self, scan: &ScanResult<'_>, path: &Path, reason: &str) -> Option<UnreadablePath> {
         let from_ms = self.unread_since_ms(scan, path);
-        let entry = |to_ms: u64, file: Option<FileId>| {
+        let entry = |to_ms: u64, file: Option<FileId>, size: u64| {
             let path = path.to_string_lossy().into_owned();
             let to_ms = to_ms.min(scan.now_ms).max(from_ms);
             let data = MissingData { path, kind: MissingKind::Unreadable, from_ms, to_ms, reason: reason.to_owned() };
-            UnreadablePath { data, file }
+            UnreadablePath { data, file, size }
         };
 
         let may_hide_data = match watched::metadata(path) {
             Ok(metadata) if metadata.is_file() => {
                 let id = FileId::from_metadata(&metadata);
                 let stamp = Stamp::from_metadata(&metadata);
+                self.history.forget_truncated_part(id, &stamp);
                 let has_grown = self.has_grown(scan, path, id, &stamp, from_ms);
                 if has_grown {
                     self.history.postpone(path);
@@ -61,7 +68,7 @@ impl Tailer {
                     self.history.add_existing_part(path, id, &stamp);
                 }
                 self.history.keep_existing_part(id);
-                return has_grown.then(|| entry(stamp.modified_ms(), Some(id)));
+                return has_grown.then(|| entry(stamp.modified_ms(), Some(id), stamp.size));
             }
             // A directory changes with its permissions, and whenever a file in it is created or rotated.
             Ok(metadata) => Stamp::from_metadata(&metadata).changed_ms() > from_ms,
@@ -70,7 +77,7 @@ impl Tailer {
 
         self.history.postpone(path);
         // The time is rounded, so that the list does not have to be written in every scan.
-        (may_hide_data || scan.blocking.contains(path)).then(|| entry(scan.now_ms - scan.now_ms % SLOT_MS, None))
+        (may_hide_data || scan.blocking.contains(path)).then(|| entry(scan.now_ms - scan.now_ms % SLOT_MS, None, 0))
     }
 
     /// Returns the time since which a path has been watched, but not read.
@@ -118,4 +125,18 @@ impl Tailer {
         });
         !is_compressed && path.parent().is_some_and(|directory| watched::read_dir(directory).is_ok())
     }
+}
+
+/// Returns true if a file has become smaller than `size`, and rotation has left no copy of it.
+fn was_truncated(scan: &ScanResult<'_>, id: FileId, path: &Path, size: u64) -> bool {
+    let Ok(metadata) = watched::metadata(path) else { return false };
+    if FileId::from_metadata(&metadata) != id || metadata.len() >= size {
+        return false;
+    }
+
+    // A rotated file whose inode was reused has been renumbered or compressed along with its log.
+    let mut logs = possible_log_paths(path);
+    logs.push(path.to_owned());
+    let is_copy = |other: &Path| other != path && possible_log_paths(other).iter().any(|log| logs.contains(log));
+    !logs.iter().any(|log| scan.rotated.contains_key(log)) && !scan.problems.keys().any(|other| is_copy(other))
 }

@@ -98,3 +98,17 @@ fn a_worker_that_starts_later_is_not_a_rotated_file() {
     fixture.append("w.log", &bytes(10));
     assert_eq!(fixture.finish(), 110);
 }
+
+#[test]
+fn a_program_that_never_reopens_its_log_counts_although_it_was_rotated_before_the_watch() {
+    let mut fixture = watching(&["*.log"]);
+    fixture.append("app.log", &bytes(100));
+    fixture.rename("app.log", "app.log.1");
+    fixture.append("app.log", &[]);
+    for round in 1..=3 {
+        assert_eq!(fixture.finish(), round * 100);
+        fixture.append("app.log.1", &bytes(100));
+        fixture.restart();
+    }
+    assert_eq!(fixture.cluster.by_source().into_keys().collect::<Vec<_>>(), ["app.log"]);
+}

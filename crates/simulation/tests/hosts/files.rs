@@ -126,3 +126,16 @@ fn a_private_log_that_is_deleted_unread_leaves_a_gap() {
     site.settle();
     assert!(site.missing_data("web-1").contains(&"gap".to_owned()));
 }
+
+#[test]
+fn a_private_log_that_is_truncated_unread_leaves_a_gap() {
+    let mut site = counted(Style { rotation: Rotation::CopyTruncate, kept: 0, archives: 0, ..Style::PLAIN });
+    site.hosts[0].logs[0].set_private(true);
+    site.hosts[0].write(1_000);
+    site.settle();
+    assert_eq!(site.missing_data("web-1"), ["unreadable"]);
+
+    site.hosts[0].rotate();
+    site.settle();
+    assert_eq!(site.missing_data("web-1"), ["gap"]);
+}
