@@ -85,6 +85,7 @@ fn without_permission(round: u64, token: &Value) -> Vec<Attempt> {
         ("POST sources/{name}/readings", victim(), reading(&[]), 403),
         ("POST sources/{name}/readings", victim(), survey(), 403),
         ("DELETE sessions/{id}", round.to_string(), json!({}), 403),
+        ("POST users/{user}/cancel-waiting", victim(), json!({}), 403),
         ("POST tokens", none(), json!({"user": "idx1"}), 403),
         ("DELETE tokens/{id}", token.to_string(), json!({}), 403),
         ("PUT users/{name}/password", victim(), json!({"password": "another long password"}), 403),
@@ -120,7 +121,8 @@ async fn attempt(estate: &Estate, attempts: Vec<Attempt>) -> Vec<&'static str> {
     let mut routes = Vec::new();
     let mut unexpected = Vec::new();
     for (route, parameter, body, expected) in attempts {
-        let request = route.replace("{name}", &parameter).replace("{id}", &parameter);
+        let request =
+            ["{name}", "{id}", "{user}"].iter().fold(route.to_owned(), |path, name| path.replace(name, &parameter));
         let (status, response) = send(estate, "idx7", &request, &body).await;
         if status != expected {
             unexpected.push(format!("{request}: {status} {response}"));

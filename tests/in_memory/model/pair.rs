@@ -56,7 +56,9 @@ impl Pair {
         context.signer = Some(CurrentSigner::new(Arc::new(keys.signer)));
         in_memory.submit(system(), None, Command::UpgradeRules { rules });
         let cluster = Cluster { in_memory, context: Arc::new(context) };
-        let pair = Pair { cluster, model: Model::new(BEGIN), differences: BTreeMap::new(), ca: keys.ca, reports: 0 };
+        let mut model = Model::new(BEGIN);
+        model.awaits_renewals = rules >= 11;
+        let pair = Pair { cluster, model, differences: BTreeMap::new(), ca: keys.ca, reports: 0 };
         assert!(pair.accepts("admin", Command::TrustKey(issuer())));
         for user in USERS {
             let (name, password, roles) = (user.into(), HASH.into(), Set::unit("seat_holder".into()));

@@ -150,6 +150,8 @@ pub(crate) struct Model {
     /// When the last proof of each session ends.
     proofs: BTreeMap<u64, u64>,
     pub is_down: bool,
+    /// Whether a client can join the queue while no installed license is valid. Older rules refuse it.
+    pub awaits_renewals: bool,
     /// The users who take one worker instead of two.
     pub light_users: &'static [&'static str],
 }
@@ -174,6 +176,7 @@ impl Model {
             most_borrowed: 0,
             proofs,
             is_down: false,
+            awaits_renewals: true,
             light_users: &[],
         }
     }
@@ -351,7 +354,8 @@ impl Model {
         let is_too_many =
             !users.contains_key(user) && valid.filter_map(|it| it.users).any(|most| users.len() as u64 >= most);
         let waits = self.held() >= self.seats();
-        if self.seats() == 0 || is_too_many || (waits && !may_wait) {
+        let is_hopeless = self.seats() == 0 && (!self.awaits_renewals || self.installed(SEATS).is_empty());
+        if is_hopeless || is_too_many || (waits && !may_wait) {
             self.open().denials += 1;
             return;
         }

@@ -111,6 +111,7 @@ impl Run {
         self.books.first_kept = today.saturating_sub(RETENTION_DAYS);
         self.compare_any_period().await;
         self.pair.cluster.in_memory.submit(system(), None, Command::UpgradeRules { rules: NEWEST_RULES });
+        self.pair.model.awaits_renewals = true;
         self.books.adopted = Some((self.pair.model.now, today, !self.pair.model.holdings.is_empty()));
         self.cases.insert(Case::Upgrade);
     }
