@@ -28,6 +28,7 @@ from released.corrections import (
     correct_idle_days,
     correct_metrics,
     corrected,
+    without_missing_data,
 )
 from released.opened import Opened, opened, unpack
 from released.record import scraped_metrics, seen, shown
@@ -156,7 +157,7 @@ def changes(one: questions.Question, response: Response) -> Iterator[Difference]
     """How an answer differs from the recorded one."""
     yield from differences(one["status"], response.status, "status")
     yield from differences(one["kind"], response.content_type, "content type")
-    old, new = one["answer"], shown(response)
+    old, new = one["answer"], without_missing_data(shown(response))
     if one["path"] == "/api/v1/attention" and response.status == 200:
         # Most items about the cluster describe the machine and the unfinished upgrade, not the release's data.
         new["items"] = [item for item in new["items"] if item["topic"] != "cluster" or item["kind"] == "broad_trust_rule"]

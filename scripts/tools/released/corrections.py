@@ -38,6 +38,15 @@ EARLY_DAYS = {
 }
 CSV_COLUMNS = {"p50": 14, "p90": 15, "idle_days": 20}
 
+SILENT_SLAVES = {
+    "1158ab4": ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    "4e5e9b6": ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    "2e28e24": ("6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+}
+"""The slaves of each fixture that had stopped reporting days before it was recorded."""
+
+MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ is missing, so (the volume may be too low|demand may have been higher)\.")
+
 REWORDED_ERRORS = {
     r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
     r"\(the right (\w+)\)": r"(requires the `\1` right)",
@@ -153,7 +162,7 @@ def add_old_agents(one: Question) -> None:
 
 
 def correct_attention(one: Question, release: str) -> None:
-    """Updates the items whose amounts had two units, and the summary that did not count its seat types."""
+    """Updates the amounts in items and the summary that did not count its seat types, and adds the silent slaves."""
     if one["path"] != "/api/v1/attention" or one["status"] != 200:
         return
 
@@ -165,9 +174,22 @@ def correct_attention(one: Question, release: str) -> None:
         omitted = 2
 
     for item in items:
-        item["text"] = item["text"].replace("1.96 KB of 1000 B", "2000 B of 1000 B")
+        item["text"] = (
+            item["text"].replace("1.96 KB of 1000 B", "2000 B of 1000 B").replace("late usage has", "late usage of 720 B has")
+        )
         if item["kind"] == "no_seat_free" and item["name"] is None:
             item.update(text=f"more seat types: {omitted}", command="quartermaster seat list")
+
+    items += [{"kind": "missing_data", "name": slave} for slave in SILENT_SLAVES[release]]
+
+
+def without_missing_data(response: Any) -> Any:
+    """Removes the sentences that name slaves with missing data, which no release up to 0.6 wrote."""
+    if isinstance(response, dict):
+        return {key: without_missing_data(value) for key, value in response.items()}
+    if isinstance(response, list):
+        return [without_missing_data(item) for item in response if not (isinstance(item, str) and MISSING_DATA.fullmatch(item))]
+    return MISSING_DATA.sub("", response) if isinstance(response, str) else response
 
 
 def correct_idle_days(one: Question, release: str) -> None:

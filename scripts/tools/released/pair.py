@@ -17,6 +17,7 @@ from testkit.process import run
 
 from released import prelude, rules_9
 from released.compare import differences, without_wording
+from released.corrections import without_missing_data
 from released.user_files import Expect
 
 FOLDER = "pair"
@@ -125,7 +126,8 @@ def check_conflict(expect: Expect, node: Node) -> None:
 def check_statement(expect: Expect, client: Client) -> None:
     for file in client.home.glob("*.json"):
         released = json.loads(file.read_text(encoding="utf-8"))
-        changes = differences(without_wording(released), without_wording(client.call(200, "GET", STATEMENTS[file.name])))
+        current = without_missing_data(client.call(200, "GET", STATEMENTS[file.name]))
+        changes = differences(without_wording(released), without_wording(current))
         expect(f"changes in {file.name} of an archived day", [], list(changes))
 
     statement = client.call(200, "GET", STATEMENT)
