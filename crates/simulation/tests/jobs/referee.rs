@@ -118,6 +118,7 @@ impl Referee {
             }
             SeatEvent::Taken { session, .. } => self.granted(session),
             SeatEvent::Ended { ids, cause } => ids.iter().for_each(|id| self.ended(*id, *cause)),
+            SeatEvent::OrderSet { seat_type, .. } => self.account(seat_type).begin_turns(),
             SeatEvent::Chosen { id } => _ = self.chosen.insert(*id),
             SeatEvent::Assessed { seat_type, count, assessment } => {
                 self.reading = Some(*count);
@@ -234,6 +235,13 @@ impl Referee {
 }
 
 impl Account {
+    /// Turns begin with the fair order, so grants in the order of arrival count against nobody.
+    fn begin_turns(&mut self) {
+        for activity in self.activity.values_mut() {
+            activity.last_change = self.grants;
+        }
+    }
+
     fn note_change(&mut self, user: &Name) {
         self.activity.entry(user.clone()).or_default().last_change = self.grants;
         self.has_changed = true;
