@@ -10,7 +10,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use quartermaster_agent::Schedule;
 use quartermaster_core::domain::account::user::Actor;
-use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::refusal::Refusal;
@@ -367,7 +367,8 @@ impl Team {
 
     /// Applies a command, and lets the jobs react to what follows. Returns its refusal, if any.
     fn apply(&mut self, actor: Actor, command: Command) -> Option<Refusal> {
-        let intent = self.world.intent(actor, None, command);
+        // The record of a refusal has the request's numbers only if the request has an origin.
+        let intent = Intent { origin: Some(Box::default()), ..self.world.intent(actor, None, command) };
         let mut refusal = None;
         for applied in self.world.batch(&[intent]) {
             match &applied.record.outcome {

@@ -79,6 +79,13 @@ fn tokens(seat_type: &str, workers: u64) -> u64 {
     if seat_type == BOUND { workers } else { 1 }
 }
 
+/// Returns the number of workers that a refused checkout has asked for.
+fn refused_workers(record: &Record) -> u64 {
+    let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
+    let mut numbers = request.into_iter().flat_map(|request| &request.numbers);
+    numbers.find(|(name, _)| name == "workers").map_or(1, |(_, workers)| *workers)
+}
+
 impl Referee {
     pub(crate) fn new(capacity: Capacity) -> Referee {
         Referee {
@@ -99,7 +106,7 @@ impl Referee {
             Outcome::Done(events) => events.iter().for_each(|event| self.apply(event)),
             Outcome::Refused(Refusal::NoSeatLeft { seat_type, .. }) => {
                 self.account(seat_type);
-                self.pool(seat_type).check_refusal(&record.actor.user);
+                self.pool(seat_type).check_refusal(&record.actor.user, tokens(seat_type, refused_workers(record)));
             }
             _ => {}
         }
@@ -210,7 +217,7 @@ impl Referee {
                 let reserved = self.policy.reserved_for_others(seat_type, &request.user);
                 let is_true = match reason {
                     WaitReason::NotAllowed => !self.policy.admits(seat_type, &request.user),
-                    WaitReason::Limit(_) => pool.may_wait_for_limit(request),
+                    WaitReason::Limit(_) => pool.may_wait_for_limit(request) || pool.competes_for_limit(request),
                     WaitReason::NoLicense => false,
                     WaitReason::NoReading => {
                         seat_type == BOUND && self.reading.is_none_or(|count| count.until <= state.now)
@@ -300,6 +307,17 @@ impl Pool<'_> {
         })
     }
 
+    /// Returns true if a group's limit has no room for this request together with the oldest one of each member.
+    fn competes_for_limit(&self, request: &Request) -> bool {
+        self.policy.types[self.seat_type].limits.iter().any(|(name, limit)| {
+            let mut users = BTreeSet::new();
+            let members = self.account.waiting.values().filter(|other| self.policy.covers(name, &other.user));
+            let oldest = members.filter(|other| users.insert(&other.user));
+            let wanted: u64 = oldest.filter(|other| other.id != request.id).map(|other| other.tokens).sum();
+            self.policy.covers(name, &request.user) && self.held_by(name) + wanted + request.tokens > *limit
+        })
+    }
+
     /// Returns each user's oldest request, if nothing but the order keeps it from the next free seats.
     fn contenders(&self) -> impl Iterator<Item = &Request> {
         let mut users = BTreeSet::new();
@@ -333,10 +351,10 @@ impl Pool<'_> {
         }
     }
 
-    /// Checks that a job which does not wait, and needs one seat, was refused for a lack of seats.
-    fn check_refusal(&self, user: &str) {
+    /// Checks that a job which does not wait was refused for a lack of seats.
+    fn check_refusal(&self, user: &str, tokens: u64) {
         let wanted: u64 = self.account.waiting.values().map(|request| request.tokens).sum();
         let reserved = self.policy.reserved_for_others(self.seat_type, user);
-        assert!(self.free <= wanted + reserved, "{REFUSED_WHILE_IDLE}: {} free, {wanted} wanted", self.free);
+        assert!(self.free < wanted + reserved + tokens, "{REFUSED_WHILE_IDLE}: {} free, {wanted} wanted", self.free);
     }
 }
