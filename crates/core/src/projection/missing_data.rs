@@ -1,7 +1,7 @@
 //! The list of slaves with missing data, which statements, verdicts, `status` and the metrics share.
 //!
 //! Silence follows from a slave's last report, so it ends as soon as the slave returns. All other entries are the days of
-//! an agent's [notice](crate::domain::accounting::notice) that no operator has settled.
+//! an agent's [notice] that no operator has settled.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! What agents know to be wrong with their slaves' usage (since rules version 11).
 //!
 //! An agent can send a notice any number of times, and each version replaces the previous one. The days that an operator
-//! has settled with an [adjustment](super::adjustment) are carried over, so repeating a notice never reopens them.
+//! has settled with an [adjustment] are carried over, so repeating a notice never reopens them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
