@@ -29,7 +29,7 @@ pub(super) struct NewFile<'a> {
     pub(super) file: File,
     /// The fingerprints of its whole content.
     pub(super) mark: Mark,
-    /// Its entry in the state, if it was empty or a copy until now.
+    /// The file's existing entry in the state. It has one if earlier scans found it empty, or took it for a copy.
     pub(super) before: Option<Tracked>,
     /// True if no program is currently writing to it.
     pub(super) is_settled: bool,

@@ -14,7 +14,7 @@ use super::processes::{self, ProcessTable};
 /// What to do with a stopped group that no shell can continue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Remedy {
-    /// Its shell has exited. Send SIGHUP and SIGCONT.
+    /// Send SIGHUP and SIGCONT, because the shell that started the group has exited.
     HangUp,
     /// The kernel would have discarded the SIGTSTP. Send SIGCONT.
     Continue,

@@ -2,7 +2,7 @@
 //!
 //! A reading says how many seats are free, as [`assessment`](super::assessment) explains. Desktops can take those seats
 //! at any time, and the only sign of that before the next reading is a job that the server refuses. Clients cannot be
-//! relied on to report a refusal, so the cluster goes by what it can see:
+//! relied on to report a refusal, so the cluster uses only the readings and the way that sessions end:
 //!
 //! 1. A session is *confirmed* once a reading lists its program.
 //! 2. If a confirmed session is returned, its program has just freed its seats, and the next job gets them at once.
