@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 use ::metrics::{Counter, Histogram, counter, histogram};
+use parking_lot::RwLock;
 use quartermaster_core::domain::pool::{PoolUid, Pools};
 use quartermaster_replica::metrics;
 
@@ -42,10 +42,10 @@ impl<K, V> Default for SeriesCache<K, V> {
 impl<K: Hash + Eq, V> SeriesCache<K, V> {
     /// Updates the series for `key`, creating it on first use.
     fn with(&self, key: K, make: impl FnOnce() -> V, count: impl FnOnce(&V)) {
-        if let Some(series) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(&key) {
+        if let Some(series) = self.0.read().get(&key) {
             return count(series);
         }
-        count(self.0.write().unwrap_or_else(PoisonError::into_inner).entry(key).or_insert_with(make));
+        count(self.0.write().entry(key).or_insert_with(make));
     }
 }
 
@@ -89,9 +89,9 @@ impl RequestMetrics {
     /// Returns the counted bytes by stack and pool, and drops the series of deleted pools.
     pub fn bytes_by_pool(&self, pools: &Pools) -> BTreeMap<Vec<String>, f64> {
         let exists = |uid| uid >= pools.next || pools.names.contains_key(&uid);
-        self.bytes.0.write().unwrap_or_else(PoisonError::into_inner).retain(|pool, _| pool.is_none_or(exists));
+        self.bytes.0.write().retain(|pool, _| pool.is_none_or(exists));
         let mut sums = BTreeMap::new();
-        for ((stack, pool), sum) in self.bytes.0.read().unwrap_or_else(PoisonError::into_inner).values() {
+        for ((stack, pool), sum) in self.bytes.0.read().values() {
             *sums.entry(vec![stack.clone(), pool.clone()]).or_default() += metrics::value(sum.load(Ordering::Relaxed));
         }
         sums

@@ -4,10 +4,11 @@
 //! clients are turned away first, then usage reports and other requests. Held seats and administrators come last.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ::metrics::counter;
 use hyper::Method;
+use parking_lot::Mutex;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::job::session_of;
@@ -148,7 +149,7 @@ pub(super) struct Permit {
 
 impl LastReserve {
     fn acquire(&self, share: Share) -> Option<Permit> {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.0.lock();
         let count = running.entry(share.clone()).or_default();
         if *count >= MAX_REQUESTS_PER_SHARE {
             return None;
@@ -160,7 +161,7 @@ impl LastReserve {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut running = self.reserve.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.reserve.0.lock();
         match running.get_mut(&self.share) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(running.remove(&self.share)),
@@ -204,6 +205,6 @@ mod tests {
         assert!(reserve.acquire(Share::Administrator("batch".into())).is_some());
 
         drop(permits);
-        assert!(reserve.0.lock().unwrap().is_empty());
+        assert!(reserve.0.lock().is_empty());
     }
 }

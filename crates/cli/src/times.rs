@@ -4,10 +4,11 @@
 //! wrong password does not count twice toward a lockout. UTC is used by offline commands and when the request fails,
 //! for example because the account lacks the `view` permission.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quartermaster_client::types::Timestamp;
 use quartermaster_client::{Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Request};
 use quartermaster_presentation::fields::name;
@@ -35,7 +36,7 @@ pub(super) fn set_cluster(
     id_token: Option<&IdToken>,
     discovery: Option<&Discovery>,
 ) {
-    *CLUSTER.lock().unwrap_or_else(PoisonError::into_inner) =
+    *CLUSTER.lock() =
         Some((config.clone(), proxy.cloned(), server_name.map(str::to_owned), id_token.cloned(), discovery.cloned()));
 }
 
@@ -95,8 +96,7 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let (mut config, proxy, server_name, id_token, discovery) =
-        CLUSTER.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+    let (mut config, proxy, server_name, id_token, discovery) = CLUSTER.lock().take()?;
     if let Some(id_token) = id_token {
         config.credential = Credential::Bearer(id_token.current_login()?);
     }

@@ -1,6 +1,8 @@
 //! Lets a long-running program outlive the token or password that it started with.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::send::Delivered;
 use crate::{Client, ClientError, Credential, Inner, Request, check_encrypted};
@@ -16,7 +18,7 @@ pub(crate) struct CredentialSource {
 
 impl CredentialSource {
     fn current(&self) -> MutexGuard<'_, Credential> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+        self.current.lock()
     }
 
     pub(crate) async fn deliver(

@@ -104,9 +104,11 @@ mod usage;
 mod tests;
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 pub use attempt::{Attempt, AttemptKind};
 #[doc(hidden)]

@@ -1,7 +1,9 @@
 //! Point-in-time queries, which read an earlier state. Version 0.1 ignores `at` and returns the current state, so a
 //! response is only accepted if its headers identify the journal record that it corresponds to.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::classify::Response;
 use super::{Client, ClientError, Request};
@@ -37,7 +39,7 @@ impl Client {
     /// clones.
     #[must_use]
     pub fn answered_as_of(&self) -> Option<AsOf> {
-        self.past.as_ref()?.answered.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.past.as_ref()?.answered.lock().clone()
     }
 
     /// Adds this client's `at` parameter to a request. Fails if the request is a write.
@@ -59,8 +61,7 @@ impl Client {
         let record = header("quartermaster-at-record").and_then(|record| record.parse().ok());
         let Some((record, time)) = record.zip(header("quartermaster-at-time")) else { return false };
         if let Some(past) = &self.past {
-            *past.answered.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some(AsOf { record, time: time.to_owned() });
+            *past.answered.lock() = Some(AsOf { record, time: time.to_owned() });
         }
         true
     }

@@ -1,10 +1,10 @@
 //! Sends requests: selects nodes, retries, and decides when to give up.
 
 use std::io::ErrorKind;
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use parking_lot::MutexGuard;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -270,7 +270,7 @@ impl Client {
     }
 
     pub(crate) fn contact(&self) -> MutexGuard<'_, Contact> {
-        self.inner.contact.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.contact.lock()
     }
 
     /// Classifies an attempt, after setting aside the nodes that are not fit for this request.

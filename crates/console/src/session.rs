@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper::header::{COOKIE, HOST, ORIGIN};
 use hyper::http::uri::Authority;
 use hyper::{Method, StatusCode};
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_api::Context;
 use quartermaster_api::auth::password::ONE_TIME;
 use quartermaster_api::auth::{Credentials, token};
@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     fn local(&self) -> MutexGuard<'_, VecDeque<LocalSession>> {
-        let mut sessions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sessions = self.0.lock();
         let now = Instant::now();
         sessions.retain(|session| session.ends > now);
         sessions

@@ -14,7 +14,7 @@ type Answers = SyncSender<io::Result<Vec<SocketAddr>>>;
 fn scripted() -> (Resolver, Answers) {
     let (answers, next) = sync_channel(8);
     let next = Mutex::new(next);
-    (Resolver::new(move |_host| next.lock().unwrap().recv().unwrap_or(Ok(Vec::new()))), answers)
+    (Resolver::new(move |_host| next.lock().recv().unwrap_or(Ok(Vec::new()))), answers)
 }
 
 fn at(last: u8, port: u16) -> Vec<SocketAddr> {
@@ -124,7 +124,7 @@ async fn ip_addresses_need_no_lookup() {
         assert_eq!(resolver.resolve_address(address, LONG).await.unwrap_err().kind(), io::ErrorKind::InvalidInput);
     }
     assert_eq!(host_name("node.example:8090"), Some(HOST));
-    assert!(resolver.names.lock().unwrap().is_empty());
+    assert!(resolver.names.lock().is_empty());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn the_number_of_names_is_limited() {
     let (resolver, _answers) = scripted();
     resolver.refresh(HOST);
     (0..MAX_NAMES + 2).for_each(|number| resolver.remember(&format!("n{number}"), &[]));
-    let names = resolver.names.lock().unwrap();
+    let names = resolver.names.lock();
     assert!(names.len() == MAX_NAMES && names.contains_key(HOST));
 }
 

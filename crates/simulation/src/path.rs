@@ -1,11 +1,12 @@
 //! The networks and proxies between a client and the cluster.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_client::environment::{Environment, Exchange, Failure};
 use quartermaster_client::{Client, ClientConfig, Credential, Secret};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -112,7 +113,7 @@ impl Path {
     }
 
     fn lock(&self) -> MutexGuard<'_, PathState> {
-        self.state.lock().expect("a panic ends the simulation")
+        self.state.lock()
     }
 
     /// Returns a client with default settings that knows the first `addresses` of [`ADDRESSES`].

@@ -2,9 +2,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
-use std::sync::Mutex;
 use std::time::UNIX_EPOCH;
 
+use parking_lot::Mutex;
 use rustix::fs::Mode;
 use tempfile::TempDir;
 
@@ -31,7 +31,7 @@ pub fn temp_dir() -> TempDir {
 pub fn free_address() -> SocketAddr {
     static BLOCKS: Mutex<Vec<PortBlock>> = Mutex::new(Vec::new());
 
-    let mut blocks = BLOCKS.lock().expect("the lock is not poisoned");
+    let mut blocks = BLOCKS.lock();
     loop {
         let Some(port) = blocks.last_mut().and_then(|block| block.unused.next()) else {
             blocks.push(PortBlock::reserve());

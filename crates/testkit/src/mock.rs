@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::error::Error;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
@@ -13,6 +13,7 @@ use hyper::body::{Frame, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 
@@ -110,12 +111,12 @@ impl MockServer {
     }
 
     pub fn requests(&self) -> Vec<MockRequest> {
-        self.state.lock().expect("the handler panicked").requests.clone()
+        self.state.lock().requests.clone()
     }
 
     /// Returns the recorded requests and forgets them.
     pub fn take_requests(&self) -> Vec<MockRequest> {
-        std::mem::take(&mut self.state.lock().expect("the handler panicked").requests)
+        std::mem::take(&mut self.state.lock().requests)
     }
 }
 
@@ -145,7 +146,7 @@ async fn handle(
     };
 
     let reaction = {
-        let mut state = state.lock().expect("the handler panicked");
+        let mut state = state.lock();
         state.requests.push(request.clone());
         (state.handler)(&request)
     };

@@ -2,8 +2,9 @@
 //! `.config/nextest.toml` does the same for nextest.
 
 use std::cell::RefCell;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread;
+
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 static MACHINE: RwLock<()> = RwLock::new(());
 
@@ -27,11 +28,6 @@ pub(crate) fn wait_for_turn() {
         return;
     }
 
-    // A load test that fails poisons the lock.
-    let turn = if test.starts_with("load::") {
-        Turn::Alone(MACHINE.write().unwrap_or_else(PoisonError::into_inner))
-    } else {
-        Turn::Shared(MACHINE.read().unwrap_or_else(PoisonError::into_inner))
-    };
+    let turn = if test.starts_with("load::") { Turn::Alone(MACHINE.write()) } else { Turn::Shared(MACHINE.read()) };
     TURN.set(Some(turn));
 }

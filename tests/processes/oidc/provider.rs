@@ -1,13 +1,14 @@
 //! An OpenID Connect provider whose keys and responses a test controls. `scripts/soak oidc` uses real ones.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::rsa::{KeySize, PublicKeyComponents};
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_SHA256, RsaKeyPair};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_testkit::{MockRequest, MockServer, Reaction, unix_seconds};
 use serde_json::{Value, json};
 
@@ -100,13 +101,13 @@ impl Provider {
             "token_endpoint": format!("{url}/token"), "userinfo_endpoint": format!("{url}/me"),
             "authorization_response_iss_parameter_supported": true,
         });
-        served.lock().expect("not poisoned").pages =
+        served.lock().pages =
             [("/.well-known/openid-configuration", metadata), ("/keys", json!({"keys": [key.public()]}))].into();
         Provider { server, key, served }
     }
 
     pub(super) fn served(&self) -> MutexGuard<'_, Served> {
-        self.served.lock().expect("nobody panics")
+        self.served.lock()
     }
 
     /// Returns the claims of a job in project 42, with some changes.
@@ -124,7 +125,7 @@ impl Provider {
 }
 
 fn respond(request: &MockRequest, served: &Mutex<Served>) -> Reaction {
-    let mut served = served.lock().expect("not poisoned");
+    let mut served = served.lock();
     if served.is_down {
         return Reaction::Close;
     }

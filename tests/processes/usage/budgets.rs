@@ -1,8 +1,9 @@
 //! An agent counts a Prometheus counter toward its teams' pools, and closes and reopens their gates.
 
 use std::fs;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quartermaster_testkit::{MockServer, Reaction, assert_contains, exchange, wait_for_text};
 
 use crate::cli::config::{apply, export};
@@ -24,7 +25,7 @@ impl Shipper {
             if request.header("authorization") != Some("Bearer secret") {
                 return Reaction::respond(401, "");
             }
-            shared.lock().expect("not poisoned").clone()
+            shared.lock().clone()
         });
         Shipper { server, reaction }
     }
@@ -43,12 +44,12 @@ impl Shipper {
     }
 
     fn respond(&self, body: &str) {
-        *self.reaction.lock().expect("not poisoned") = Reaction::respond(200, body);
+        *self.reaction.lock() = Reaction::respond(200, body);
     }
 
     /// Ends the response after its first line.
     fn truncate(&self) {
-        let mut reaction = self.reaction.lock().expect("not poisoned");
+        let mut reaction = self.reaction.lock();
         let Reaction::Respond(response) = reaction.clone() else { panic!("no counters are exposed") };
         let length = response.text().find('\n').expect("a line") + 1;
         *reaction = Reaction::Truncate(response, length);

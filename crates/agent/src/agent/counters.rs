@@ -20,7 +20,7 @@ use crate::spool::disk::Disk;
 pub(super) struct Counters {
     endpoints: Vec<(CounterConfig, Mutex<Endpoint>)>,
     /// In the same order as `endpoints`.
-    statuses: std::sync::Arc<std::sync::Mutex<Vec<CounterStatus>>>,
+    statuses: std::sync::Arc<parking_lot::Mutex<Vec<CounterStatus>>>,
 }
 
 impl Counters {

@@ -9,9 +9,10 @@ mod probes;
 mod quotas;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quartermaster_client::{Acknowledged, Client, ClientError, Pace, Reports};
 use quartermaster_types::api::AgentCheckIn;
 use quartermaster_types::quantity::counted;
@@ -375,7 +376,7 @@ async fn with_lock<S: Send + 'static, T: Send + 'static>(
 ) -> Result<T, AgentError> {
     let shared = Arc::clone(shared);
     // The meter's in-memory state is updated last, so it is still consistent after a panic.
-    let work = move || work(&mut shared.lock().unwrap_or_else(PoisonError::into_inner));
+    let work = move || work(&mut shared.lock());
     blocking(work).await.map_err(AgentError::new)
 }
 

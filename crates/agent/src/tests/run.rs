@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_client::{Client, ClientConfig, Report};
 use quartermaster_testkit::{MockRequest, MockServer, Reaction, Response, wait_for_async};
 use serde::Deserialize;
@@ -32,7 +33,7 @@ impl Node {
     }
 
     fn cluster(&self) -> MutexGuard<'_, Counted> {
-        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cluster.lock()
     }
 
     fn restore(&self, record: usize) {
@@ -57,7 +58,7 @@ fn respond(request: &MockRequest, cluster: &Mutex<Counted>) -> Reaction {
     }
 
     let Body { reports } = serde_json::from_str(&request.body).expect("reports");
-    let delivery = cluster.lock().unwrap_or_else(PoisonError::into_inner).take(&reports);
+    let delivery = cluster.lock().take(&reports);
     let origin = delivery.cluster.expect("a cluster");
     let response = Response::new(200, serde_json::to_string(&delivery.response).expect("JSON"))
         .with_header("quartermaster-cluster", origin.id)

@@ -1,9 +1,9 @@
 //! Rate-limited logging of failures that clients cause, so that password guessing or a script cannot fill the disk.
 
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Maximum number of lines per [`WINDOW`]. This is far more than mistyped passwords normally produce, yet limits the
@@ -57,7 +57,7 @@ impl FailureLog {
     }
 
     fn count(&self, now: Instant) -> Lines {
-        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.window.lock();
         let ended = window.take_if(|window| now.saturating_duration_since(window.begun) >= WINDOW);
         let window = window.get_or_insert(Window { begun: now, failures: 0 });
         window.failures = window.failures.saturating_add(1);

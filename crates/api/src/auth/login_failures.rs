@@ -1,9 +1,9 @@
 //! Counts this node's failed logins by user and address. The table is bounded, and entries expire after the lockout time.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Maximum number of (user, address) pairs. The oldest are evicted first.
@@ -27,7 +27,7 @@ impl Failures {
     /// user is unlocked, which resets the count.
     pub fn count(&self, user: &str, address: &str, window: Duration, unlocked: Option<u64>) -> u32 {
         let now = Instant::now();
-        let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pairs = self.pairs.lock();
         if pairs.len() >= MAX_PAIRS {
             make_room(&mut pairs, now);
         }
@@ -47,7 +47,7 @@ impl Failures {
     #[must_use]
     pub fn locked(&self, user: &str, address: &str, most: u32, unlocked: Option<u64>) -> Option<u64> {
         let now = Instant::now();
-        let pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
+        let pairs = self.pairs.lock();
         let failed = pairs.get(&(user.to_owned(), address.to_owned()))?;
         let left = failed.until.checked_duration_since(now)?;
         (failed.times >= most && failed.unlocked >= unlocked).then(|| left.as_secs().max(1))
@@ -55,7 +55,7 @@ impl Failures {
 
     /// Clears the failures for a user and address after a successful login.
     pub fn forget(&self, user: &str, address: &str) {
-        let mut pairs = self.pairs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pairs = self.pairs.lock();
         if !pairs.is_empty() {
             pairs.remove(&(user.to_owned(), address.to_owned()));
         }
@@ -113,6 +113,6 @@ mod tests {
         for user in 0..2 * MAX_PAIRS {
             failures.count(&user.to_string(), "::1", HOUR, None);
         }
-        assert!(failures.pairs.lock().expect("nobody panicked").len() <= MAX_PAIRS);
+        assert!(failures.pairs.lock().len() <= MAX_PAIRS);
     }
 }

@@ -1,12 +1,13 @@
 //! Password hashing with argon2id, on a bounded pool of threads. A check costs the same whether or not the user exists.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
+use parking_lot::Mutex;
 use quartermaster_core::domain::name::Name;
 use quartermaster_presentation::credentials::InvalidLength;
 use tokio::sync::oneshot;
@@ -89,7 +90,7 @@ fn run_jobs(jobs: &Mutex<Receiver<Job>>) {
         tracing::debug!(%error, "cannot lower the priority of password hashing");
     }
     loop {
-        let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
+        let job = jobs.lock().recv();
         match job {
             Ok(job) => job(),
             Err(_nobody_sends) => return,
@@ -158,7 +159,7 @@ mod tests {
         let gate = Arc::new(Mutex::new(gate));
         let blocked = || {
             let gate = gate.clone();
-            Box::pin(hasher.run(move || gate.lock().expect("nobody panics").recv().is_err()))
+            Box::pin(hasher.run(move || gate.lock().recv().is_err()))
         };
         let jobs = HASH_THREADS + MAX_QUEUED;
         let mut waiting: Vec<_> = (0..jobs).map(|_| blocked()).collect();

@@ -7,10 +7,11 @@
 
 use std::collections::{HashMap, HashSet};
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use aws_lc_rs::hmac;
 use aws_lc_rs::rand::SystemRandom;
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::AuthError;
@@ -57,7 +58,7 @@ impl PasswordCache {
     }
 
     pub(super) fn contains(&self, key: &CacheKey) -> bool {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         if seen.young.contains(key) {
             return true;
         }
@@ -69,7 +70,7 @@ impl PasswordCache {
     }
 
     pub(super) fn insert(&self, key: CacheKey) {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(key);
+        self.seen.lock().insert(key);
     }
 
     /// Runs `check` once for all concurrent requests with the same key, and gives each of them the result.
@@ -91,7 +92,7 @@ struct SharedCheck<'a> {
 
 impl SharedCheck<'_> {
     fn join(running: &Running, key: CacheKey) -> SharedCheck<'_> {
-        let result = running.lock().unwrap_or_else(PoisonError::into_inner).entry(key).or_default().clone();
+        let result = running.lock().entry(key).or_default().clone();
         SharedCheck { running, key, result }
     }
 }
@@ -99,7 +100,7 @@ impl SharedCheck<'_> {
 impl Drop for SharedCheck<'_> {
     /// Removes the check when its last waiter is dropped, even if it has not finished.
     fn drop(&mut self) {
-        let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut running = self.running.lock();
         // Drop the reference under the lock. Otherwise two requests that end together could each see the other's
         // reference, and neither would remove the check.
         let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
@@ -142,7 +143,7 @@ mod tests {
         for version in 0..3 * MAX_GENERATION_SIZE {
             cache.insert(key_of(&cache, "ann", &version.to_string(), "correct horse"));
         }
-        let seen = cache.seen.lock().expect("nobody panicked");
+        let seen = cache.seen.lock();
         assert!(seen.young.len() + seen.old.len() <= 2 * MAX_GENERATION_SIZE);
     }
 
@@ -164,6 +165,6 @@ mod tests {
         let (answers, _) = tokio::join!(all, async { open.send_replace(true) });
         assert!(answers.iter().all(|answer| *answer == Ok(true)));
         assert_eq!(checks.into_inner(), 1);
-        assert!(cache.running.lock().expect("nobody panicked").is_empty(), "nothing is left of them");
+        assert!(cache.running.lock().is_empty(), "nothing is left of them");
     }
 }

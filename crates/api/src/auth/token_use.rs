@@ -1,8 +1,8 @@
 //! Tracks when tokens were last used. Uses are written to the log in batches, so that requests never wait for this.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::domain::account::token_use::{MAX_USES, is_due};
 use quartermaster_core::domain::account::user::{Actor, Credential, Token, UserCommand};
 use quartermaster_core::domain::command::Command;
@@ -16,7 +16,7 @@ pub(super) struct PendingUses(Mutex<BTreeSet<u64>>);
 
 impl PendingUses {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn note(&self, state: &State, token: &Token) {

@@ -6,7 +6,9 @@
 mod fallback;
 mod search;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub use fallback::{Fallback, Reports};
 use reqwest::Url;
@@ -63,7 +65,7 @@ impl Discovery {
     }
 
     fn lock(&self) -> MutexGuard<'_, Knowledge> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

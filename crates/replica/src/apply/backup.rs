@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -32,7 +33,7 @@ impl Default for Turns {
 impl Turns {
     /// Removes the files of the backup in progress without waiting for its reader, which fails at its next file.
     pub(crate) fn cancel(&self) {
-        let Some(dir) = self.latest.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        let Some(dir) = self.latest.lock().take() else { return };
         let cancelled = dir.with_extension(CANCELLED);
         if fs::rename(&dir, &cancelled).is_err() {
             return;
@@ -93,7 +94,7 @@ async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
     let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("cannot create a backup: {error}"));
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
-    *shared.backups.latest.lock().unwrap_or_else(PoisonError::into_inner) = Some(dir.clone());
+    *shared.backups.latest.lock() = Some(dir.clone());
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
     let last = shared.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;

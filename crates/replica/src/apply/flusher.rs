@@ -3,11 +3,12 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::mpsc::RecvTimeoutError;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ::metrics::{gauge, histogram};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
@@ -112,7 +113,7 @@ impl Flusher {
     }
 
     fn day_starts(&self) -> MutexGuard<'_, VecDeque<FrozenState>> {
-        self.day_starts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.day_starts.lock()
     }
 
     /// Queues the first states of new days for checkpoints, at which as-of history starts once the earlier days are
@@ -153,7 +154,7 @@ impl Flusher {
         let supervised = Arc::clone(shared);
         let run = move || stop_on_panic(&supervised, "write-behind", || worker.run(&orders));
         let thread = host::spawn_thread("write-behind", run)?;
-        *shared.flusher.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+        *shared.flusher.thread.lock() = Some(thread);
         Ok(())
     }
 
@@ -188,7 +189,7 @@ impl Flusher {
     /// Sends a final request and blocks until the thread has exited.
     pub(crate) fn end(&self, order: Order) {
         self.order(order);
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if let Some(thread) = thread
             && thread.join().is_err()
         {

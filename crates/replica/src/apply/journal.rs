@@ -1,10 +1,11 @@
 //! The journal: the records in the database, followed by a tail of newer records that are only in memory.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::command::Class;
@@ -207,7 +208,7 @@ impl Journal {
     }
 
     fn tail(&self) -> MutexGuard<'_, Tail> {
-        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tail.lock()
     }
 
     /// Runs `work` on the database, keeping it open for the duration. This function blocks.
@@ -216,7 +217,7 @@ impl Journal {
     /// Fails if `work` fails or the journal is closed.
     pub(crate) fn with_db<T>(&self, work: impl FnOnce(&StateDb) -> Result<T, StoreError>) -> Result<T, Unreadable> {
         host::may_block();
-        let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
+        let db = self.db.read();
         Ok(work(db.as_ref().ok_or(Unreadable::Closed)?)?)
     }
 
@@ -237,7 +238,7 @@ impl Journal {
     /// # Errors
     /// Fails on an I/O error or if the journal is closed. The tail then stays in memory.
     pub(crate) fn write_tail(&self) -> Result<Position, Unreadable> {
-        let _one_at_a_time = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.writing.lock();
         let (chunks, position) = {
             let tail = self.tail();
             (tail.chunks.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
@@ -377,8 +378,8 @@ impl Journal {
     /// # Errors
     /// Fails if `swap` fails. The journal then stays closed.
     pub(crate) fn replace<E>(&self, swap: impl FnOnce() -> Result<(StateDb, Position), E>) -> Result<(), E> {
-        let _nothing_is_written = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let _nothing_is_written = self.writing.lock();
+        let mut db = self.db.write();
         drop(db.take());
         let (new, position) = swap()?;
         let seq = position.seq;
@@ -392,7 +393,7 @@ impl Journal {
 
     /// Closes the database permanently.
     pub(crate) fn close(&self) {
-        let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
+        let mut db = self.db.write();
         drop(db.take());
     }
 }

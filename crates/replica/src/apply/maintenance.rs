@@ -1,10 +1,11 @@
 //! Maintenance of the state database. After each flush, small tables are merged and a few files are scrubbed (read in
 //! full to verify their checksums).
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
@@ -57,12 +58,12 @@ impl Default for Maintenance {
 impl Maintenance {
     /// Locks and returns the latest results.
     pub(crate) fn findings(&self) -> MutexGuard<'_, Findings> {
-        self.findings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.findings.lock()
     }
 
     /// Returns the lock that must be held while days are dropped, so that two deletions never overlap.
     pub(crate) fn lock_dropping(&self) -> MutexGuard<'_, ()> {
-        self.dropping.lock().unwrap_or_else(PoisonError::into_inner)
+        self.dropping.lock()
     }
 
     /// Schedules a full scrub, unless one is in progress.

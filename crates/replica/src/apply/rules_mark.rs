@@ -1,8 +1,10 @@
 //! Marks the data directory with the rules version that its records need, so that an older binary refuses to open it.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::host;
 
@@ -30,7 +32,7 @@ impl RulesMark {
     /// Stores the version if it has changed. Call this before the records reach the database. This function blocks.
     pub(crate) fn store(&self) -> io::Result<()> {
         host::may_block();
-        let mut stored = self.stored.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut stored = self.stored.lock();
         let needed = self.needed.load(Ordering::Relaxed);
         if let Some(observer) = &self.observer
             && needed > *stored

@@ -2,8 +2,9 @@
 //! divergence.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::state::State;
@@ -31,7 +32,7 @@ struct Known {
 
 impl StateDigests {
     fn lock(&self) -> MutexGuard<'_, Known> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Computes the digest of a state on a separate thread, because a large state takes seconds.

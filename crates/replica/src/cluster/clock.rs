@@ -3,10 +3,10 @@
 //! Only this file reads the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use tokio::sync::Notify;
@@ -137,7 +137,7 @@ impl Clock {
     }
 
     fn lock(&self) -> MutexGuard<'_, ClockState> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Advances the clock to the time of the last applied record. The clock moves back to that time only if an

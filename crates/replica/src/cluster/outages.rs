@@ -2,9 +2,9 @@
 //! because any node may become the next leader. A restart counts as an outage, since the node cannot know whether the
 //! others kept running.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A gap between commits, or a step of cluster time, of at least this length is an outage. An idle leader commits
@@ -39,7 +39,7 @@ impl Outages {
     }
 
     fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Records that entries were applied.

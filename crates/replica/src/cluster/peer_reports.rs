@@ -1,9 +1,9 @@
 //! The last report of each peer.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::clock;
@@ -54,7 +54,7 @@ pub(crate) struct PeerReports {
 
 impl PeerReports {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, LastReport>> {
-        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_node.lock()
     }
 
     /// Stores the report that a node has just sent.
@@ -82,20 +82,20 @@ impl PeerReports {
 
     /// Records that the given node has contacted this one.
     pub(crate) fn reached_by(&self, node: u64) {
-        self.asked_by.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
+        self.asked_by.lock().insert(node, Instant::now());
     }
 
     /// Returns true if the given node has contacted this one recently.
     #[must_use]
     pub(crate) fn is_reached_by(&self, node: u64) -> bool {
-        let asked = self.asked_by.lock().unwrap_or_else(PoisonError::into_inner);
+        let asked = self.asked_by.lock();
         asked.get(&node).is_some_and(|at| at.elapsed() < UNREACHED_AFTER)
     }
 
     /// Starts a poll of the given peers, and forgets nodes that are no longer members.
     pub(crate) fn begin_poll(&self, peers: &[u64]) {
         self.lock().retain(|node, _| peers.contains(node));
-        let mut first_asked = self.first_asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut first_asked = self.first_asked.lock();
         first_asked.retain(|node, _| peers.contains(node));
         for &peer in peers {
             first_asked.entry(peer).or_insert_with(Instant::now);
@@ -105,7 +105,7 @@ impl PeerReports {
     /// Returns the time of the first request to a peer.
     #[must_use]
     pub(crate) fn first_asked(&self, node: u64) -> Option<Instant> {
-        self.first_asked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+        self.first_asked.lock().get(&node).copied()
     }
 
     /// Returns the last report of a node.

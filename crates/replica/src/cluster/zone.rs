@@ -1,9 +1,10 @@
 //! Keeps the cluster's time zone in memory, so that stamping a batch reads no file.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_system::zone::zone_or_utc;
 use tokio::time::sleep;
 
@@ -19,7 +20,7 @@ pub(crate) struct ZoneCache(Mutex<Option<(String, TimeZone)>>);
 
 impl ZoneCache {
     fn lock(&self) -> MutexGuard<'_, Option<(String, TimeZone)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns a zone, or `None` if the node is stopping. This waits for the disk only if the name has changed.

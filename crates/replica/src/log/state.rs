@@ -1,8 +1,9 @@
 //! State that the log store, its readers and the log writer share: the database, and an in-memory view of the log.
 
 use std::io;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use quartermaster_core::codec::Malformed;
 
 use super::cache::Cache;
@@ -63,11 +64,11 @@ impl SharedLog {
     }
 
     pub(crate) fn view(&self) -> RwLockReadGuard<'_, View> {
-        self.view.read().unwrap_or_else(PoisonError::into_inner)
+        self.view.read()
     }
 
     pub(crate) fn view_mut(&self) -> RwLockWriteGuard<'_, View> {
-        self.view.write().unwrap_or_else(PoisonError::into_inner)
+        self.view.write()
     }
 
     pub(super) fn write(&self, batch: LogBatch) -> Result<(), StoreError> {
@@ -76,11 +77,11 @@ impl SharedLog {
     }
 
     pub(super) fn acknowledged(&self) -> Option<LogId> {
-        *self.acknowledged.read().unwrap_or_else(PoisonError::into_inner)
+        *self.acknowledged.read()
     }
 
     pub(super) fn acknowledge(&self, last: Option<LogId>) {
-        *self.acknowledged.write().unwrap_or_else(PoisonError::into_inner) = last;
+        *self.acknowledged.write() = last;
     }
 
     /// Records the first failure. After a failure there is no way to know what is durable, so nothing more is written

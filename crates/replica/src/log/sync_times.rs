@@ -1,8 +1,8 @@
 //! Measures the sync latency of the log's disk.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Approximate number of recent syncs in the moving average.
@@ -45,6 +45,6 @@ impl SyncTimes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

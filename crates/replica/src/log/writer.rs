@@ -5,13 +5,14 @@
 //! oldest entries are moved to the database at long intervals and when the WAL is nearly full. The WAL releases them
 //! once the database has flushed them. After a crash, the log is read back from the WAL ([`super::recovery`]).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SendError;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{io, mem};
 
 use openraft::storage::IOFlushed;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -115,7 +116,7 @@ impl LogWriter {
     }
 
     pub(super) fn shutdown(&self) {
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         let Some(thread) = thread else { return };
         // Sending fails if the thread has already ended.
         drop(self.jobs.send(Job::Stop));

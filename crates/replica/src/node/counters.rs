@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use ::metrics::{Histogram, histogram};
+use parking_lot::Mutex;
 
 use crate::metrics;
 use crate::write::batcher::Attempt;
@@ -74,7 +74,7 @@ impl Counters {
     pub(crate) fn applied(&self, records: usize, index: u64, log_bytes: u64) {
         self.records.fetch_add(records as u64, Ordering::Relaxed);
         self.log_bytes.fetch_add(log_bytes, Ordering::Relaxed);
-        let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sizes = self.sizes.lock();
         sizes.applies.push_back((index, log_bytes));
         sizes.total += log_bytes;
         if sizes.applies.len() > MAX_APPLIES
@@ -109,7 +109,7 @@ impl Counters {
     /// `live` is the size of the whole log in bytes.
     #[must_use]
     pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
-        let mut sizes = self.sizes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sizes = self.sizes.lock();
         if sizes.total <= keep {
             // Entries that are older than the remembered groups are purged first.
             let older_bytes = live.saturating_sub(sizes.total);

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use openraft::async_runtime::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -80,7 +81,7 @@ impl Cluster {
                 ignore(done.send(()));
             }
         })?;
-        *cluster.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+        *cluster.thread.lock() = Some(thread);
         Ok(cluster)
     }
 
@@ -160,13 +161,13 @@ impl Cluster {
 
     async fn end(&self, end: impl FnOnce(oneshot::Sender<()>) -> End) {
         let (done, wait) = oneshot::channel();
-        let sender = self.end.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let sender = self.end.lock().take();
         if let Some(sender) = sender
             && sender.send(end(done)).is_ok()
         {
             ignore(wait.await);
         }
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         if let Some(thread) = thread
             && host::spawn_blocking(move || thread.join()).await.is_err()
         {
@@ -198,7 +199,7 @@ impl Cluster {
     }
 
     fn log(&self) -> MutexGuard<'_, Option<LogHandle>> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     pub(crate) fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -67,7 +68,7 @@ impl InMemory {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Sets the cluster time of the commands that follow.

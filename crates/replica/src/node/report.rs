@@ -1,6 +1,6 @@
 //! Builds this node's report, and polls those of its peers.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -23,8 +23,8 @@ const MAX_NAMED_FILES: usize = 10;
 /// Returns this node's report without accessing the disk.
 pub(crate) fn own(shared: &Shared) -> NodeReport {
     let findings = shared.maintenance.findings().clone();
-    let disk = *shared.disk.lock().unwrap_or_else(PoisonError::into_inner);
-    let certificates = shared.certificates.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let disk = *shared.disk.lock();
+    let certificates = shared.certificates.lock().clone();
     let mut reaches = shared.peer_reports.live();
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok());
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);
@@ -71,7 +71,7 @@ pub(super) async fn measure_disk(shared: Arc<Shared>) {
         let dir = shared.dirs.log();
         let space = host::file_io(move || host::space(&dir)).await.ok().and_then(Space::known);
         let disk = space.map(|space| Disk { free_bytes: space.free, total_bytes: space.total });
-        *shared.disk.lock().unwrap_or_else(PoisonError::into_inner) = disk;
+        *shared.disk.lock() = disk;
         sleep(POLL_INTERVAL).await;
     }
 }

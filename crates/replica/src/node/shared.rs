@@ -2,10 +2,11 @@
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::alias::StoredMembershipOf;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::counters::Counters;

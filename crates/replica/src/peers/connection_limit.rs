@@ -2,8 +2,9 @@
 //! newest few connections of each kind are kept. This prevents dead connections from crowding out live ones.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::messages::Purpose;
@@ -30,7 +31,7 @@ impl ConnectionLimit {
     pub(super) fn add(self: &Arc<Self>, node: u64, purpose: Purpose) -> ConnectionSlot {
         let kind = (node, purpose as u8);
         let eviction = Arc::new(Notify::new());
-        let mut kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.0.lock();
         let connections = kinds.entry(kind).or_default();
         connections.push_back(Arc::clone(&eviction));
         if connections.len() > MAX_PER_PURPOSE {
@@ -50,7 +51,7 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut kinds = self.limit.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kinds = self.limit.0.lock();
         if let Some(connections) = kinds.get_mut(&self.kind) {
             connections.retain(|other| !Arc::ptr_eq(other, &self.eviction));
             if connections.is_empty() {
@@ -76,6 +77,6 @@ mod tests {
         let other = (limit.add(2, Purpose::Append), limit.add(2, Purpose::Calls), limit.add(3, Purpose::Append));
         assert!(slots[1..].iter().all(|place| place.evicted().now_or_never().is_none()));
         drop((slots, other));
-        assert!(limit.0.lock().expect("whole").is_empty());
+        assert!(limit.0.lock().is_empty());
     }
 }

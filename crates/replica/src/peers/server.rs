@@ -3,9 +3,10 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quartermaster_system::identity::{PeerName, peer_name};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -150,7 +151,7 @@ async fn handle_connection<I: RequestHandler>(
 impl<I: RequestHandler> ServerState<I> {
     /// Returns true if enough time has passed to log another rejected connection.
     fn may_log_rejection(&self) -> bool {
-        let mut logged = self.rejection_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.rejection_logged.lock();
         let due = logged.is_none_or(|at| at.elapsed() >= REJECTION_LOG_PAUSE);
         if due {
             *logged = Some(Instant::now());

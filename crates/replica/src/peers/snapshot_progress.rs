@@ -1,8 +1,8 @@
 //! The progress of the snapshot that this node is receiving, for its log and for the status.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::client::lock;

@@ -10,11 +10,11 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::{FutureExt as _, StreamExt as _};
 use openraft::RaftState;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::host::{self, FuturesUnordered};
@@ -31,11 +31,11 @@ pub(crate) struct Followers(Mutex<BTreeSet<u64>>);
 
 impl Followers {
     fn last(&self) -> BTreeSet<u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     fn set(&self, now: BTreeSet<u64>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        *self.0.lock() = now;
     }
 }
 
@@ -120,7 +120,8 @@ pub(crate) async fn read_index(shared: &Shared, asking: Option<(u64, LeaderId)>)
 #[cfg(test)]
 mod tests {
     use std::future::{pending, ready};
-    use std::sync::Mutex;
+
+    use parking_lot::Mutex;
 
     use super::*;
 
@@ -151,12 +152,12 @@ mod tests {
     async fn only_a_quorum_is_asked_starting_with_the_last_followers() {
         let asked = Mutex::default();
         let ask = |peer| {
-            BTreeSet::insert(&mut asked.lock().unwrap(), peer);
+            BTreeSet::insert(&mut asked.lock(), peer);
             ready(Some(OWN))
         };
         let mut followers = BTreeSet::from([1]);
         assert!(has_quorum(&claim([&[1, 2, 3, 4, 5]]), &mut followers, &BTreeSet::from([1, 3, 5]), ask).await);
-        assert_eq!(*asked.lock().unwrap(), BTreeSet::from([3, 5]));
+        assert_eq!(*asked.lock(), BTreeSet::from([3, 5]));
         assert_eq!(followers, BTreeSet::from([1, 3, 5]));
     }
 

@@ -4,10 +4,11 @@
 //! hold a reference while they wait. If one thread both applies entries and serves requests, even the published
 //! reference is dropped during an update, so that nothing is copied.
 
-use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::alias::{LogIdOf, StoredMembershipOf};
+use parking_lot::{RwLock, RwLockWriteGuard};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::usage::UsageHistory;
 use tokio::sync::watch;
@@ -66,7 +67,7 @@ impl PublishedState {
     /// Returns the newest state.
     #[must_use]
     pub(crate) fn newest(&self) -> Arc<FrozenState> {
-        Arc::clone(&self.newest.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.newest.read())
     }
 
     /// Begins an update of the published state. The caller must finish it with [`StateUpdate::publish`], unless the
@@ -75,7 +76,7 @@ impl PublishedState {
         let held = match self.readers {
             Readers::OtherThreads => None,
             Readers::SameThread => {
-                let mut held = self.newest.write().unwrap_or_else(PoisonError::into_inner);
+                let mut held = self.newest.write();
                 *held = Arc::default();
                 Some(held)
             }
@@ -97,20 +98,20 @@ impl PublishedState {
 
     /// Records that the published state was up to date at the given instant.
     pub(crate) fn mark_fresh(&self, at: Instant) {
-        let mut fresh = self.fresh.write().unwrap_or_else(PoisonError::into_inner);
+        let mut fresh = self.fresh.write();
         *fresh = at.max(*fresh);
     }
 
     /// Returns true if the state is known to have been up to date at some time after `instant`.
     #[must_use]
     pub(crate) fn was_fresh_after(&self, instant: Instant) -> bool {
-        *self.fresh.read().unwrap_or_else(PoisonError::into_inner) > instant
+        *self.fresh.read() > instant
     }
 
     /// Returns the time since the state was last known to be up to date.
     #[must_use]
     pub(crate) fn age(&self) -> Duration {
-        self.fresh.read().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.fresh.read().elapsed()
     }
 }
 
@@ -125,7 +126,7 @@ impl StateUpdate<'_> {
     pub(crate) fn publish(self, newer: Arc<FrozenState>) {
         let StateUpdate { published, held } = self;
         let index = newer.index();
-        *held.unwrap_or_else(|| published.newest.write().unwrap_or_else(PoisonError::into_inner)) = newer;
+        *held.unwrap_or_else(|| published.newest.write()) = newer;
         published.applied.send_replace(index);
     }
 }
@@ -168,7 +169,7 @@ mod tests {
     fn same_thread_updates_block_readers() {
         let published = PublishedState::new(FrozenState::clone(&at(1)), Readers::SameThread);
         let update = published.begin_update();
-        assert!(published.newest.try_read().is_err(), "a reader of another thread waits");
+        assert!(published.newest.try_read().is_none(), "a reader of another thread waits");
         update.publish(at(2));
         assert_eq!(seen(&published), 2);
     }

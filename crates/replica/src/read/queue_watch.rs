@@ -1,8 +1,8 @@
 //! Wakes a request that waits for a seat when its own queue entry changes, so that waiting costs no CPU time.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use tokio::sync::watch;
@@ -34,7 +34,7 @@ pub(crate) struct QueueWatch(Mutex<HashMap<u64, watch::Sender<()>>>);
 
 impl QueueWatch {
     fn lock(&self) -> MutexGuard<'_, HashMap<u64, watch::Sender<()>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Waits until `is_queued` returns false. It is called again whenever the entry may have left its queue.

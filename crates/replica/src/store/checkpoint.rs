@@ -4,7 +4,6 @@
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 use crc32fast::hash as crc32;
 use quartermaster_system::durable;
@@ -94,7 +93,7 @@ impl<'a> CheckpointWriter<'a> {
         let ended = self.end();
         ended.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
         self.db.flush()?;
-        let _checkpoint_names = self.db.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let _checkpoint_names = self.db.checkpoint_names.lock();
         let finished = path_of(self.db.dir(), self.seq);
         durable::rename(&self.path, &finished).map_err(|error| StoreError::system(WHAT, &finished, "finish", &error))
     }
@@ -113,7 +112,7 @@ impl StateDb {
     /// # Errors
     /// Fails if the file cannot be removed.
     pub fn remove_checkpoint(&self, seq: u64) -> Result<(), StoreError> {
-        let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let _checkpoint_names = self.checkpoint_names.lock();
         remove(&path_of(self.dir(), seq))
     }
 }

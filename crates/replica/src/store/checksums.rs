@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind::NotFound;
 use std::path::Path;
-use std::sync::{MutexGuard, PoisonError};
 
+use parking_lot::MutexGuard;
 use rocksdb::checkpoint::Checkpoint as Links;
 use rocksdb::{DB, ErrorKind, ReadOptions};
 
@@ -154,7 +154,7 @@ impl StateDb {
         &self,
         work: impl FnOnce(&Checksums) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
-        let _checking = self.checking.lock().unwrap_or_else(PoisonError::into_inner);
+        let _checking = self.checking.lock();
         let copy = self.dir().with_added_extension(COPY_EXTENSION);
         // Remove any copy that an earlier failure left behind.
         remove_copy(self.dir())?;
@@ -215,6 +215,6 @@ impl StateDb {
     }
 
     fn damaged_files(&self) -> MutexGuard<'_, Damage> {
-        self.damaged_files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.damaged_files.lock()
     }
 }

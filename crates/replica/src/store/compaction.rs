@@ -5,7 +5,6 @@
 //! here, after the tables' checksums have been verified and only if there is enough free space.
 
 use std::collections::VecDeque;
-use std::sync::PoisonError;
 
 use quartermaster_system::space::Space;
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
@@ -34,7 +33,7 @@ impl StateDb {
     }
 
     pub(super) fn compact_within(&self, space: Space) -> Result<bool, StoreError> {
-        let _no_rows_are_dropped = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        let _no_rows_are_dropped = self.compacting.lock();
         let damage = self.damage();
         let is_damaged = |run: &Run| run.files.iter().any(|file| damage.contains_key(file));
         let runs = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
@@ -64,7 +63,7 @@ impl StateDb {
     /// # Errors
     /// Fails on an I/O error.
     pub(crate) fn free_dropped(&self, space: Space) -> Result<(), StoreError> {
-        let _no_rows_are_dropped = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        let _no_rows_are_dropped = self.compacting.lock();
         let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
         // The table of a deletion overlaps all tables with dropped rows, and those are the oldest.
         let Some(oldest) = bulk.first().filter(|run| run.files.len() > 1) else { return Ok(()) };

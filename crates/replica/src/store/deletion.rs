@@ -1,7 +1,5 @@
 //! Deletes rows from the `state` database: expired days, and rows that a crash left beyond the journal's end.
 
-use std::sync::PoisonError;
-
 use rocksdb::{ReadOptions, WriteBatch};
 
 use super::error::StoreError;
@@ -28,11 +26,11 @@ impl StateDb {
         for (name, bytes) in meta {
             batch.put_cf(self.values(), name, bytes);
         }
-        let _compacting = self.compacting.lock().unwrap_or_else(PoisonError::into_inner);
+        let _compacting = self.compacting.lock();
         {
             // Block appends, so that the deletion gets its own table. If that table also contained new rows, it would
             // overlap all others.
-            let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
+            let _appending = self.appending.lock();
             self.flush()?;
             self.write(batch)?;
             self.flush()?;

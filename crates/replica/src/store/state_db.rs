@@ -6,8 +6,8 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use quartermaster_core::domain::state::Heads;
 use rocksdb::checkpoint::Checkpoint as Links;
 use rocksdb::{
@@ -216,7 +216,7 @@ impl StateDb {
         rows: impl IntoIterator<Item = Row<'a>>,
         meta: &[(&str, &[u8])],
     ) -> Result<(), StoreError> {
-        let _appending = self.appending.lock().unwrap_or_else(PoisonError::into_inner);
+        let _appending = self.appending.lock();
         let mut rows = rows.into_iter().peekable();
         if let Some(first) = rows.peek()
             && !self.has_appended.swap(true, Ordering::Relaxed)
@@ -352,7 +352,7 @@ impl StateDb {
         if dir.exists() {
             return Err(StoreError::Exists { what: "snapshot", path: dir.to_owned() });
         }
-        let _checkpoint_names = self.checkpoint_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let _checkpoint_names = self.checkpoint_names.lock();
         Links::new(&self.db)
             .and_then(|links| links.create_checkpoint(dir))
             .map_err(|error| StoreError::rocks("snapshot", dir, "make", &error))?;

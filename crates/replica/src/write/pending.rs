@@ -2,10 +2,11 @@
 //! them.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::domain::command::IntentId;
 use quartermaster_core::domain::engine::record::Record;
 use tokio::sync::oneshot;
@@ -82,7 +83,7 @@ impl PendingProposals {
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Allocates an intent id.

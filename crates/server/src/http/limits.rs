@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use quartermaster_api::shedding::Load;
 
 /// Replaces the longer timeouts when connections are scarce. It allows for one lost packet.
@@ -120,7 +121,7 @@ impl ConnectionLimiter {
     /// # Errors
     /// Fails if a limit is reached.
     pub fn acquire(&self, address: IpAddr, limits: &Limits) -> Result<ConnectionSlot, LimitReached> {
-        let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.by_address.lock();
         if self.count() >= limits.connections {
             return Err(LimitReached::Total);
         }
@@ -166,7 +167,7 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut by_address = self.limiter.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.limiter.by_address.lock();
         self.limiter.total.fetch_sub(1, Ordering::Relaxed);
         if self.from_address.fetch_sub(1, Ordering::Relaxed) == 1 {
             by_address.remove(&self.address);
@@ -190,6 +191,6 @@ mod tests {
         assert_eq!(limiter.acquire(two, &limits).err(), Some(LimitReached::Total));
         drop((first, second, third));
         assert_eq!(limiter.count(), 0);
-        assert!(limiter.by_address.lock().expect("nobody panicked").is_empty());
+        assert!(limiter.by_address.lock().is_empty());
     }
 }

@@ -2,9 +2,9 @@
 //! never decrease, so each scrape adds the increase since the previous scrape.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use ::metrics::counter;
+use parking_lot::Mutex;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
@@ -25,7 +25,7 @@ impl SeatReleases {
         let since = state.calendar.today.back(1);
         let days = state.seats.days.iter().filter(|((day, _), _)| *day >= since);
         let now: Sums = days.map(|(key, day)| (key.clone(), [day.returned, day.lease_ended, day.taken_away])).collect();
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         let series = |seat_type: &Name, cause| counter!(metrics::SEAT_RELEASES, "product" => seat_type.to_string(), "cause" => cause);
         for (seat_type, cause) in state.seats.types.keys().flat_map(|seat_type| CAUSES.map(|cause| (seat_type, cause)))
         {

@@ -2,9 +2,10 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use ::metrics::gauge;
+use parking_lot::RwLock;
 use quartermaster_replica::metrics;
 use quartermaster_types::text;
 use rustls::CipherSuite;
@@ -47,12 +48,12 @@ impl Tls {
     /// Fails if a file is missing or invalid; the old certificate then stays in use.
     pub fn reload(&self, certificate: &Path, key: &Path) -> Result<(), TlsError> {
         let fresh = config(certificate, key)?;
-        *self.config.write().unwrap_or_else(PoisonError::into_inner) = fresh;
+        *self.config.write() = fresh;
         Ok(())
     }
 
     pub(super) async fn accept(&self, stream: Socket) -> io::Result<TlsStream<Socket>> {
-        let config = self.config.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let config = self.config.read().clone();
         TlsAcceptor::from(config).accept(stream).await
     }
 }

@@ -1,10 +1,11 @@
 //! Loads the node's certificates, reloads them on SIGHUP or when their files change, and warns before they expire.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ::metrics::gauge;
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::{Hash, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_replica::peers::Security;
@@ -127,7 +128,7 @@ impl Certificates {
             return Err(ReloadError::OtherNode { found: name.node, own: self.node });
         }
         let signer = Signer::new(&identity)?;
-        let mut authority = self.authority.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut authority = self.authority.lock();
         if is_older_authority(&identity.ca, &authority)? {
             return Err(ReloadError::OlderCa);
         }
@@ -157,12 +158,12 @@ impl Certificates {
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
         let status = CertificateStatus { end: first, site, error, trusted_sites: sites(&identity.ca)? };
-        *self.status.lock().unwrap_or_else(PoisonError::into_inner) = status;
+        *self.status.lock() = status;
         Ok(())
     }
 
     fn publish_error(&self, error: String) {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).error = Some(error);
+        self.status.lock().error = Some(error);
     }
 
     /// Reloads after the files have changed and then stayed unchanged for one interval, because a key and its

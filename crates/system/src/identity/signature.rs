@@ -1,11 +1,12 @@
 //! Messages that a node signs with its own key. Anyone who has the authority's certificate can check them without the
 //! cluster. Node keys are the only signing keys in a cluster, because license issuers never share their private keys.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, UnparsedPublicKey};
+use parking_lot::Mutex;
 use quartermaster_types::text::INVALID_PEM;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
@@ -80,13 +81,13 @@ impl CurrentSigner {
 
     /// Uses this signer from now on.
     pub fn replace(&self, signer: Signer) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(signer);
+        *self.0.lock() = Arc::new(signer);
     }
 
     /// Returns the site id that vendors bind licenses to.
     #[must_use]
     pub fn site(&self) -> Option<[u8; 32]> {
-        site(self.0.lock().unwrap_or_else(PoisonError::into_inner).authority()?).ok()
+        site(self.0.lock().authority()?).ok()
     }
 
     /// Returns the signer for statements dated at the given time, in seconds since the Unix epoch.
@@ -94,7 +95,7 @@ impl CurrentSigner {
     /// # Errors
     /// Fails if the signer's certificate is not valid at that time, because the statements would never verify.
     pub fn at(&self, seconds: u64) -> Result<Arc<Signer>, IdentityError> {
-        let signer = Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let signer = Arc::clone(&self.0.lock());
         check_dates(signer.certificate(), seconds).map_err(|why| IdentityError::CannotSign(Box::new(why)))?;
         Ok(signer)
     }

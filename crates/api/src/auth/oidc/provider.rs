@@ -1,8 +1,9 @@
 //! One provider, and the node's copy of its keys.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use quartermaster_core::codec::sha256::Hash;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -57,7 +58,7 @@ impl Provider {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     fn usable(&self) -> Option<Arc<Published>> {

@@ -4,9 +4,9 @@
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
+use parking_lot::Mutex;
 use rustix::termios::{self, LocalModes};
 
 use crate::print;
@@ -30,7 +30,7 @@ pub(super) fn show_client_warnings() {
 
 /// Waits until all messages have been written.
 pub(super) fn flush() {
-    let writer = WRITER.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let writer = WRITER.lock().take();
     if let Some((sender, thread)) = writer {
         drop(sender);
         drop(thread.join());
@@ -38,7 +38,7 @@ pub(super) fn flush() {
 }
 
 fn enqueue(line: String) {
-    let mut writer = WRITER.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut writer = WRITER.lock();
     if writer.is_none() {
         let (sender, lines) = sync_channel::<String>(MAX_QUEUED_MESSAGES);
         let thread = thread::Builder::new().spawn(move || lines.iter().for_each(|line| write(&line)));

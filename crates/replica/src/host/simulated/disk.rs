@@ -9,10 +9,10 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use fastrand::Rng;
+use parking_lot::Mutex;
 use quartermaster_system::space::Space;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;

@@ -22,8 +22,9 @@ mod threads;
 use std::fs::File;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 pub(crate) use channel::{Receiver, SyncSender, sync_channel};
 pub(crate) use futures::FuturesUnordered;
@@ -45,7 +46,7 @@ pub(crate) use select;
 
 /// Ignores poisoning, because the threads of a killed process end by unwinding.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 pub(crate) fn wall_time() -> Duration {

@@ -9,15 +9,16 @@ use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use fastrand::Rng;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use futures_util::task::AtomicWaker;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::Instant;
 

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use openraft::async_runtime::WatchReceiver as _;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ignore;
@@ -38,17 +39,17 @@ pub(crate) struct Commits {
 
 impl Commits {
     fn lock(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     /// Records that one of this leader's batches was committed, and how long that took.
     pub(crate) fn note(&self, took: Duration) {
-        *self.next_due.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now() + took.min(MAX_ROUND));
+        *self.next_due.lock() = Some(Instant::now() + took.min(MAX_ROUND));
     }
 
     /// Returns how long this leader's next commit is overdue, or `None` before its first commit.
     pub(crate) fn overdue(&self) -> Option<Duration> {
-        self.next_due.lock().unwrap_or_else(PoisonError::into_inner).map(|due| due.elapsed())
+        self.next_due.lock().map(|due| due.elapsed())
     }
 }
 

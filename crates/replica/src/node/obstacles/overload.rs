@@ -1,8 +1,8 @@
 //! Remembers that the API has turned clients away, so that the log and every node's status can say so.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long a node counts as overloaded after the last sign of it, and the minimum interval between two warnings.
@@ -23,7 +23,7 @@ fn is_recent(time: Option<Instant>) -> bool {
 
 impl Overload {
     pub(crate) fn record(&self, effect: std::fmt::Arguments<'_>) {
-        let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = self.0.lock();
         times.seen = Some(Instant::now());
         if !is_recent(times.logged) {
             times.logged = times.seen;
@@ -32,6 +32,6 @@ impl Overload {
     }
 
     pub(crate) fn is_current(&self) -> bool {
-        is_recent(self.0.lock().unwrap_or_else(PoisonError::into_inner).seen)
+        is_recent(self.0.lock().seen)
     }
 }

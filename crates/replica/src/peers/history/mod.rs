@@ -15,8 +15,10 @@ mod summary;
 mod tests;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 use std::time::Duration;
+
+use parking_lot::Mutex;
 
 pub(crate) use founding::History;
 use openraft::base::BoxFuture;

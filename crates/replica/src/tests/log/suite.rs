@@ -1,13 +1,14 @@
 //! Runs openraft's storage test suite against this log store and an in-memory state machine.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
 use openraft::alias::{LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{EntryPayload, OptionalSend, StorageError, StoredMembership};
+use parking_lot::Mutex;
 
 use super::fixture::Disk;
 use crate::log::LogStore;
@@ -26,7 +27,7 @@ struct Applied {
 
 impl Memory {
     fn with<T>(&self, act: impl FnOnce(&mut Applied) -> T) -> T {
-        act(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        act(&mut self.0.lock())
     }
 }
 

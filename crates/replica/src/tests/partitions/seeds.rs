@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Mutex;
 use std::thread;
 
+use parking_lot::Mutex;
 use quartermaster_testkit::is_seed_count_chosen;
 
 use super::plan::Fault::{EmptyDisk, PowerCut, Replace, SlowSyncs, Throttle};
@@ -65,13 +65,13 @@ fn no_seed_breaks_a_guarantee() {
     let test = test_command();
     let waiting = Mutex::new(seeds());
     let tally = Mutex::new(Tally::default());
-    let next = || waiting.lock().unwrap().next();
+    let next = || waiting.lock().next();
     let work = || {
         while let Some(seed) = next() {
             let outcome = simulate(seed);
             let trace = outcome.trace.join("\n");
 
-            let mut tally = tally.lock().unwrap();
+            let mut tally = tally.lock();
             if !outcome.has_passed {
                 println!("{trace}\nseed {seed} has failed; replay: {}\n", replay_command(seed, &test));
                 tally.failed.insert(seed);
@@ -94,7 +94,7 @@ fn no_seed_breaks_a_guarantee() {
         }
     });
 
-    let Tally { count, failed, events } = tally.into_inner().unwrap();
+    let Tally { count, failed, events } = tally.into_inner();
     println!("of {count} seeds, so many had each event: {events:#?}");
     if let Some(&seed) = failed.first() {
         panic!("failed seeds: {failed:?}\nreplay: {}", replay_command(seed, &test));

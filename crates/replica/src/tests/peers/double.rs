@@ -1,13 +1,14 @@
 //! A test double of a node, which records what it receives, and the keys of a cluster for one test.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use openraft::base::BoxStream;
 use openraft::raft::AppendError;
+use parking_lot::Mutex;
 use quartermaster_system::identity::{ClusterCa, NodeIdentity, peer_client, peer_server};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

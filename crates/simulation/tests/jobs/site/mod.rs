@@ -3,9 +3,10 @@
 mod administration;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use fastrand::Rng;
+use parking_lot::Mutex;
 use quartermaster_client::{Credential, Discovery, Secret};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
@@ -217,7 +218,7 @@ impl Site {
             }
             Incident::ReplaceToken if self.cluster.is_up() => {
                 for (user, file) in &self.token_files {
-                    let mut file = file.lock().expect("no panic");
+                    let mut file = file.lock();
                     let (id, _) = std::mem::replace(&mut *file, self.cluster.create_token(user));
                     self.cluster.run(Command::User(UserCommand::RevokeToken { id }));
                 }
@@ -261,7 +262,7 @@ impl Site {
 
     fn submit(&mut self, index: usize) {
         let file = self.token_files[self.jobs[index].plan.user].clone();
-        let read = move || file.lock().expect("no panic").1.clone();
+        let read = move || file.lock().1.clone();
 
         let job = &mut self.jobs[index];
         let client = job.path.client(job.plan.entrance.addresses(), &read()).with_discovery(Discovery::default());
