@@ -16,6 +16,7 @@ use super::Context;
 /// Fails if signing fails.
 pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<BorrowProof>, IdentityError> {
     let Some(signer) = &cx.signer else { return Ok(None) };
+
     let borrowed = Borrowed {
         cluster: state.authority().to_string(),
         seat: session.id,
@@ -27,8 +28,10 @@ pub fn prove(cx: &Context, state: &State, session: &Session) -> Result<Option<Bo
         until_ms: session.ends.0,
     };
     let payload = serde_json::to_vec(&borrowed).expect("plain values are always JSON");
+
     let signer = signer.at(state.now.seconds())?;
-    let (signature, certificate) = (signer.sign(&payload)?, signer.certificate().to_owned());
+    let signature = signer.sign(&payload)?;
+    let certificate = signer.certificate().to_owned();
     Ok(Some(BorrowProof {
         format: FORMAT.to_owned(),
         payload: STANDARD.encode(payload),

@@ -45,12 +45,13 @@ pub(super) fn conditional(head: &Head, rules: u32, command: Command) -> Result<C
 }
 
 fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
-    let [matching, not_matching] = [IF_MATCH, IF_NONE_MATCH].map(|name| {
+    let [if_match, if_none_match] = [IF_MATCH, IF_NONE_MATCH].map(|name| {
         let lines = head.headers.get_all(name).into_iter().map(|line| line.to_str().unwrap_or_default());
         lines.flat_map(|line| line.split(',')).map(str::trim).collect::<Vec<_>>()
     });
+
     let bad = |name, what: &str| BadRequest::BadHeader { name, what: what.to_owned() };
-    match (&matching[..], &not_matching[..]) {
+    match (&if_match[..], &if_none_match[..]) {
         ([], []) => Ok(None),
         ([], ["*"]) => Ok(Some(Condition::Absent)),
         (_, [_, ..]) => {
@@ -58,7 +59,7 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
         }
         (["*"], []) => Ok(Some(Condition::Exists)),
         (tags, []) => {
-            let texts: Option<Vec<&str>> = tags.iter().map(|tag| opaque(tag)).collect();
+            let texts: Option<Vec<&str>> = tags.iter().map(|tag| unquoted(tag)).collect();
             let texts = texts.filter(|texts| texts.len() <= MAX_TAGS);
             let texts = texts.ok_or_else(|| bad("If-Match", "expected * or a quoted ETag"))?;
             // A tag that is not one of ours is valid syntax, but never matches.
@@ -68,6 +69,6 @@ fn condition(head: &Head) -> Result<Option<Condition>, BadRequest> {
 }
 
 /// Strips the quotes from a tag. Weak tags are accepted, because a proxy that compresses a response weakens its tag.
-fn opaque(tag: &str) -> Option<&str> {
+fn unquoted(tag: &str) -> Option<&str> {
     tag.strip_prefix("W/").unwrap_or(tag).strip_prefix('"')?.strip_suffix('"')
 }

@@ -25,11 +25,15 @@ pub(crate) enum Disclosure {
 }
 
 impl Disclosure {
-    /// The members are only named to a caller that has signed in, but it needs no permission.
+    /// Returns what to disclose, or `None` if the client did not ask or may learn nothing. The members are only named
+    /// to a caller that has signed in, but it needs no permission.
     pub(crate) fn of(head: &Head, route: &Route, result: &Result<Response, ApiError>) -> Option<Disclosure> {
         head.header(NODES)?;
+        if route.needs == Needs::Public {
+            return None;
+        }
+
         match result {
-            _ if route.needs == Needs::Public => None,
             Ok(_) | Err(ApiError::Refused(_)) => Some(Disclosure::IdAndMembers),
             Err(_) => (route.path == PROBE_PATH).then_some(Disclosure::Id),
         }

@@ -49,6 +49,8 @@ impl Call {
             }
             other => other?,
         };
+
+        // A program license is only valid at the sites that it names.
         if let Some(terms) = license.program() {
             // Until the cluster is upgraded, a license for the right site would not help.
             let install = Command::InstallLicense { license: Box::new(license.clone()), replaced: None };
@@ -90,6 +92,7 @@ impl Call {
             }
             Err(error) => Err(error),
         };
+
         let outcome = match &result {
             Ok(_) => "installed",
             Err(ApiError::Refused(Refusal::LicenseExists { .. })) => "duplicate",

@@ -37,22 +37,24 @@ pub async fn check_password(
     user: String,
     password: String,
 ) -> Result<(Caller, u64), ApiError> {
-    let here = cx.replica.view(Consistency::Stale, head.deadline).await?;
+    let local = cx.replica.view(Consistency::Stale, head.deadline).await?;
     let version = |state: &State| state.accounts.users.get(user.as_str()).map(|user| user.password_version);
-    let known = version(&here.state);
+    let local_version = version(&local.state);
+
     let credentials = Credentials::Password { user: user.clone(), password };
-    let caller = match cx.access.authenticate(&credentials, &here.state, head.peer).await {
+    let caller = match cx.access.authenticate(&credentials, &local.state, head.peer).await {
         Err(AuthError::Wrong) => {
-            let fresh = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-            if version(&fresh.state) == known {
+            let latest = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+            if version(&latest.state) == local_version {
                 return Err(AuthError::Wrong.into());
             }
-            cx.access.authenticate(&credentials, &fresh.state, head.peer).await?
+            cx.access.authenticate(&credentials, &latest.state, head.peer).await?
         }
         other => other?,
     };
-    fair_use::check_journal(&here.state, &caller.actor.user)?;
-    Ok((caller, here.state.settings.session_ms))
+
+    fair_use::check_journal(&local.state, &caller.actor.user)?;
+    Ok((caller, local.state.settings.session_ms))
 }
 
 /// Creates a token. Only its hash is stored, so a retry cannot return the original token. Instead, `decide` rotates the
@@ -69,19 +71,25 @@ pub async fn make_token(
     let (token, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
     let scope = format!("token {} {:?} {} {}", request.user, request.kind, request.label, request.ttl_ms);
     let key = idempotency_key(head, scope.as_bytes())?;
-    let command = |hash| {
-        let (user, label) = (request.user.clone(), request.label.clone());
-        Command::User(UserCommand::CreateToken { user, hash, kind: request.kind, label, ttl_ms: request.ttl_ms })
-    };
-    let reply = submit(cx, head, &actor, key.as_ref(), &command(hash)).await?;
-    let made = made_token(&reply).filter(|made| made.hash == hash);
+
+    let command = Command::User(UserCommand::CreateToken {
+        user: request.user.clone(),
+        hash,
+        kind: request.kind,
+        label: request.label.clone(),
+        ttl_ms: request.ttl_ms,
+    });
+    let reply = submit(cx, head, &actor, key.as_ref(), &command).await?;
+
+    let created = created_token(&reply).filter(|created| created.hash == hash);
     // A dry run stores nothing, so its token would not work.
     let token = if head.dry_run { String::new() } else { token };
-    let made = made.ok_or_else(|| Unavailable::NotServing("cannot replace the original request's token".to_owned()))?;
-    Ok((token, made))
+    let created =
+        created.ok_or_else(|| Unavailable::NotServing("cannot replace the original request's token".to_owned()))?;
+    Ok((token, created))
 }
 
-pub(super) fn made_token(reply: &Reply) -> Option<Token> {
+pub(super) fn created_token(reply: &Reply) -> Option<Token> {
     let Outcome::Done(events) = &reply.outcome else { return None };
     events.iter().find_map(|event| if let Event::TokenPut { token } = event { Some(token.clone()) } else { None })
 }

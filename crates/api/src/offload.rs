@@ -66,10 +66,14 @@ impl Offload {
     fn chunks(&self, mut chunks: BodyStream) -> BodyStream {
         let (sender, receiver) = mpsc::channel::<std::io::Result<Bytes>>(CHUNKS_AHEAD);
         let task = AbortOnDropHandle::new(self.runtime.spawn(async move {
-            while let Some(chunk) = chunks.next().await
-                && sender.send(chunk).await.is_ok()
-            {}
+            while let Some(chunk) = chunks.next().await {
+                if sender.send(chunk).await.is_err() {
+                    break;
+                }
+            }
         }));
+
+        // The stream owns the task, so that dropping the stream cancels it.
         Box::pin(stream::unfold((receiver, task), |(mut receiver, task)| async move {
             let chunk = receiver.recv().await?;
             Some((chunk, (receiver, task)))

@@ -19,7 +19,7 @@ use quartermaster_replica::{Consistency, View, needs_upgrade};
 use quartermaster_types::api::IdTokenRequest;
 
 use super::error::ApiError;
-use super::login::made_token;
+use super::login::created_token;
 use super::pipeline::count_error;
 use super::request::Head;
 use super::{Context, submit};
@@ -101,7 +101,7 @@ pub(super) fn identity(provider: &Provider, subject: &str) -> Identity {
     }
 }
 
-async fn latest(cx: &Context, head: &Head) -> Result<View, SignInError> {
+async fn latest_view(cx: &Context, head: &Head) -> Result<View, SignInError> {
     let view = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     if view.state.rules.has_oidc() { Ok(view) } else { Err(needs_upgrade("signing in with OpenID Connect").into()) }
 }
@@ -112,7 +112,7 @@ async fn latest(cx: &Context, head: &Head) -> Result<View, SignInError> {
 /// Fails if the token is invalid, or if not exactly one user trusts it.
 pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<(String, Token), SignInError> {
     let (provider, claims) = cx.oidc.verify_job(request.id_token.0.trim()).await?;
-    let view = latest(cx, head).await?;
+    let view = latest_view(cx, head).await?;
     let (user, rule) = trusting_user(&view.state, provider, &claims, request.username.as_deref())?;
     let identity = identity(provider, &claims.text("sub").unwrap_or_default());
 
@@ -129,9 +129,8 @@ pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<
 fn fingerprints(provider: &str, claims: &Claims, rules: &Set<TrustRule>) -> Vec<Fingerprint> {
     let named = rules.iter().flat_map(|rule| &rule.claims).filter(|(name, value)| claims.has(name, value));
     let all = claims.pairs().into_iter().chain(named.map(|(name, value)| (name.to_string(), value.to_string())));
-    Vec::from_iter(
-        all.map(|(name, value)| Fingerprint::of_claim(provider, &name, &value)).collect::<Set<Fingerprint>>(),
-    )
+    let unique: Set<Fingerprint> = all.map(|(name, value)| Fingerprint::of_claim(provider, &name, &value)).collect();
+    unique.into_iter().collect()
 }
 
 /// Returns the user that a job with these claims signs in as, and the rule that admits it.
@@ -152,6 +151,8 @@ pub fn trusting_user(
         rules.filter(|(_, rule)| rule.provider == *provider)
     };
     let is_met = |(name, value): &(&Name, &Name)| claims.has(name, value);
+
+    // A rule matches if the token has all of its claims. Several rules may match, provided that they are of one user.
     let mut matching = rules()
         .filter(|(user, rule)| rule.claims.iter().all(|claim| is_met(&claim)) && live_user(state, user).is_some());
     let subject = quoted(&claims.text("sub").unwrap_or_default());
@@ -162,20 +163,23 @@ pub fn trusting_user(
         let message = format!("several users trust the ID token of {subject}: specify the user");
         return Err(rejected(message, format!("they include {user} and {other}")));
     }
-    let unmet = |rule: &TrustRule| rule.claims.iter().filter(|claim| !is_met(claim)).count();
-    let nearest = rules().min_by_key(|(_, rule)| (unmet(rule), std::cmp::Reverse(rule.claims.len())));
+
+    // No rule matches. To help the operator, describe the one with the fewest unmet claims, preferring longer rules.
+    let unmet_claims = |rule: &TrustRule| rule.claims.iter().filter(|claim| !is_met(claim)).count();
+    let nearest = rules().min_by_key(|(_, rule)| (unmet_claims(rule), std::cmp::Reverse(rule.claims.len())));
     let detail = match nearest.map(|(user, rule)| (user, rule.claims.iter().find(|claim| !is_met(claim)))) {
         None => format!("no rule names provider {provider}"),
         Some((user, None)) => format!("user {user} does, but is disabled or not covered by a license"),
         Some((user, Some((name, value)))) => {
-            let found = claims.list(name);
-            let found = if found.is_empty() { "no such value".to_owned() } else { quoted(&found.join(", ")) };
-            format!("the nearest rule, of user {user}, requires {name}={value:?}, but the token has {found}")
+            let actual = claims.list(name);
+            let actual = if actual.is_empty() { "no such value".to_owned() } else { quoted(&actual.join(", ")) };
+            format!("the nearest rule, of user {user}, requires {name}={value:?}, but the token has {actual}")
         }
     };
-    let who =
+
+    let opening =
         wanted.map_or_else(|| "no user trusts".to_owned(), |user| format!("user {} does not trust", quoted(user)));
-    Err(rejected(format!("{who} the ID token of {subject} from provider {provider}"), detail))
+    Err(rejected(format!("{opening} the ID token of {subject} from provider {provider}"), detail))
 }
 
 /// Creates a login for a person whom `provider` has vouched for.
@@ -188,11 +192,14 @@ pub async fn person(
     provider: &Provider,
     person: &Person,
 ) -> Result<(String, Token), SignInError> {
-    let view = latest(cx, head).await?;
-    let (oidc, identity) = (&view.state.accounts.oidc, identity(provider, &person.subject));
+    let view = latest_view(cx, head).await?;
+    let oidc = &view.state.accounts.oidc;
+    let identity = identity(provider, &person.subject);
     let Some(user) = oidc.account_of(&identity).cloned().or_else(|| person.name.as_deref().map(Name::from)) else {
         return Err(rejected("the provider sent no user name", "set name_claim, or request a scope that includes it"));
     };
+
+    // All linked groups are submitted, but only a limited number of the others.
     let links = oidc.links.values().flatten().filter(|link| link.provider == identity.provider);
     let linked: Set<Name> = links.map(|link| link.group.clone()).collect();
     let (mut groups, unlinked): (Vec<Name>, Vec<Name>) =
@@ -203,7 +210,8 @@ pub async fn person(
 
     match sign_in(cx, head, view, user.clone(), identity, Holder::Person(groups)).await {
         Err(SignInError::Api(ApiError::Refused(refusal @ Refusal::Oidc(OidcRefusal::NoLinkedGroup)))) => {
-            let (user, claim) = (quoted(&user), provider.settings.groups_claim());
+            let user = quoted(&user);
+            let claim = provider.settings.groups_claim();
             let detail = match &person.groups {
                 None => format!("the provider sent no claim {claim} for {user}: check groups_claim and scopes"),
                 Some(groups) => {
@@ -226,6 +234,7 @@ pub async fn person(
     }
 }
 
+/// Previews a sign-in, and proposes it unless it would be refused. Returns the login's secret and its token.
 async fn sign_in(
     cx: &Context,
     head: &Head,
@@ -237,6 +246,7 @@ async fn sign_in(
     let (secret, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
     let command = Command::User(UserCommand::Oidc(OidcCommand::SignIn(Box::new(SignIn { identity, holder, hash }))));
     let actor = Actor { user, credential: Credential::IdToken };
+
     match view.preview(&actor, command.clone()).outcome {
         // This refusal is recorded, so that `status` names the account.
         Outcome::Refused(Refusal::AccountLimit { .. }) => {}
@@ -245,8 +255,9 @@ async fn sign_in(
     }
     fair_use::check_journal(&view.state, &actor.user)?;
     drop(view);
+
     let reply = submit(cx, head, &actor, None, &command).await?;
     // A person who has left all linked groups is only removed from them.
-    let token = made_token(&reply).ok_or(Refusal::Oidc(OidcRefusal::NoLinkedGroup))?;
+    let token = created_token(&reply).ok_or(Refusal::Oidc(OidcRefusal::NoLinkedGroup))?;
     Ok((if head.dry_run { String::new() } else { secret }, token))
 }

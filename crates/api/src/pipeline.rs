@@ -65,25 +65,26 @@ fn find_route<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), B
 pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Response {
     let started = Instant::now();
     let Request { mut head, body } = request;
-    let found = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find_route::<D>(&head)?));
-    let counters = Arc::clone(&cx);
+    let routed = D::prepare(&cx, Arc::make_mut(&mut head)).and_then(|()| Ok(find_route::<D>(&head)?));
+    let handler_cx = Arc::clone(&cx);
 
-    let route = found.as_ref().ok().map(|(route, _)| *route);
-    let (path, result, mut unread_body) = match found {
+    let route = routed.as_ref().ok().map(|(route, _)| *route);
+    let (path, result, mut unread_body) = match routed {
         Ok((route, path_params)) => {
             if !head.query.is_empty() {
                 enum_parameters::correct_case(route, &mut Arc::make_mut(&mut head).query);
             }
 
-            let is_slow = D::is_long(&head);
-            let is_long = is_slow || route.is_long;
-            let is_quick = !is_slow && route.is_quick;
+            let has_long_query = D::is_long(&head);
+            let is_long = has_long_query || route.is_long;
+            let is_quick = !has_long_query && route.is_quick;
             let deadline = head.deadline + if is_long { cx.limits.stream } else { Duration::ZERO };
             let write = !is_read(&head, route);
             let (offload, _permit) = choose_runtime(&cx, &head, &body, is_quick);
 
             // The future is large. Boxing it avoids copying it into each of the enclosing futures.
-            let handling = Box::pin(authenticate_and_handle::<D>(cx, Arc::clone(&head), (route, path_params), body));
+            let handling =
+                Box::pin(authenticate_and_handle::<D>(handler_cx, Arc::clone(&head), route, path_params, body));
             let outcome = match &offload {
                 // Quick handlers enforce the deadline themselves, which saves a timer for each usage report.
                 None if is_quick => Ok(handling.await),
@@ -114,7 +115,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         }
     };
     if let Some(disclosure) = disclosure {
-        response = Box::pin(disclosure.add_to(&counters, &head, response)).await;
+        response = Box::pin(disclosure.add_to(&cx, &head, response)).await;
     }
     if head.dry_run {
         mark_dry_run(&mut response);
@@ -126,7 +127,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         method: method_label(&head.method),
         code: response.status.as_u16(),
     };
-    counters.request_metrics.record_request(kind, started.elapsed());
+    cx.request_metrics.record_request(kind, started.elapsed());
 
     response.headers.push((REQUEST_ID, head.id.clone()));
     if let Some(seq) = head.record.get() {
@@ -188,7 +189,8 @@ pub(super) fn count_error(dialect: &'static str, error: &ApiError) {
 async fn authenticate_and_handle<D: Dialect>(
     cx: Arc<Context>,
     head: Arc<Head>,
-    (route, path_params): (&'static Route, PathParams),
+    route: &'static Route,
+    path_params: PathParams,
     body: Body,
 ) -> (Result<Response, ApiError>, Body) {
     let (caller, view, credentials) = match route.needs {

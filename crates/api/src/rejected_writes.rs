@@ -41,7 +41,7 @@ impl RejectedWrites {
         self.log("license rejected", head, user, reason);
     }
 
-    fn log(&self, what: &str, head: &Head, user: &str, reason: &str) {
+    fn log(&self, message: &str, head: &Head, user: &str, reason: &str) {
         if !self.0.admits() {
             return;
         }
@@ -57,7 +57,7 @@ impl RejectedWrites {
             reason,
             dry_run = head.dry_run,
             request = head.id_text(),
-            "{what}"
+            "{message}"
         );
     }
 }

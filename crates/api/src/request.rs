@@ -121,13 +121,15 @@ impl Head {
                 (1..=MAX_REQUEST_ID_CHARS).contains(&id.len()) && id.as_bytes().iter().all(u8::is_ascii_graphic)
             })
             .map_or_else(new_id, HeaderValue::clone);
+
         let segments = split_path(&path, false);
         let pairs = split_query(&query);
         let bad_request = (segments.is_none() || pairs.is_none()).then_some(BadRequest::NotUtf8);
-        let first = || path.trim_start_matches('/').split('/').next().unwrap_or_default().to_owned();
+        let first_segment = || path.trim_start_matches('/').split('/').next().unwrap_or_default().to_owned();
+
         let head = Head {
             method,
-            path: segments.unwrap_or_else(|| vec![first()]),
+            path: segments.unwrap_or_else(|| vec![first_segment()]),
             encoded_path: path,
             query: pairs.unwrap_or_default(),
             headers,
@@ -235,10 +237,10 @@ fn percent_decode(text: &str, plus_is_space: bool) -> Option<String> {
 }
 
 /// A request body that is read from the connection on demand.
-pub struct Body(Option<Unread>);
+pub struct Body(Option<PendingChunks>);
 
 /// The unread part of a body.
-struct Unread {
+struct PendingChunks {
     chunks: BodyStream,
     deadline: Instant,
 }
@@ -259,7 +261,7 @@ impl From<Bytes> for Body {
 impl Body {
     /// Creates a body whose chunks must all arrive by `deadline`.
     pub fn new(chunks: impl Stream<Item = std::io::Result<Bytes>> + Send + Sync + 'static, deadline: Instant) -> Body {
-        Body(Some(Unread { chunks: Box::pin(chunks), deadline }))
+        Body(Some(PendingChunks { chunks: Box::pin(chunks), deadline }))
     }
 
     /// Creates an empty body.
@@ -299,6 +301,7 @@ impl Body {
             Some(next) => Ok(next),
             None => timeout_at(unread.deadline, unread.chunks.next()).await,
         };
+
         match next {
             Err(_elapsed) => {
                 self.0 = None;
@@ -332,6 +335,7 @@ impl Body {
             |bytes: usize| if bytes > limit { Err(BadRequest::TooLarge { limit_bytes: limit }) } else { Ok(()) };
         let Some(first) = self.next().await? else { return Ok(Bytes::new()) };
         check_size(first.len())?;
+
         // Most bodies are a single chunk, which is returned without copying.
         let Some(second) = self.next().await? else { return Ok(first) };
         let mut whole = BytesMut::from(first);
@@ -408,6 +412,7 @@ fn end_of_string(body: &[u8], mut from: usize) -> usize {
         if body[from + next] == b'"' {
             return from + next + 1;
         }
+        // Skip the backslash and the character that it escapes.
         from += next + 2;
     }
     body.len()

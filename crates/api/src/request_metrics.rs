@@ -27,8 +27,14 @@ pub struct Kind {
 pub struct RequestMetrics {
     requests: SeriesCache<Kind, (Counter, Histogram)>,
     reports: SeriesCache<&'static str, Counter>,
-    /// Bytes per pool, with the names of stack and pool. The registry is not used, since it cannot drop deleted pools.
-    bytes: SeriesCache<Option<PoolUid>, ((String, String), AtomicU64)>,
+    /// Bytes per pool. The registry is not used, since it cannot drop deleted pools.
+    bytes: SeriesCache<Option<PoolUid>, PoolSeries>,
+}
+
+struct PoolSeries {
+    stack: String,
+    pool: String,
+    bytes: AtomicU64,
 }
 
 struct SeriesCache<K, V>(RwLock<HashMap<K, V>>);
@@ -41,11 +47,11 @@ impl<K, V> Default for SeriesCache<K, V> {
 
 impl<K: Hash + Eq, V> SeriesCache<K, V> {
     /// Updates the series for `key`, creating it on first use.
-    fn with(&self, key: K, make: impl FnOnce() -> V, count: impl FnOnce(&V)) {
+    fn with(&self, key: K, make: impl FnOnce() -> V, update: impl FnOnce(&V)) {
         if let Some(series) = self.0.read().get(&key) {
-            return count(series);
+            return update(series);
         }
-        count(self.0.write().entry(key).or_insert_with(make));
+        update(self.0.write().entry(key).or_insert_with(make));
     }
 }
 
@@ -77,22 +83,25 @@ impl RequestMetrics {
 
     /// Counts bytes in a pool, or in none. `names` returns the names of stack and pool, which never change for a pool.
     pub fn record_bytes(&self, pool: Option<PoolUid>, bytes: u64, names: impl FnOnce() -> (String, String)) {
-        self.bytes.with(
-            pool,
-            || (names(), AtomicU64::new(0)),
-            |(_, sum)| {
-                sum.fetch_add(bytes, Ordering::Relaxed);
-            },
-        );
+        let make = || {
+            let (stack, pool) = names();
+            PoolSeries { stack, pool, bytes: AtomicU64::new(0) }
+        };
+        self.bytes.with(pool, make, |series| {
+            series.bytes.fetch_add(bytes, Ordering::Relaxed);
+        });
     }
 
     /// Returns the counted bytes by stack and pool, and drops the series of deleted pools.
     pub fn bytes_by_pool(&self, pools: &Pools) -> BTreeMap<Vec<String>, f64> {
+        // A pool that was created after this state was read must keep its series too.
         let exists = |uid| uid >= pools.next || pools.names.contains_key(&uid);
         self.bytes.0.write().retain(|pool, _| pool.is_none_or(exists));
+
         let mut sums = BTreeMap::new();
-        for ((stack, pool), sum) in self.bytes.0.read().values() {
-            *sums.entry(vec![stack.clone(), pool.clone()]).or_default() += metrics::value(sum.load(Ordering::Relaxed));
+        for PoolSeries { stack, pool, bytes } in self.bytes.0.read().values() {
+            *sums.entry(vec![stack.clone(), pool.clone()]).or_default() +=
+                metrics::value(bytes.load(Ordering::Relaxed));
         }
         sums
     }

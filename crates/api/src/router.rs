@@ -327,14 +327,12 @@ impl Template {
     fn path_params(&self, path: &[String]) -> Option<PathParams> {
         let matches = self.segments.len() == path.len()
             && self.segments.iter().zip(path).all(|(expected, segment)| is_param(expected) || expected == segment);
-        matches.then(|| {
-            self.segments
-                .iter()
-                .zip(path)
-                .filter(|(expected, _)| is_param(expected))
-                .map(|(_, value)| value.clone())
-                .collect()
-        })
+        if !matches {
+            return None;
+        }
+
+        let params = self.segments.iter().zip(path).filter(|(expected, _)| is_param(expected));
+        Some(params.map(|(_, value)| value.clone()).collect())
     }
 }
 
@@ -346,25 +344,32 @@ fn is_param(segment: &str) -> bool {
 pub struct Router {
     /// Templates grouped by their first segment after the common prefix, so that a lookup only scans one group.
     templates: BTreeMap<&'static str, Vec<Template>>,
-    shared: usize,
+    prefix_len: usize,
 }
 
 impl Router {
-    /// Creates a router for paths with a common prefix of `shared` segments. The next segment must not be a parameter.
-    pub fn new(routes: impl IntoIterator<Item = &'static Route>, shared: usize) -> Router {
+    /// Creates a router for paths that share `prefix_len` leading segments. The next segment must not be a parameter.
+    pub fn new(routes: impl IntoIterator<Item = &'static Route>, prefix_len: usize) -> Router {
         let mut templates: BTreeMap<&'static str, Vec<Template>> = BTreeMap::new();
         for route in routes {
             let segments: Vec<&str> = route.path.split('/').filter(|part| !part.is_empty()).collect();
-            debug_assert!(!segments.get(shared).is_some_and(|first| is_param(first)), "{} is never found", route.path);
-            let group = templates.entry(segments.get(shared).copied().unwrap_or_default()).or_default();
+            debug_assert!(
+                !segments.get(prefix_len).is_some_and(|first| is_param(first)),
+                "{} is never found",
+                route.path
+            );
+            let group = templates.entry(segments.get(prefix_len).copied().unwrap_or_default()).or_default();
             match group.iter_mut().find(|template| template.segments == segments) {
                 Some(template) => template.routes.push(route),
                 None => group.push(Template { segments, routes: vec![route] }),
             }
         }
+
         // Literal segments win over parameters: `/journal/digest` is not a record named "digest".
-        templates.values_mut().for_each(|group| group.sort_by_key(Template::param_count));
-        Router { templates, shared }
+        for group in templates.values_mut() {
+            group.sort_by_key(Template::param_count);
+        }
+        Router { templates, prefix_len }
     }
 
     /// Returns all routes.
@@ -376,16 +381,16 @@ impl Router {
     /// supports the method wins, so a user can be named `login` even though a literal `login` path exists for PUT.
     #[must_use]
     pub fn find(&self, path: &[String], method: &str) -> Option<(&Template, PathParams)> {
-        let group = self.templates.get(path.get(self.shared).map_or("", String::as_str))?;
-        let mut other = None;
+        let group = self.templates.get(path.get(self.prefix_len).map_or("", String::as_str))?;
+        let mut first_match = None;
         for template in group {
             let Some(path_params) = template.path_params(path) else { continue };
             if template.route(method).is_some() {
                 return Some((template, path_params));
             }
-            other = other.or(Some((template, path_params)));
+            first_match = first_match.or(Some((template, path_params)));
         }
-        other
+        first_match
     }
 }
 

@@ -65,13 +65,13 @@ pub(super) enum Work {
 
 /// Records that a client was told to come back later.
 fn record(cx: &Context, head: &Head, work: Work) {
-    let (label, what) = match work {
+    let (label, description) = match work {
         Work::Waiting => ("waiting", "waiting clients"),
         Work::Usage => ("usage", "usage reports"),
         Work::Other => ("other", "requests"),
     };
     counter!(metrics::HTTP_SHED, "work" => label).increment(1);
-    cx.replica.record_overload(format_args!("postponing {what}, such as from {}", head.peer.to_canonical()));
+    cx.replica.record_overload(format_args!("postponing {description}, such as from {}", head.peer.to_canonical()));
 }
 
 /// Returns the error that tells a client to come back later.
@@ -102,6 +102,7 @@ pub(super) fn own_seat_id(call: &Call) -> Option<u64> {
     let user = &call.caller().actor.user;
     let state = &call.view().state;
     let id = match call.route.path.strip_prefix("/api/v1/sessions")? {
+        // A repeated checkout has no id in its path, but the reply stored for its idempotency key has one.
         "" => state.replies.keys.get(user, &call.head.header("idempotency-key")?.into())?.0.token?,
         _ => call.number().ok()?,
     };

@@ -21,15 +21,15 @@ pub(crate) struct FailureLog {
 }
 
 struct Window {
-    begun: Instant,
+    start: Instant,
     failures: u32,
 }
 
 /// Describes what to log for one failure.
 #[derive(Debug, PartialEq, Eq)]
-struct Lines {
+struct LogDecision {
     /// True if this failure gets its own line.
-    own: bool,
+    is_logged: bool,
     /// The number of failures that were suppressed in the previous window.
     left_out: u32,
 }
@@ -49,20 +49,21 @@ impl FailureLog {
 
     /// Counts a failure, and returns true if it may be logged.
     pub(crate) fn admits(&self) -> bool {
-        let Lines { own, left_out } = self.count(Instant::now());
+        let LogDecision { is_logged, left_out } = self.count(Instant::now());
         if left_out > 0 {
             tracing::warn!(left_out, "some {} were not logged", self.kind);
         }
-        own
+        is_logged
     }
 
-    fn count(&self, now: Instant) -> Lines {
+    fn count(&self, now: Instant) -> LogDecision {
         let mut window = self.window.lock();
-        let ended = window.take_if(|window| now.saturating_duration_since(window.begun) >= WINDOW);
-        let window = window.get_or_insert(Window { begun: now, failures: 0 });
+        let ended = window.take_if(|window| now.saturating_duration_since(window.start) >= WINDOW);
+        let window = window.get_or_insert(Window { start: now, failures: 0 });
         window.failures = window.failures.saturating_add(1);
+
         let left_out = ended.map_or(0, |ended| ended.failures.saturating_sub(MAX_LINES));
-        Lines { own: window.failures <= MAX_LINES, left_out }
+        LogDecision { is_logged: window.failures <= MAX_LINES, left_out }
     }
 }
 
@@ -72,14 +73,15 @@ mod tests {
 
     #[test]
     fn a_hundred_failures_a_minute_are_logged_and_the_others_counted() {
-        let (log, now) = (FailureLog::new("failures"), Instant::now());
+        let log = FailureLog::new("failures");
+        let now = Instant::now();
         for _ in 0..MAX_LINES {
-            assert_eq!(log.count(now), Lines { own: true, left_out: 0 });
+            assert_eq!(log.count(now), LogDecision { is_logged: true, left_out: 0 });
         }
         for _ in 0..7 {
-            assert_eq!(log.count(now + WINDOW / 2), Lines { own: false, left_out: 0 });
+            assert_eq!(log.count(now + WINDOW / 2), LogDecision { is_logged: false, left_out: 0 });
         }
-        assert_eq!(log.count(now + WINDOW), Lines { own: true, left_out: 7 });
-        assert_eq!(log.count(now + WINDOW), Lines { own: true, left_out: 0 });
+        assert_eq!(log.count(now + WINDOW), LogDecision { is_logged: true, left_out: 7 });
+        assert_eq!(log.count(now + WINDOW), LogDecision { is_logged: true, left_out: 0 });
     }
 }

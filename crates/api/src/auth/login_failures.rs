@@ -12,11 +12,13 @@ const MAX_PAIRS: usize = 10_000;
 /// Recent failed logins.
 #[derive(Default)]
 pub struct Failures {
-    pairs: Mutex<HashMap<(String, String), Failed>>,
+    pairs: Mutex<HashMap<(String, String), FailureCount>>,
 }
 
-struct Failed {
+struct FailureCount {
+    /// The number of consecutive failures.
     times: u32,
+    /// The time at which the count expires. Each failure postpones it.
     until: Instant,
     /// The value of the user's unlock counter when these failures were counted. A later unlock resets the count.
     unlocked: Option<u64>,
@@ -31,26 +33,28 @@ impl Failures {
         if pairs.len() >= MAX_PAIRS {
             make_room(&mut pairs, now);
         }
+
         let pair = (user.chars().take(200).collect(), address.to_owned());
-        let failed = pairs.entry(pair).or_insert(Failed { times: 0, until: now, unlocked });
-        if failed.until <= now || failed.unlocked < unlocked {
-            failed.times = 0;
-            failed.unlocked = unlocked;
+        let entry = pairs.entry(pair).or_insert(FailureCount { times: 0, until: now, unlocked });
+        if entry.until <= now || entry.unlocked < unlocked {
+            entry.times = 0;
+            entry.unlocked = unlocked;
         }
-        failed.times = failed.times.saturating_add(1);
-        failed.until = now + window;
-        failed.times
+
+        entry.times = entry.times.saturating_add(1);
+        entry.until = now + window;
+        entry.times
     }
 
-    /// Returns the remaining lockout time in seconds, if this user has had at least `most` failed logins from this
-    /// address since the last unlock.
+    /// Returns the remaining lockout time in seconds, if this user has had at least `max_failures` failed logins from
+    /// this address since the last unlock.
     #[must_use]
-    pub fn locked(&self, user: &str, address: &str, most: u32, unlocked: Option<u64>) -> Option<u64> {
+    pub fn locked(&self, user: &str, address: &str, max_failures: u32, unlocked: Option<u64>) -> Option<u64> {
         let now = Instant::now();
         let pairs = self.pairs.lock();
-        let failed = pairs.get(&(user.to_owned(), address.to_owned()))?;
-        let left = failed.until.checked_duration_since(now)?;
-        (failed.times >= most && failed.unlocked >= unlocked).then(|| left.as_secs().max(1))
+        let entry = pairs.get(&(user.to_owned(), address.to_owned()))?;
+        let remaining = entry.until.checked_duration_since(now)?;
+        (entry.times >= max_failures && entry.unlocked >= unlocked).then(|| remaining.as_secs().max(1))
     }
 
     /// Clears the failures for a user and address after a successful login.
@@ -63,20 +67,25 @@ impl Failures {
 }
 
 /// Drops the pairs that have expired. If that is not enough, also drops the half of the entries that expire soonest.
-fn make_room(pairs: &mut HashMap<(String, String), Failed>, now: Instant) {
-    pairs.retain(|_, failed| failed.until > now);
-    if pairs.len() >= MAX_PAIRS {
-        let mut ends: Vec<Instant> = pairs.values().map(|failed| failed.until).collect();
-        let middle = ends.len() / 2;
-        let (_, cut, _) = ends.select_nth_unstable(middle);
-        let cut = *cut;
-        let mut spare = MAX_PAIRS / 2;
-        pairs.retain(|_, failed| {
-            let stays = failed.until > cut || spare == 0;
-            spare -= usize::from(!stays);
-            stays
-        });
+fn make_room(pairs: &mut HashMap<(String, String), FailureCount>, now: Instant) {
+    pairs.retain(|_, entry| entry.until > now);
+    if pairs.len() < MAX_PAIRS {
+        return;
     }
+
+    let mut expiries: Vec<Instant> = pairs.values().map(|entry| entry.until).collect();
+    let middle = expiries.len() / 2;
+    let median = *expiries.select_nth_unstable(middle).1;
+
+    // Many entries may expire exactly at the median, so the number of evictions needs its own limit.
+    let mut evictions_left = MAX_PAIRS / 2;
+    pairs.retain(|_, entry| {
+        if entry.until > median || evictions_left == 0 {
+            return true;
+        }
+        evictions_left -= 1;
+        false
+    });
 }
 
 #[cfg(test)]
@@ -99,7 +108,8 @@ mod tests {
 
     #[test]
     fn failures_before_an_unlock_do_not_count() {
-        let (failures, unlocked) = (Failures::default(), Some(5));
+        let failures = Failures::default();
+        let unlocked = Some(5);
         assert_eq!(failures.count("ann", "::1", HOUR, None), 1);
         assert!(failures.locked("ann", "::1", 1, None).is_some());
         assert_eq!(failures.locked("ann", "::1", 1, unlocked), None);

@@ -135,9 +135,11 @@ impl Credentials {
         if values.next().is_some() {
             return Err(AuthError::Unreadable);
         }
+
         let value = value.to_str().map_err(|_not_ascii| AuthError::Unreadable)?;
         let (scheme, rest) = value.trim().split_once(' ').ok_or(AuthError::Unreadable)?;
         let rest = rest.trim();
+
         if scheme.eq_ignore_ascii_case("bearer") && !rest.is_empty() {
             return Ok(Credentials::Token(rest.to_owned()));
         }
@@ -233,31 +235,34 @@ impl Access {
         match credentials {
             Credentials::Token(token) => by_token(token, state, &self.replica, &self.uses),
             Credentials::Verified(actor) => {
-                Some(with_password(state, &actor.user)?).filter(|caller| caller.actor == *actor).ok_or(AuthError::Wrong)
+                // The actor includes the version of the password, so it differs once the password has changed.
+                let caller = with_password(state, &actor.user)?;
+                if caller.actor == *actor { Ok(caller) } else { Err(AuthError::Wrong) }
             }
             // This future is about 1,500 bytes. Box it so that it does not enlarge the future of every request,
             // including those that use a token.
             Credentials::Password { user, password } => {
                 let address = client_address(state.rules, peer);
-                let known =
-                    Box::pin(self.by_password(user, password, Origin { address: &address, state, queue })).await;
-                if matches!(known, Err(AuthError::Wrong)) {
+                let result =
+                    Box::pin(self.by_password(user, password, LoginAttempt { address: &address, state, queue })).await;
+                if matches!(result, Err(AuthError::Wrong)) {
                     self.failure_log.record(user, peer.to_canonical());
                 }
-                known
+                result
             }
         }
     }
 
-    async fn by_password(&self, user: &str, password: &str, origin: Origin<'_>) -> Result<Caller, AuthError> {
-        let Origin { address, state, .. } = origin;
+    async fn by_password(&self, user: &str, password: &str, attempt: LoginAttempt<'_>) -> Result<Caller, AuthError> {
+        let LoginAttempt { address, state, .. } = attempt;
         if let Some(retry_after_s) = self.locked(user, address, state) {
             return Err(AuthError::LockedOut { retry_after_s });
         }
         let account = state.accounts.users.get(user);
-        if !self.is_right(user, password, account, &origin).await? {
+        if !self.is_correct(user, password, account, &attempt).await? {
             return Err(AuthError::Wrong);
         }
+
         let caller = with_password(state, user)?;
         self.failures.forget(user, address);
         Ok(caller)
@@ -265,25 +270,26 @@ impl Access {
 
     /// Returns true if the password is correct. Checking a recently verified password takes microseconds. Rejecting an
     /// unknown user takes as long as rejecting a wrong password, so timing does not reveal which accounts exist.
-    async fn is_right(
+    async fn is_correct(
         &self,
         user: &str,
         password: &str,
         account: Option<&User>,
-        origin: &Origin<'_>,
+        attempt: &LoginAttempt<'_>,
     ) -> Result<bool, AuthError> {
         if password.len() > quartermaster_presentation::credentials::MAX_PASSWORD_BYTES {
             return Ok(false);
         }
+
         let hash =
             account.map(|account| account.password.clone()).filter(|hash| !hash.is_empty() && hash != NO_PASSWORD);
         let Some(key) = self.password_cache.cache_key(user, hash.as_deref().unwrap_or_default(), password) else {
-            return self.check(user, password, hash, None, origin).await;
+            return self.check(user, password, hash, None, attempt).await;
         };
         if account.is_some() && self.password_cache.contains(&key) {
             return Ok(true);
         }
-        self.password_cache.check_once(key, || self.check(user, password, hash, Some(key), origin)).await
+        self.password_cache.check_once(key, || self.check(user, password, hash, Some(key), attempt)).await
     }
 
     /// Verifies a password on the hashing threads. Failures are counted locally and only the lockout is replicated,
@@ -294,41 +300,51 @@ impl Access {
         password: &str,
         hash: Option<Name>,
         cache_key: Option<password_cache::CacheKey>,
-        origin: &Origin<'_>,
+        attempt: &LoginAttempt<'_>,
     ) -> Result<bool, AuthError> {
-        let settings = &origin.state.settings;
+        let settings = &attempt.state.settings;
         let max_failures = settings.lockout_failures;
         let lockout_ms = settings.lockout_ms;
-        let unlocked = unlocked(origin.state, user);
-        let pair = (user.to_owned(), origin.address.to_owned());
-        let failures = self.failures.clone();
-        let tried = pair.clone();
-        let before = move || match failures.locked(&tried.0, &tried.1, max_failures, unlocked) {
-            Some(retry_after_s) => Err(AuthError::LockedOut { retry_after_s }),
-            None => Ok(()),
-        };
-        let failures = self.failures.clone();
-        let cache = Arc::clone(&self.password_cache);
-        // The job itself fills the cache, so that its work is not wasted if the client has given up meanwhile.
-        let after = move |is_right: bool| {
-            if !is_right {
-                return Some(failures.count(&pair.0, &pair.1, Duration::from_millis(lockout_ms), unlocked));
+        let unlocked = unlocked(attempt.state, user);
+
+        // Earlier guesses may lock the user out while this job is queued, so it checks again when its turn comes.
+        let check_lockout = {
+            let failures = self.failures.clone();
+            let user = user.to_owned();
+            let address = attempt.address.to_owned();
+            move || match failures.locked(&user, &address, max_failures, unlocked) {
+                Some(retry_after_s) => Err(AuthError::LockedOut { retry_after_s }),
+                None => Ok(()),
             }
-            if let Some(key) = cache_key {
-                cache.insert(key);
-            }
-            None
         };
 
-        let hasher = match origin.queue {
+        // The job itself fills the cache, so that its work is not wasted if the client has given up meanwhile.
+        // It returns the number of failures so far, or `None` if the password is correct.
+        let record_result = {
+            let failures = self.failures.clone();
+            let cache = Arc::clone(&self.password_cache);
+            let user = user.to_owned();
+            let address = attempt.address.to_owned();
+            move |is_correct: bool| {
+                if !is_correct {
+                    return Some(failures.count(&user, &address, Duration::from_millis(lockout_ms), unlocked));
+                }
+                if let Some(key) = cache_key {
+                    cache.insert(key);
+                }
+                None
+            }
+        };
+
+        let hasher = match attempt.queue {
             PasswordQueue::General => &self.hasher,
             PasswordQueue::Agents => &self.agent_hasher,
         };
-        match hasher.verify(password, hash, before, after).await? {
+        match hasher.verify(password, hash, check_lockout, record_result).await? {
             None => Ok(true),
             Some(failures) => {
                 if failures == max_failures && is_name(user) {
-                    self.lock_out(user, origin.address, lockout_ms).await;
+                    self.lock_out(user, attempt.address, lockout_ms).await;
                 }
                 Ok(false)
             }
@@ -358,7 +374,7 @@ impl Access {
 }
 
 /// The client's address, and the state against which its password is checked.
-struct Origin<'a> {
+struct LoginAttempt<'a> {
     address: &'a str,
     state: &'a State,
     queue: PasswordQueue,
@@ -377,12 +393,15 @@ fn with_password(state: &State, user: &str) -> Result<Caller, AuthError> {
     Ok(Caller { actor, rights: rights_of(state, user), slave: account.slave.clone(), closing: false, is_lapsed: false })
 }
 
+/// Returns the caller for a bearer token. It has its user's rights, or fewer if the token belongs to a seat or has
+/// lapsed.
 fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::PendingUses) -> Result<Caller, AuthError> {
     let hash = sha256(&[text.as_bytes()]);
     let Some(token) = state.accounts.tokens.with_hash(&hash) else {
         return Err(state.accounts.expired_at(&hash).map_or(AuthError::Wrong, |at| AuthError::Expired { at }));
     };
     let credential = Credential::Token { id: token.id, version: token.version };
+
     let seat = seat_token::seat_of(state, credential);
     // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only a log entry
     // can end it.
@@ -395,18 +414,22 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
             AuthError::Expired { at: token.expires }
         });
     }
+
     let account = live_user(state, &token.user)?;
     uses.note(state, token);
     let actor = Actor { user: token.user.clone(), credential };
+
     let closing = job::is_closing(state, credential);
     let mut rights = if closing { Set::new() } else { rights_of(state, &token.user) };
     if seat.is_some() {
         rights = seat_token::WITHHELD.iter().fold(rights, |rights, withheld| rights.without(withheld));
     }
+
     let is_lapsed = has_expired || derived::is_lapsed(state, token);
     if is_lapsed {
         rights = rights.intersection(Set::unit(Right::TakeSeats));
     }
+
     Ok(Caller { actor, rights, slave: account.slave.clone(), closing, is_lapsed })
 }
 

@@ -89,6 +89,7 @@ fn run_jobs(jobs: &Mutex<Receiver<Job>>) {
     {
         tracing::debug!(%error, "cannot lower the priority of password hashing");
     }
+
     loop {
         let job = jobs.lock().recv();
         match job {
@@ -107,6 +108,7 @@ impl Hasher {
                 tracing::debug!("request was cancelled while its password was being hashed");
             }
         });
+
         self.queue.try_send(job).map_err(|_full| AuthError::Busy)?;
         let done = timeout(MAX_WAIT, result).await.map_err(|_elapsed| AuthError::Busy)?;
         done.map_err(|_stopping| AuthError::Busy)
@@ -136,11 +138,11 @@ impl Hasher {
         let dummy_hash = self.dummy_hash.clone();
         self.run(move || {
             before()?;
-            let known = hash.is_some();
+            let user_exists = hash.is_some();
             let fallback = || self::hash("nobody has this password").unwrap_or_default().into();
             let hash = hash.unwrap_or_else(|| dummy_hash.get_or_init(fallback).clone());
-            let right = verify(&password, &hash) && known;
-            Ok(after(right))
+            let is_correct = verify(&password, &hash) && user_exists;
+            Ok(after(is_correct))
         })
         .await?
     }

@@ -22,15 +22,16 @@ const MAX_GENERATION_SIZE: usize = 16_384;
 /// An HMAC of the user name, the stored password hash and the submitted password.
 pub(super) type CacheKey = [u8; 32];
 /// The checks in progress, by cache key.
-type Running = Mutex<HashMap<CacheKey, Arc<OnceCell<bool>>>>;
+type RunningChecks = Mutex<HashMap<CacheKey, Arc<OnceCell<bool>>>>;
 
 pub(super) struct PasswordCache {
     /// `None` if no random key could be generated, which disables the cache.
     key: Option<hmac::Key>,
-    seen: Mutex<Generations>,
-    running: Running,
+    verified: Mutex<Generations>,
+    running: RunningChecks,
 }
 
+/// An approximation of an LRU set. When `young` is full, it replaces `old`. Using an old key makes it young again.
 #[derive(Default)]
 struct Generations {
     young: HashSet<CacheKey>,
@@ -40,7 +41,7 @@ struct Generations {
 impl Default for PasswordCache {
     fn default() -> PasswordCache {
         let key = hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).ok();
-        PasswordCache { key, seen: Mutex::default(), running: Mutex::default() }
+        PasswordCache { key, verified: Mutex::default(), running: Mutex::default() }
     }
 }
 
@@ -58,19 +59,19 @@ impl PasswordCache {
     }
 
     pub(super) fn contains(&self, key: &CacheKey) -> bool {
-        let mut seen = self.seen.lock();
-        if seen.young.contains(key) {
+        let mut verified = self.verified.lock();
+        if verified.young.contains(key) {
             return true;
         }
-        let known = seen.old.remove(key);
-        if known {
-            seen.insert(*key);
+        let is_cached = verified.old.remove(key);
+        if is_cached {
+            verified.insert(*key);
         }
-        known
+        is_cached
     }
 
     pub(super) fn insert(&self, key: CacheKey) {
-        self.seen.lock().insert(key);
+        self.verified.lock().insert(key);
     }
 
     /// Runs `check` once for all concurrent requests with the same key, and gives each of them the result.
@@ -85,13 +86,13 @@ impl PasswordCache {
 
 /// A running check, shared by all requests that wait for it.
 struct SharedCheck<'a> {
-    running: &'a Running,
+    running: &'a RunningChecks,
     key: CacheKey,
     result: Arc<OnceCell<bool>>,
 }
 
 impl SharedCheck<'_> {
-    fn join(running: &Running, key: CacheKey) -> SharedCheck<'_> {
+    fn join(running: &RunningChecks, key: CacheKey) -> SharedCheck<'_> {
         let result = running.lock().entry(key).or_default().clone();
         SharedCheck { running, key, result }
     }
@@ -102,7 +103,7 @@ impl Drop for SharedCheck<'_> {
     fn drop(&mut self) {
         let mut running = self.running.lock();
         // Drop the reference under the lock. Otherwise two requests that end together could each see the other's
-        // reference, and neither would remove the check.
+        // reference, and neither would remove the check. The last two references are ours and the map's.
         let is_last = Arc::strong_count(&std::mem::take(&mut self.result)) == 2;
         if is_last {
             running.remove(&self.key);
@@ -143,8 +144,8 @@ mod tests {
         for version in 0..3 * MAX_GENERATION_SIZE {
             cache.insert(key_of(&cache, "ann", &version.to_string(), "correct horse"));
         }
-        let seen = cache.seen.lock();
-        assert!(seen.young.len() + seen.old.len() <= 2 * MAX_GENERATION_SIZE);
+        let verified = cache.verified.lock();
+        assert!(verified.young.len() + verified.old.len() <= 2 * MAX_GENERATION_SIZE);
     }
 
     #[tokio::test]

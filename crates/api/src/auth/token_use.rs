@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::domain::account::token_use::{MAX_USES, is_due};
 use quartermaster_core::domain::account::user::{Actor, Credential, Token, UserCommand};
 use quartermaster_core::domain::command::Command;
@@ -15,19 +15,15 @@ use tokio::time::Instant;
 pub(super) struct PendingUses(Mutex<BTreeSet<u64>>);
 
 impl PendingUses {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.0.lock()
-    }
-
     pub(super) fn note(&self, state: &State, token: &Token) {
         if is_due(state, token) {
-            self.lock().insert(token.id);
+            self.0.lock().insert(token.id);
         }
     }
 
     /// Writes the pending uses to the log. On failure, the remaining ones are kept for the next call.
     pub(super) async fn record(&self, replica: &Replica, deadline: Instant) -> Result<(), Unavailable> {
-        let noted: Vec<u64> = self.lock().iter().copied().collect();
+        let noted: Vec<u64> = self.0.lock().iter().copied().collect();
         let actor = Actor { user: "system".into(), credential: Credential::System };
         for batch in noted.chunks(MAX_USES) {
             let ids = still_due(&replica.view(Consistency::Stale, deadline).await?.state, batch);
@@ -35,7 +31,8 @@ impl PendingUses {
                 let command = Command::User(UserCommand::RecordTokenUse { ids });
                 replica.submit(&actor, None, &command, deadline).await?;
             }
-            let mut pending = self.lock();
+
+            let mut pending = self.0.lock();
             for id in batch {
                 pending.remove(id);
             }

@@ -135,7 +135,8 @@ impl Listing {
     }
 
     fn add(&mut self, name: &str, bytes: u64, sha256: &Hash) {
-        let (name, sha256) = (serde_json::Value::from(name), hex(sha256));
+        let name = serde_json::Value::from(name);
+        let sha256 = hex(sha256);
         let entry =
             format!("\n  {{\n    \"name\": {name},\n    \"bytes\": {bytes},\n    \"sha256\": \"{sha256}\"\n  }},");
         self.0.extend_from_slice(entry.as_bytes());

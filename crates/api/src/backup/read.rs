@@ -57,8 +57,8 @@ impl From<io::Error> for BackupError {
     }
 }
 
-fn changed(why: impl std::fmt::Display) -> BackupError {
-    BackupError::Changed(why.to_string())
+fn changed(reason: impl std::fmt::Display) -> BackupError {
+    BackupError::Changed(reason.to_string())
 }
 
 /// A backup that was unpacked.
@@ -87,7 +87,9 @@ fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupE
         Err(error @ BackupError::Read(_)) => return Err(error),
         Ok(_) | Err(_) => return Err(changed("the file is not a backup; if it is compressed, decompress it first")),
     };
-    let (text, mut listing) = (archive.whole(MAX_TEXT_BYTES)?, Listing::new());
+
+    let text = archive.whole(MAX_TEXT_BYTES)?;
+    let mut listing = Listing::new();
     let head = parse_head(&text)?;
     archive.compare(&entry, header(HEAD, entry.bytes, head.made));
     listing.add(HEAD, entry.bytes, &sha256(&[&text]));
@@ -95,7 +97,7 @@ fn read_head(archive: &mut Reader<impl Read>) -> Result<(Head, Listing), BackupE
 }
 
 /// Unpacks the database into the new directory `to`, verifying every byte. If `authority` (the cluster's CA certificates
-/// as PEM) is given, the signer is verified too. `seen` is called with the number of bytes read and the total.
+/// as PEM) is given, the signer is verified too. `on_progress` is called with the number of bytes read and the total.
 ///
 /// # Errors
 /// Fails if the file is truncated or modified, or was signed under a different CA.
@@ -103,37 +105,46 @@ pub fn unpack(
     file: impl Read,
     to: &Path,
     authority: Option<&str>,
-    mut seen: impl FnMut(u64, u64),
+    mut on_progress: impl FnMut(u64, u64),
 ) -> Result<Contents, BackupError> {
     fs::DirBuilder::new().mode(0o700).create(to).map_err(BackupError::Write)?;
     let mut archive = Reader::new(file);
     let (head, mut listing) = read_head(&mut archive)?;
-    let next = |archive: &mut Reader<_>| {
+
+    // Each header is compared with the one that a node would write, which determines `is_exact`.
+    let next_entry = |archive: &mut Reader<_>| {
         archive.entry().inspect(|entry| archive.compare(entry, header(&entry.name, entry.bytes, head.made)))
     };
-    let foreign = |name: &str| changed(format!("the backup contains an unexpected entry: {name:?}"));
-    let (mut chunk, mut done) = (vec![0; CHUNK_BYTES], 0);
-    let mut entry = next(&mut archive)?;
+    let unexpected = |name: &str| changed(format!("the backup contains an unexpected entry: {name:?}"));
+
+    // Extract the database, and rebuild the list of files from what was actually read.
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut bytes_read = 0;
+    let mut entry = next_entry(&mut archive)?;
     while entry.name != FILES {
-        let path = to.join(database_file(&entry.name).ok_or_else(|| foreign(&entry.name))?);
-        if entry.bytes > head.bytes - done {
+        let path = to.join(database_file(&entry.name).ok_or_else(|| unexpected(&entry.name))?);
+        if entry.bytes > head.bytes - bytes_read {
             return Err(changed("the backup is larger than its header declares"));
         }
         let hash = copy(&mut archive, &path, &mut chunk, |bytes| {
-            done += bytes;
-            seen(done, head.bytes);
+            bytes_read += bytes;
+            on_progress(bytes_read, head.bytes);
         })?;
         listing.add(&entry.name, entry.bytes, &hash);
-        entry = next(&mut archive)?;
+        entry = next_entry(&mut archive)?;
     }
+
+    // The rebuilt list must equal the one in the archive.
     let signed = listing.finish();
     let files = &signed[PURPOSE.len()..];
     if entry.bytes != files.len() as u64 || Hashing::new(&mut archive).finish()? != sha256(&[files]) {
         return Err(changed("a file in the backup was modified"));
     }
-    let entry = next(&mut archive)?;
+
+    // The signature covers the list, and through its hashes every file.
+    let entry = next_entry(&mut archive)?;
     if entry.name != SIGNATURE {
-        return Err(foreign(&entry.name));
+        return Err(unexpected(&entry.name));
     }
     let text = archive.whole(MAX_TEXT_BYTES)?;
     let signature: Signature = json(&text)?;
@@ -141,13 +152,13 @@ pub fn unpack(
     Ok(Contents { head, signer, is_exact: archive.finish()? && text == pretty(&signature)? })
 }
 
-/// Loads the unpacked database as a node would, and recomputes the journal's hash chains. `seen` is called with the number
-/// of records read and the total.
+/// Loads the unpacked database as a node would, and recomputes the journal's hash chains. `on_progress` is called
+/// with the number of records read and the total.
 ///
 /// # Errors
 /// Fails if a node could not start from the database, or it does not match `head`.
-pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<State, BackupError> {
-    let (state, verified) = offline::check(dir, seen).map_err(|error| {
+pub fn check(dir: &Path, head: &Head, on_progress: impl FnMut(u64, u64)) -> Result<State, BackupError> {
+    let (state, verified) = offline::check(dir, on_progress).map_err(|error| {
         // To this build, data in a newer format looks the same as damaged data.
         if head.is_newer() {
             BackupError::Newer { version: head.version.clone(), rules: head.rules }
@@ -155,6 +166,7 @@ pub fn check(dir: &Path, head: &Head, seen: impl FnMut(u64, u64)) -> Result<Stat
             changed(error)
         }
     })?;
+
     if (verified.seq, hex(&verified.digest).as_str()) != (head.seq, head.digest.as_str())
         || state.cluster_id != head.cluster_id
     {
@@ -184,26 +196,36 @@ fn database_file(name: &str) -> Option<&str> {
     name.strip_prefix(STATE).filter(|file| !matches!(*file, "" | "." | "..") && !file.contains('/'))
 }
 
-fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut seen: impl FnMut(u64)) -> Result<Hash, BackupError> {
+fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut on_progress: impl FnMut(u64)) -> Result<Hash, BackupError> {
     let mut to = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(to) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             return Err(changed("the backup contains a duplicate file"));
         }
         file => file.map_err(BackupError::Write)?,
     };
+
     let mut from = Hashing::new(from);
     while let count @ 1.. = from.read(chunk)? {
         to.write_all(&chunk[..count]).map_err(BackupError::Write)?;
-        seen(count as u64);
+        on_progress(count as u64);
     }
     Ok(from.finish()?)
 }
 
-fn verify(authority: Option<&str>, by: &Signature, signed: &[u8], made: u64) -> Result<Option<PeerName>, BackupError> {
-    let bytes = STANDARD.decode(&by.signature).map_err(|error| changed(format!("malformed signature: {error}")))?;
-    verify_signature(&by.certificate, signed, &bytes)
+/// Verifies the signature, whose certificate must have been valid at the time `made`. Returns the signing node if there
+/// is a CA to verify it with.
+fn verify(
+    authority: Option<&str>,
+    signature: &Signature,
+    signed: &[u8],
+    made: u64,
+) -> Result<Option<PeerName>, BackupError> {
+    let bytes =
+        STANDARD.decode(&signature.signature).map_err(|error| changed(format!("malformed signature: {error}")))?;
+    verify_signature(&signature.certificate, signed, &bytes)
         .map_err(|error| changed(format!("the backup was modified: {error}")))?;
-    check_dates(&by.certificate, made).map_err(|why| changed(format!("invalid signature: {why}")))?;
-    let signer = authority.map(|authority| verify_by_node(authority, &by.certificate, signed, &bytes, made));
+    check_dates(&signature.certificate, made).map_err(|reason| changed(format!("invalid signature: {reason}")))?;
+
+    let signer = authority.map(|authority| verify_by_node(authority, &signature.certificate, signed, &bytes, made));
     signer.transpose().map_err(|error| BackupError::OtherAuthority(error.to_string()))
 }

@@ -37,7 +37,8 @@ fn backup(dir: &Path, ca: &ClusterCa) -> Vec<u8> {
 
 #[test]
 fn a_backup_is_read_back_byte_for_byte_and_names_its_signer() {
-    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let ca = ClusterCa::create(CLUSTER).expect("a CA");
     let file = backup(dir.path(), &ca);
     assert_eq!(super::head(&*file).expect("a backup").seq, 7);
     let to = dir.path().join("to");
@@ -55,7 +56,8 @@ fn a_backup_is_read_back_byte_for_byte_and_names_its_signer() {
 
 #[test]
 fn any_modified_byte_or_truncation_is_detected() {
-    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let ca = ClusterCa::create(CLUSTER).expect("a CA");
     let file = backup(dir.path(), &ca);
     let is_exact = |bytes: &[u8]| {
         let to = dir.path().join("to");
@@ -79,7 +81,8 @@ fn any_modified_byte_or_truncation_is_detected() {
 
 #[test]
 fn an_oversized_entry_is_refused_before_it_is_read() {
-    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
+    let dir = tempfile::tempdir().expect("a directory");
+    let ca = ClusterCa::create(CLUSTER).expect("a CA");
     let file = backup(dir.path(), &ca);
     for (nth, (before, name, kind, why)) in [
         (0, "././@LongLink", EntryType::GNULongName, "not a backup"),
@@ -92,7 +95,8 @@ fn an_oversized_entry_is_refused_before_it_is_read() {
     .into_iter()
     .enumerate()
     {
-        let (mut header, mut content) = (header(name, 3 << 30, 0).expect("a header"), &b"unread"[..]);
+        let mut header = header(name, 3 << 30, 0).expect("a header");
+        let mut content = &b"unread"[..];
         header.set_entry_type(kind);
         header.set_cksum();
         let source = file[..before].chain(&header.as_bytes()[..]).chain(&mut content);
@@ -103,10 +107,13 @@ fn an_oversized_entry_is_refused_before_it_is_read() {
 
 #[test]
 fn the_list_of_files_may_have_any_length() {
-    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
-    let (from, to, mut file) = (dir.path().join("from"), dir.path().join("to"), Vec::new());
+    let dir = tempfile::tempdir().expect("a directory");
+    let ca = ClusterCa::create(CLUSTER).expect("a CA");
+    let from = dir.path().join("from");
+    let to = dir.path().join("to");
+    let mut file = Vec::new();
     fs::create_dir(&from).expect("made");
-    // JSON takes six bytes for each of these characters, so fewer files make a long list
+    // JSON takes six bytes for each of these characters, so fewer files make a long list.
     for number in 0..27_000 {
         fs::write(from.join(format!("{}{number}", "\x01".repeat(88))), "").expect("written");
     }
@@ -120,8 +127,10 @@ fn the_list_of_files_may_have_any_length() {
 
 #[test]
 fn a_backup_signed_with_an_expired_certificate_is_rejected() {
-    let (dir, ca) = (tempfile::tempdir().expect("a directory"), ClusterCa::create(CLUSTER).expect("a CA"));
-    let (late, mut file) = (Head { made: head().made + 900 * 86_400, ..head() }, Vec::new());
+    let dir = tempfile::tempdir().expect("a directory");
+    let ca = ClusterCa::create(CLUSTER).expect("a CA");
+    let late = Head { made: head().made + 900 * 86_400, ..head() };
+    let mut file = Vec::new();
     write(&late, dir.path(), &signer(&ca), &mut file).expect("written");
     let error = unpack(&*file, &dir.path().join("to"), None, |_, _| {}).expect_err("it cannot be restored");
     assert!(error.to_string().contains("certificate expired on"), "{error}");

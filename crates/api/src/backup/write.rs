@@ -26,6 +26,8 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
     }
     files.sort();
     let head = Head { bytes: files.iter().map(|(_, bytes)| bytes).sum(), ..head.clone() };
+
+    // Writes one entry of the archive, and returns the hash of its content.
     let mut append = |name: &str, bytes: u64, content: &mut dyn Read| {
         to.write_all(header(name, bytes, head.made)?.as_bytes())?;
         let mut content = Hashing::new(content.take(bytes));
@@ -35,18 +37,26 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
         to.write_all(padding(bytes))?;
         content.finish()
     };
-    let (text, mut listing) = (pretty(&head)?, Listing::new());
-    listing.add(HEAD, text.len() as u64, &append(HEAD, text.len() as u64, &mut &*text)?);
+
+    let text = pretty(&head)?;
+    let mut listing = Listing::new();
+    let hash = append(HEAD, text.len() as u64, &mut &*text)?;
+    listing.add(HEAD, text.len() as u64, &hash);
     for (file, bytes) in files {
         let name = format!("{STATE}{file}");
-        listing.add(&name, bytes, &append(&name, bytes, &mut File::open(dir.join(file))?)?);
+        let hash = append(&name, bytes, &mut File::open(dir.join(file))?)?;
+        listing.add(&name, bytes, &hash);
     }
+
+    // Signing the list of hashes protects every entry before it.
     let signed = listing.finish();
-    let (signature, certificate) = (signer.sign(&signed).map_err(io::Error::other)?, signer.certificate().to_owned());
+    let signature = signer.sign(&signed).map_err(io::Error::other)?;
+    let certificate = signer.certificate().to_owned();
     let signature = pretty(&Signature { signature: STANDARD.encode(signature), certificate })?;
     for (name, mut text) in [(FILES, &signed[PURPOSE.len()..]), (SIGNATURE, &signature)] {
         append(name, text.len() as u64, &mut text)?;
     }
+
     to.write_all(&END)?;
     to.flush()
 }

@@ -51,32 +51,38 @@ pub(super) fn is_supported(route: &Route) -> bool {
 /// missing at that time.
 pub(super) async fn respond(call: &mut Call) -> Result {
     if !is_supported(call.route) {
-        return Err(bad("not supported for writes, backups or signed files"));
+        return Err(invalid_at("not supported for writes, backups or signed files"));
     }
     // A pool may have had other owners and slaves in the past, so owning it today is not enough.
     if call.route.is_for_owners {
         call.caller().must(Right::View)?;
     }
-    let today = call.view();
-    let when = parse(call.head.param(AT).unwrap_or_default(), &today.state)?;
+
+    let current = call.view();
+    let when = parse(call.head.param(AT).unwrap_or_default(), &current.state)?;
     let collection = call.head.path.get(2).map_or("", String::as_str);
     let scope = if WITHOUT_USAGE.contains(&collection) { Scope::WithoutUsage } else { Scope::Everything };
-    let query = Query::new(&today.state, when, scope);
-    let age = today.age;
+    let query = Query::new(&current.state, when, scope);
+    let age = current.age;
+
     // Holding the current state would force the state machine to copy whatever it modifies.
     call.view = None;
-    let then = match call.cx.replica.as_of(query).await {
-        Ok(then) => View { age, ..then },
-        Err(why) => return gone(why),
+    let past = match call.cx.replica.as_of(query).await {
+        Ok(past) => View { age, ..past },
+        Err(error) => return gone(error),
     };
-    if let Some(caller) = call.caller.as_mut().filter(|_| collection == "whoami") {
+
+    if collection == "whoami"
+        && let Some(caller) = &mut call.caller
+    {
         // This route only displays the rights, so replacing them does not affect authorization.
-        caller.rights = rights_of(&then.state, &caller.actor.user);
-        caller.slave = then.state.accounts.users.get(&caller.actor.user).and_then(|user| user.slave.clone());
+        caller.rights = rights_of(&past.state, &caller.actor.user);
+        caller.slave = past.state.accounts.users.get(&caller.actor.user).and_then(|user| user.slave.clone());
     }
-    let seq = then.state.heads.seq;
-    let time = then.state.now;
-    call.view = Some(then);
+
+    let seq = past.state.heads.seq;
+    let time = past.state.now;
+    call.view = Some(past);
     let response = call.handle().await.unwrap_or_else(|error| {
         count_error(super::Native::NAME, &error);
         errors::response(&call.head, &error)
@@ -89,8 +95,9 @@ pub(super) fn is_later(call: &Call, seq: u64) -> bool {
     is_requested(&call.head) && seq > call.view().state.heads.seq
 }
 
-fn gone(why: AsOfError) -> Result {
-    let (code, what, kept_from) = match why {
+/// Returns the 410 response for a time whose history is unavailable.
+fn gone(error: AsOfError) -> Result {
+    let (code, problem, kept_from) = match error {
         AsOfError::Forgotten { kept_from } if kept_from.seq == 1 => {
             ("forgotten", "the cluster did not exist at that time".to_owned(), kept_from)
         }
@@ -102,34 +109,41 @@ fn gone(why: AsOfError) -> Result {
         }
         AsOfError::Unavailable(unavailable) => return Err(unavailable.into()),
     };
-    let message = format!("{what}; history is available from record {} ({})", kept_from.seq, kept_from.time);
+
+    let message = format!("{problem}; history is available from record {} ({})", kept_from.seq, kept_from.time);
     let numbers = json!({"kept_from": kept_from.seq, "kept_from_time": kept_from.time.to_string()});
     let hint = "choose a later time, or read the journal's audit records, which are never deleted";
     Ok(Response { status: StatusCode::GONE, ..errors::conflict(code, message, numbers, hint) })
 }
 
-fn bad(what: impl Into<String>) -> ApiError {
-    BadRequest::BadQuery { name: AT, what: what.into() }.into()
+fn invalid_at(problem: impl Into<String>) -> ApiError {
+    BadRequest::BadQuery { name: AT, what: problem.into() }.into()
 }
 
 /// Parses a record number, a time or a date, none of which may be in the future.
-fn parse(text: &str, today: &State) -> Result<When> {
-    let (text, last, now) = (text.trim(), today.heads.seq, today.now);
+fn parse(text: &str, current: &State) -> Result<When> {
+    let text = text.trim();
+    let last = current.heads.seq;
+    let now = current.now;
     if !text.is_empty() && text.bytes().all(|digit| digit.is_ascii_digit()) {
         let seq = text.parse().ok().filter(|seq| (1..=last).contains(seq));
-        return seq.map(When::Record).ok_or_else(|| bad(format!("expected a record number between 1 and {last}")));
+        return seq
+            .map(When::Record)
+            .ok_or_else(|| invalid_at(format!("expected a record number between 1 and {last}")));
     }
-    let (first, last) = times::span(text, &Zone::named(&today.settings.zone))
-        .ok_or_else(|| bad("expected a record number, a time such as 2026-11-30T23:59, or a date"))?;
+
+    // A date stands for the end of that day, or for now if it is today.
+    let (first, last) = times::span(text, &Zone::named(&current.settings.zone))
+        .ok_or_else(|| invalid_at("expected a record number, a time such as 2026-11-30T23:59, or a date"))?;
     if first > now.plus_ms(MAX_CLOCK_SKEW_MS) {
-        return Err(bad(format!("{first} is in the future; cluster time is {now}")));
+        return Err(invalid_at(format!("{first} is in the future; cluster time is {now}")));
     }
     Ok(When::Time(last.min(now)))
 }
 
 /// Returns the cluster with its historical members. The journal does not record their roles or health.
-pub(super) fn cluster(live: schema::Cluster, then: &State) -> schema::Cluster {
-    let members = then.nodes.by_id.iter().filter(|(_, node)| node.removed.is_none()).map(|(id, node)| schema::Member {
+pub(super) fn cluster(live: schema::Cluster, past: &State) -> schema::Cluster {
+    let members = past.nodes.by_id.iter().filter(|(_, node)| node.removed.is_none()).map(|(id, node)| schema::Member {
         id: *id,
         name: node.address.name.to_string(),
         role: schema::MemberRole::Unknown,

@@ -14,7 +14,7 @@ use crate::{MAX_IDEMPOTENCY_KEY_BYTES, Needs};
 const CHANGES: Shape = one::<DryRunChanges>();
 const REPLAY: Shape = one::<DryRunReplay>();
 
-/// The document.
+/// Returns the document.
 ///
 /// # Panics
 /// Never: schemas are plain JSON.
@@ -32,22 +32,11 @@ pub fn document() -> Value {
         let path = paths.entry(route.path).or_insert_with(|| json!({}));
         path[route.method.to_ascii_lowercase()] = operation(route);
     }
-    let mut components: Map<String, Value> = schemas
-        .into_iter()
-        .map(|(name, schema)| (name, serde_json::to_value(schema).expect("a schema is plain JSON")))
-        .collect();
-    components.insert("Error".to_owned(), error_schema());
-    // The last variant of each is the client's fallback for data from a newer node. No node ever sends it.
-    for name in ["Event", "EventTerm", "Term"] {
-        components[name]["oneOf"].as_array_mut().map(Vec::pop);
-    }
-    for name in ["Event", "EventTerm", "Refusal", "Term"] {
-        name_variants(&mut components, name);
-    }
-    let is_word = |schema: &Value| schema["enum"].is_array() || schema["format"].is_string();
-    let (words, mut components): (Map<_, _>, Map<_, _>) =
-        components.into_iter().partition(|(_, schema)| is_word(schema));
-    components.values_mut().for_each(|schema| simplify(schema, &words));
+
+    let schemas =
+        schemas.into_iter().map(|(name, schema)| (name, serde_json::to_value(schema).expect("a schema is plain JSON")));
+    let components = prepare_components(schemas.collect());
+
     json!({
         "openapi": "3.1.0",
         "info": {
@@ -67,6 +56,29 @@ pub fn document() -> Value {
             },
         },
     })
+}
+
+/// Adds the error schema, and rewrites the derived schemas into the forms that client generators handle well.
+fn prepare_components(mut components: Map<String, Value>) -> Map<String, Value> {
+    components.insert("Error".to_owned(), error_schema());
+
+    // The last variant of each is the client's fallback for data from a newer node. No node ever sends it.
+    for name in ["Event", "EventTerm", "Term"] {
+        if let Some(variants) = components[name]["oneOf"].as_array_mut() {
+            variants.pop();
+        }
+    }
+    for name in ["Event", "EventTerm", "Refusal", "Term"] {
+        name_variants(&mut components, name);
+    }
+
+    let is_scalar = |schema: &Value| schema["enum"].is_array() || schema["format"].is_string();
+    let (scalars, mut components): (Map<_, _>, Map<_, _>) =
+        components.into_iter().partition(|(_, schema)| is_scalar(schema));
+    for schema in components.values_mut() {
+        simplify(schema, &scalars);
+    }
+    components
 }
 
 /// Moves each variant of the enum `name` into a component of its own, such as `PoolCreatedEvent`. Generators number
@@ -97,29 +109,33 @@ fn variant_name(variant: &Value) -> &str {
 
 /// Inlines the schemas of times, dates and states, so that they remain strings in generated clients. Also replaces
 /// `oneOf` with `anyOf`, because a license term may match more than one variant.
-fn simplify(schema: &mut Value, words: &Map<String, Value>) {
+fn simplify(schema: &mut Value, scalars: &Map<String, Value>) {
     match schema {
         Value::Object(members) => {
-            members.values_mut().for_each(|member| simplify(member, words));
+            for member in members.values_mut() {
+                simplify(member, scalars);
+            }
+
             let name = members.get("$ref").and_then(Value::as_str).and_then(|path| path.rsplit('/').next());
-            if let Some(Value::Object(word)) = name.and_then(|name| words.get(name)) {
+            if let Some(Value::Object(scalar)) = name.and_then(|name| scalars.get(name)) {
                 members.remove("$ref");
-                members.extend(word.clone());
+                members.extend(scalar.clone());
                 // The default of a string enum is the fallback for unknown values, which is not valid in a request.
                 members.retain(|key, value| key != "default" || value != "other");
             }
+
             let Some(forms) = members.remove("oneOf") else { return };
             match nullable_string(&forms) {
                 Some(string) => members.extend(string),
                 None => drop(members.insert("anyOf".to_owned(), forms)),
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| simplify(item, words)),
+        Value::Array(items) => items.iter_mut().for_each(|item| simplify(item, scalars)),
         _scalar => {}
     }
 }
 
-/// One schema for two forms that are null and a string.
+/// Merges the alternatives null and string into one schema. Returns `None` for any other alternatives.
 fn nullable_string(forms: &Value) -> Option<Map<String, Value>> {
     let forms = forms.as_array().filter(|forms| forms.len() == 2)?;
     let form = |kind: &str| forms.iter().find(|form| form["type"] == kind)?.as_object();
@@ -135,8 +151,9 @@ fn operation(route: &Route) -> Value {
         "parameters": parameters(route),
         "responses": responses(route),
     });
-    if let Some(takes) = route.docs.request {
-        operation["requestBody"] = json!({"required": true, "content": content(takes)});
+
+    if let Some(shape) = route.docs.request {
+        operation["requestBody"] = json!({"required": true, "content": content(shape)});
     }
     match route.needs {
         Needs::Public => operation["security"] = json!([]),
@@ -151,19 +168,22 @@ fn parameters(route: &Route) -> Vec<Value> {
     let schema = parameter_schema(route.docs.path_type);
     let mut all: Vec<Value> =
         names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": schema})).collect();
+
     let query = route.query.iter().copied().chain((route.method == "GET").then_some(CONSISTENCY));
     let query = query.chain(super::as_of::is_supported(route).then_some(AT));
     all.extend(query.map(|Parameter { name, kind, description }| {
         json!({"name": name, "in": "query", "description": description, "schema": parameter_schema(kind)})
     }));
+
     if !route.reads() {
-        let says = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
-        all.push(json!({"name": "dry_run", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let says = "In a dry run, also return what would change (see DryRunChanges). Requires the view permission.";
-        all.push(json!({"name": "changes", "in": "query", "description": says, "schema": {"type": "boolean"}}));
-        let header = |name: &str, says: &str, most: usize| {
-            let schema = json!({"type": "string", "maxLength": most});
-            json!({"name": name, "in": "header", "description": says, "schema": schema})
+        let text = "Preview the request without changing anything. The response has a Quartermaster-Dry-Run header.";
+        all.push(json!({"name": "dry_run", "in": "query", "description": text, "schema": {"type": "boolean"}}));
+        let text = "In a dry run, also return what would change (see DryRunChanges). Requires the view permission.";
+        all.push(json!({"name": "changes", "in": "query", "description": text, "schema": {"type": "boolean"}}));
+
+        let header = |name: &str, text: &str, max_length: usize| {
+            let schema = json!({"type": "string", "maxLength": max_length});
+            json!({"name": name, "in": "header", "description": text, "schema": schema})
         };
         all.push(header(
             "Idempotency-Key",
@@ -175,13 +195,14 @@ fn parameters(route: &Route) -> Vec<Value> {
             "The reason for the change, which is stored in the audit trail.",
             MAX_REASON_CHARS,
         ));
+
         if route.is_versioned {
             let conditions = [
                 ("If-Match", "Fail with 412 unless the object still has this ETag. Requires rules version 7."),
                 ("If-None-Match", "If set to *, fail with 412 if the object already exists. Requires rules version 7."),
             ];
             all.extend(conditions.map(
-                |(name, says)| json!({"name": name, "in": "header", "description": says, "schema": {"type": "string"}}),
+                |(name, text)| json!({"name": name, "in": "header", "description": text, "schema": {"type": "string"}}),
             ));
         }
     }
@@ -239,23 +260,26 @@ fn responses(route: &Route) -> Value {
         "content": {"application/json": {"schema": {"$ref": "#/components/schemas/Error"}}},
     });
     let mut responses = Map::from_iter([("default".to_owned(), error)]);
+
     match route.docs.response {
         Some(shape) => {
-            let good = |says: &str| {
-                let mut response = json!({"description": says, "content": content(shape)});
+            let success = |text: &str| {
+                let mut response = json!({"description": text, "content": content(shape)});
                 if route.takes("format") {
                     response["content"]["text/csv"] = json!({"schema": {"type": "string"}});
                 }
                 if route.is_versioned {
-                    let says = "The object's version, for use in If-Match. Requires rules version 7.";
-                    response["headers"] = json!({"ETag": {"description": says, "schema": {"type": "string"}}});
+                    let text = "The object's version, for use in If-Match. Requires rules version 7.";
+                    response["headers"] = json!({"ETag": {"description": text, "schema": {"type": "string"}}});
                 }
                 response
             };
+
             if !route.reads() {
-                responses.insert("200".to_owned(), good("The result of a dry run."));
+                responses.insert("200".to_owned(), success("The result of a dry run."));
             }
-            responses.extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), good("Success."))));
+            responses
+                .extend(route.docs.statuses.iter().map(|status| (status.as_str().to_owned(), success("Success."))));
         }
         None => {
             let mut changes =

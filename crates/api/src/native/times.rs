@@ -15,10 +15,17 @@ pub(super) fn span(text: &str, zone: &Zone) -> Option<(Moment, Moment)> {
     if time.is_empty() {
         return Some((local(day.into())?, local(day.succ_opt()?.into())?.minus_ms(1)));
     }
+
     // An unencoded `+` arrives as a space.
     let time = time.strip_prefix(['T', 't', ' '])?.replace(' ', "+").replace(',', ".");
     let (clock, offset) = time.split_at(time.find(['Z', 'z', '+', '-']).unwrap_or(time.len()));
-    let digits = Some(clock.replace(':', "")).filter(|digits| matches!(digits.len(), 2 | 4 | 6..))?;
+
+    // Minutes, seconds and a fraction are optional. The digits are padded below, so `23:59` becomes `235900`.
+    let digits = clock.replace(':', "");
+    if !matches!(digits.len(), 2 | 4 | 6..) {
+        return None;
+    }
+
     let at = if offset.is_empty() {
         local(NaiveDateTime::parse_from_str(&format!("{day} {digits:0<6}"), "%F %H%M%S%.f").ok()?)?
     } else {

@@ -46,13 +46,13 @@ impl ProductName {
     }
 }
 
-/// The names of the permissions or roles that a user with these rights has.
+/// Returns the names of the permissions or roles that a user with these rights has.
 #[must_use]
 pub fn names_of(words: &[ProductName], rights: &Set<Right>) -> Vec<&'static str> {
     words.iter().filter(|word| word.is_held(rights)).map(|word| word.name).collect()
 }
 
-/// A product's names for what a user with these rights may do.
+/// Returns a product's names for what a user with these rights may do.
 #[must_use]
 pub fn privileges(dialect: &str, rights: &Set<Right>) -> Vec<&'static str> {
     let vocabulary = VOCABULARIES.into_iter().find(|vocabulary| vocabulary.dialect == dialect);

@@ -27,6 +27,8 @@ impl Claims {
     /// Returns a claim. A name that starts with `/` is a JSON pointer.
     pub(super) fn get(&self, name: &str) -> Option<&Value> {
         let Some(pointer) = name.strip_prefix('/') else { return self.0.get(name).filter(|value| !value.is_null()) };
+
+        // Only a `Value` can follow a pointer, so the first segment is unescaped and looked up here.
         let (first, rest) = pointer.split_at(pointer.find('/').unwrap_or(pointer.len()));
         self.0.get(&first.replace("~1", "/").replace("~0", "~"))?.pointer(rest).filter(|value| !value.is_null())
     }
@@ -61,20 +63,45 @@ impl Claims {
     }
 
     /// Returns each name and value that a trust rule can match.
+    ///
+    /// A list yields one pair per member, and a nested claim is named by its JSON pointer. For example,
+    /// `{"aud": ["a", "b"], "pod": {"name": "x"}}` yields `("/pod/name", "x")`, `("aud", "b")` and `("aud", "a")`. The
+    /// order is reversed because the claims are visited with a stack.
     pub(crate) fn pairs(&self) -> Vec<(String, String)> {
-        let escaped = |name: &str| format!("/{}", name.replace('~', "~0").replace('/', "~1"));
-        let named = |(name, value): (&String, &Value)| if value.is_object() { escaped(name) } else { name.clone() };
-        let mut open: Vec<(String, &Value)> = self.0.iter().map(|claim| (named(claim), claim.1)).collect();
-        let mut found = Vec::new();
-        while let Some((name, value)) = open.pop().filter(|_| found.len() < MAX_LISTED) {
-            let inner = value.as_object().into_iter().flatten().filter(|_| name.len() < MAX_CLAIM_CHARS);
-            open.extend(inner.map(|(inner, value)| (format!("{name}{}", escaped(inner)), value)));
-            let members = value.as_array().into_iter().flatten().filter(|member| scalar(member).is_some());
-            open.extend(members.take(MAX_LISTED / 4).map(|member| (name.clone(), member)));
-            found.extend(scalar(value).map(|text| (name, text)));
+        let mut pending: Vec<(String, &Value)> = Vec::with_capacity(self.0.len());
+        for (name, value) in &self.0 {
+            let name = if value.is_object() { pointer_segment(name) } else { name.clone() };
+            pending.push((name, value));
         }
-        found
+
+        let mut pairs = Vec::new();
+        while pairs.len() < MAX_LISTED
+            && let Some((name, value)) = pending.pop()
+        {
+            match value {
+                Value::Object(fields) if name.len() < MAX_CLAIM_CHARS => {
+                    for (field, value) in fields {
+                        pending.push((format!("{name}{}", pointer_segment(field)), value));
+                    }
+                }
+                Value::Array(members) => {
+                    let scalars = members.iter().filter(|member| scalar(member).is_some());
+                    pending.extend(scalars.take(MAX_LISTED / 4).map(|member| (name.clone(), member)));
+                }
+                _ => {
+                    if let Some(text) = scalar(value) {
+                        pairs.push((name, text));
+                    }
+                }
+            }
+        }
+        pairs
     }
+}
+
+/// Escapes a name as one segment of a JSON pointer (RFC 6901).
+fn pointer_segment(name: &str) -> String {
+    format!("/{}", name.replace('~', "~0").replace('/', "~1"))
 }
 
 fn scalar(value: &Value) -> Option<String> {

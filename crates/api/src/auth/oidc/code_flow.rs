@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use quartermaster_core::codec::sha256::sha256;
 
-use super::fetch::{Failed, Published, json};
+use super::fetch::{ProviderInfo, RequestError, json};
 use super::redeem::{Grant, form, redeem};
 use super::{Claims, OidcError, Provider, quoted, rejected};
 
@@ -47,13 +47,16 @@ impl Attempt<'_> {
     /// # Errors
     /// Fails if the node does not have the provider's metadata.
     pub async fn start(&self) -> Result<String, OidcError> {
-        let (settings, published) = (&self.provider.settings, self.provider.published().await?);
+        let settings = &self.provider.settings;
+        let published = self.provider.published().await?;
+
         // Some providers send groups only for this scope, and others reject it.
         let groups = published.metadata.scopes_supported.iter().filter(|scope| *scope == "groups").cloned();
         let default = || ["profile", "email"].map(String::from).into_iter().chain(groups).collect();
         let mut scopes: Vec<String> = settings.scopes.clone().unwrap_or_else(default);
         scopes.retain(|scope| scope != "openid");
         scopes.insert(0, "openid".to_owned());
+
         let query = form(&[
             ("response_type", "code"),
             ("client_id", settings.audience()),
@@ -77,17 +80,22 @@ impl Attempt<'_> {
         if param("state") != Some(&self.state()) {
             return Err(rejected("this response belongs to another sign-in (parameter state)"));
         }
-        let (settings, published) = (&self.provider.settings, self.provider.published().await?);
+
+        // Checking the issuer prevents one provider's code from being sent to another (RFC 9207).
+        let settings = &self.provider.settings;
+        let published = self.provider.published().await?;
         let must_name_issuer = published.metadata.authorization_response_iss_parameter_supported;
         if param("iss").map_or(must_name_issuer, |issuer| issuer != settings.issuer) {
             return Err(rejected("this response comes from another provider (parameter iss)"));
         }
+
         let Some(code) = param("code") else {
             let [error, text] = ["error", "error_description"].map(|name| quoted(param(name).unwrap_or_default()));
             return Err(rejected(format!("the provider refused the sign-in with error {error}: {text}")));
         };
         let grant = Grant { code, redirect: &self.redirect, verifier: &self.derive("verifier") };
         let tokens = redeem(self.provider, &published, &grant).await?;
+
         let claims = self.provider.verify(&tokens.id_token).await?;
         if claims.text("nonce") != Some(self.derive("nonce")) {
             return Err(rejected("the ID token belongs to another sign-in (claim nonce)"));
@@ -96,10 +104,17 @@ impl Attempt<'_> {
     }
 
     /// Some providers put the name and the groups only in the ID token, and others only in the UserInfo response.
-    async fn person(&self, published: &Published, mut claims: Claims, access_token: &str) -> Result<Person, OidcError> {
+    async fn person(
+        &self,
+        published: &ProviderInfo,
+        mut claims: Claims,
+        access_token: &str,
+    ) -> Result<Person, OidcError> {
         let settings = &self.provider.settings;
-        let (groups, subject) = (settings.groups_claim(), claims.text("sub").unwrap_or_default());
+        let subject = claims.text("sub").unwrap_or_default();
+        let groups = settings.groups_claim();
         let name = settings.name_claim.as_deref().unwrap_or("preferred_username");
+
         let is_incomplete = claims.get(groups).is_none() || claims.get(name).is_none();
         if is_incomplete
             && settings.userinfo != Some(false)
@@ -110,12 +125,13 @@ impl Attempt<'_> {
                     return Err(rejected("the UserInfo response is about another person (claim sub)"));
                 }
                 Ok(mut info) => {
+                    // Where both have a claim, the ID token wins.
                     info.0.extend(claims.0);
                     claims = info;
                 }
                 // AD FS rejects its own access tokens there. Missing groups stay an error, because "none" would be a guess.
-                Err(failed) if failed.is_unauthorized && claims.get(groups).is_some() => {}
-                Err(Failed { cause, .. }) => {
+                Err(error) if error.is_unauthorized && claims.get(groups).is_some() => {}
+                Err(RequestError { cause, .. }) => {
                     let cause =
                         format!("cannot read UserInfo: {cause}; if ID tokens have all claims, set userinfo = false");
                     return Err(self.provider.unavailable(cause));
@@ -130,7 +146,11 @@ impl Attempt<'_> {
                  the groups of this application, or use application roles with groups_claim = \"roles\"",
             ));
         }
-        let name = claims.text(name).or_else(|| claims.text("email").filter(|_| settings.name_claim.is_none()));
+
+        let mut name = claims.text(name);
+        if name.is_none() && settings.name_claim.is_none() {
+            name = claims.text("email");
+        }
         Ok(Person { subject, name, groups: claims.get(groups).map(|_| claims.list(groups)) })
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct Metadata {
 }
 
 /// Everything that a node knows about a provider.
-pub(super) struct Published {
+pub(super) struct ProviderInfo {
     pub(super) keys: Vec<Key>,
     /// Empty if the provider is for jobs, and the settings say where its keys are.
     pub(super) metadata: Metadata,
@@ -48,7 +48,7 @@ pub(super) struct Published {
 }
 
 /// A failed request to a provider.
-pub(super) struct Failed {
+pub(super) struct RequestError {
     pub(super) cause: String,
     /// The OAuth error code in the response, or an empty string.
     pub(super) code: String,
@@ -58,33 +58,35 @@ pub(super) struct Failed {
     pub(super) is_unauthorized: bool,
 }
 
-impl From<String> for Failed {
-    fn from(cause: String) -> Failed {
-        Failed { cause, code: String::new(), description: String::new(), is_unauthorized: false }
+impl From<String> for RequestError {
+    fn from(cause: String) -> RequestError {
+        RequestError { cause, code: String::new(), description: String::new(), is_unauthorized: false }
     }
 }
 
 /// Reads a provider's keys. Its files are read each time, so that they can be replaced while the node runs.
-pub(super) async fn fetch(settings: &ProviderSettings) -> Result<Published, String> {
+pub(super) async fn fetch(settings: &ProviderSettings) -> Result<ProviderInfo, String> {
     let http = client(settings).await?;
     let metadata = if settings.needs_metadata() { discover(&http, settings).await? } else { Metadata::default() };
-    let set: Value = if let Some(file) = &settings.keys_file {
+
+    let key_set: Value = if let Some(file) = &settings.keys_file {
         serde_json::from_str(&read("keys_file", file).await?).map_err(|error| format!("invalid keys_file: {error}"))?
     } else if let Some(url) = &settings.keys_url {
         let mut request = http.get(url);
         if let Some(file) = &settings.token_file {
             request = request.bearer_auth(read("token_file", file).await?);
         }
-        json(request).await.map_err(|failed| format!("cannot read keys_url: {}", failed.cause))?
+        json(request).await.map_err(|error| format!("cannot read keys_url: {}", error.cause))?
     } else {
         let url = &metadata.jwks_uri;
-        json(http.get(url)).await.map_err(|failed| format!("cannot read {}: {}", quoted(url), failed.cause))?
+        json(http.get(url)).await.map_err(|error| format!("cannot read {}: {}", quoted(url), error.cause))?
     };
-    if !set["keys"].is_array() {
+    if !key_set["keys"].is_array() {
         return Err("the keys are not a JSON Web Key Set".to_owned());
     }
+
     let secret_hash = sha256(&[client_secret(settings).await?.unwrap_or_default().as_bytes()]);
-    Ok(Published { keys: Key::all_in(&set), metadata, http, secret_hash })
+    Ok(ProviderInfo { keys: Key::all_in(&key_set), metadata, http, secret_hash })
 }
 
 /// Returns the client's secret, or `None` for a public client.
@@ -103,19 +105,22 @@ async fn client(settings: &ProviderSettings) -> Result<Client, String> {
     blocking(move || http::client(ca.as_deref().map(str::as_bytes), false, proxy.as_ref())).await
 }
 
+/// Reads and validates the provider's discovery document.
 async fn discover(http: &Client, settings: &ProviderSettings) -> Result<Metadata, String> {
     let url = format!("{}/.well-known/openid-configuration", settings.issuer.trim_end_matches('/'));
     let metadata: Metadata =
-        json(http.get(&url)).await.map_err(|failed| format!("cannot read {url}: {}", failed.cause))?;
+        json(http.get(&url)).await.map_err(|error| format!("cannot read {url}: {}", error.cause))?;
     if metadata.issuer != settings.issuer {
         return Err(format!("the provider calls itself {}: set issuer to exactly that", quoted(&metadata.issuer)));
     }
+
     let mut urls = vec![("jwks_uri", &metadata.jwks_uri)];
     if settings.is_for_people() {
         urls.push(("authorization_endpoint", &metadata.authorization_endpoint));
         urls.push(("token_endpoint", &metadata.token_endpoint));
         urls.extend(metadata.userinfo_endpoint.as_ref().map(|url| ("userinfo_endpoint", url)));
     }
+
     // A remote provider must not direct the node to the plain HTTP services on its own machine.
     let needs_tls = secure_url("issuer", &settings.issuer)?.scheme() == "https";
     for (name, url) in urls {
@@ -127,7 +132,7 @@ async fn discover(http: &Client, settings: &ProviderSettings) -> Result<Metadata
 }
 
 /// Sends a request, and parses a successful response.
-pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, Failed> {
+pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result<T, RequestError> {
     let request = request.header(ACCEPT, "application/json, application/jwk-set+json").timeout(TIMEOUT);
     let response = request.send().await.map_err(|error| HttpError::from(error).to_string())?;
     let status = response.status();
@@ -137,10 +142,11 @@ pub(super) async fn json<T: DeserializeOwned>(request: RequestBuilder) -> Result
         return serde_json::from_slice(&body)
             .map_err(|_quotes| "the response is not the expected JSON".to_owned().into());
     }
+
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     let code = body["error"].as_str().unwrap_or_default().to_owned();
     let detail = if code.is_empty() { String::new() } else { format!(", error {}", quoted(&code)) };
-    Err(Failed {
+    Err(RequestError {
         cause: format!("HTTP status {status}{detail}"),
         code,
         description: body["error_description"].as_str().unwrap_or_default().to_owned(),
@@ -156,6 +162,7 @@ async fn read(setting: &str, file: &Path) -> Result<String, String> {
         .map_err(|cause| format!("cannot read {setting} {}: {cause}", file.display()))
 }
 
+/// Runs blocking work on another thread, for at most [`TIMEOUT`].
 async fn blocking<T: Send + 'static, E: ToString>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, String> {

@@ -43,8 +43,12 @@ impl Key {
             }
             _ => return None,
         };
+
         let is_usable = text("use").is_none_or(|purpose| purpose == "sig") && text("alg").is_none_or(|alg| alg == name);
-        let key = key.ok().filter(|_| is_usable)?;
+        if !is_usable {
+            return None;
+        }
+        let key = key.ok()?;
         Some(Key { id: text("kid").map(str::to_owned), algorithm, key })
     }
 }
@@ -67,6 +71,7 @@ impl<'a> IdToken<'a> {
         let header = URL_SAFE_NO_PAD.decode(text.split('.').next().unwrap_or_default()).ok();
         let header = header.and_then(|bytes| serde_json::from_slice(&bytes).ok()).map(Claims);
         let header = header.ok_or_else(|| rejected("the ID token is not a JWT"))?;
+
         let algorithm = match header.text("alg").unwrap_or_default().as_str() {
             "RS256" => Algorithm::RS256,
             "ES256" => Algorithm::ES256,
@@ -75,6 +80,7 @@ impl<'a> IdToken<'a> {
                 return Err(rejected(format!("the ID token is signed with {other} (header alg); use RS256 or ES256")));
             }
         };
+
         // Access tokens and logout tokens are signed with the same keys.
         let is_generic = |kind: &String| ["jwt", "application/jwt", "jose"].contains(&&*kind.to_ascii_lowercase());
         if let Some(kind) = header.text("typ").filter(|kind| !is_generic(kind)) {
@@ -95,8 +101,10 @@ impl<'a> IdToken<'a> {
         validation.leeway = MAX_CLOCK_SKEW_S;
         validation.set_issuer(&[&settings.issuer]);
         validation.set_audience(&[settings.audience()]);
-        let is_named = |key: &&Key| key.algorithm == self.algorithm && (self.key_id.is_none() || key.id == self.key_id);
-        for key in keys.iter().filter(is_named) {
+
+        let is_candidate =
+            |key: &&Key| key.algorithm == self.algorithm && (self.key_id.is_none() || key.id == self.key_id);
+        for key in keys.iter().filter(is_candidate) {
             match jsonwebtoken::decode(self.text, &key.key, &validation) {
                 Ok(data) => return check_further(Claims(data.claims), settings).map(Some),
                 Err(error) if matches!(error.kind(), ErrorKind::InvalidSignature) => {}
@@ -116,17 +124,19 @@ impl<'a> IdToken<'a> {
 /// Checks what the library does not: it accepts a list of issuers and additional audiences, and ignores `iat` and `azp`.
 fn check_further(claims: Claims, settings: &ProviderSettings) -> Result<Claims, OidcError> {
     let audience = settings.audience();
-    let party = claims.text("azp").filter(|_| settings.is_for_people());
+    let authorized_party = if settings.is_for_people() { claims.text("azp") } else { None };
+
     if claims.text("iss").as_ref() != Some(&settings.issuer) {
         return Err(describe(&ErrorKind::InvalidIssuer, &claims, settings));
     }
-    if party.as_ref().is_some_and(|party| party != audience) {
+    if authorized_party.as_ref().is_some_and(|authorized_party| authorized_party != audience) {
         return Err(rejected("the ID token was issued to another client (claim azp)"));
     }
     // Any other audience could present the token here. A person's token is bound to this client by `azp` instead.
-    if party.is_none() && claims.list("aud").iter().any(|other| other != audience) {
+    if authorized_party.is_none() && claims.list("aud").iter().any(|other| other != audience) {
         return Err(describe(&ErrorKind::InvalidAudience, &claims, settings));
     }
+
     match claims.get("iat").and_then(seconds) {
         None => Err(describe(&ErrorKind::MissingRequiredClaim("iat".to_owned()), &claims, settings)),
         Some(issued) if issued > jsonwebtoken::get_current_timestamp() + MAX_CLOCK_SKEW_S => {
@@ -146,10 +156,12 @@ fn describe(error: &ErrorKind, claims: &Claims, settings: &ProviderSettings) -> 
         let seconds = claims.get(name).and_then(seconds).unwrap_or_default();
         rfc3339(Moment(seconds.min(u32::MAX.into()) * 1_000))
     };
-    let differs = |what: &str, claim: &str, expected: &str| {
-        let (found, provider) = (quoted(&claims.list(claim).join(", ")), &settings.name);
-        format!("the ID token's {what} is {found} (claim {claim}), but provider {provider} expects only {expected:?}")
+    let differs = |label: &str, claim: &str, expected: &str| {
+        let found = quoted(&claims.list(claim).join(", "));
+        let provider = &settings.name;
+        format!("the ID token's {label} is {found} (claim {claim}), but provider {provider} expects only {expected:?}")
     };
+
     rejected(match error {
         ErrorKind::ExpiredSignature => format!("the ID token expired at {} (claim exp)", time("exp")),
         ErrorKind::ImmatureSignature => format!("the ID token is not valid until {} (claim nbf)", time("nbf")),

@@ -67,12 +67,19 @@ impl Providers {
     #[must_use]
     pub fn settings_hash(&self) -> String {
         let shared = self.iter().map(|provider| {
-            let its = &provider.settings;
-            let people = json!([its.client_id, its.redirect, its.scopes, its.groups_claim(), its.name_claim]);
-            let mut text = json!([its.name, its.issuer, its.audience, its.keys_url, people]).to_string();
+            let settings = &provider.settings;
+            let people = json!([
+                settings.client_id,
+                settings.redirect,
+                settings.scopes,
+                settings.groups_claim(),
+                settings.name_claim
+            ]);
+            let mut text =
+                json!([settings.name, settings.issuer, settings.audience, settings.keys_url, people]).to_string();
             // Without these settings, the hash must equal that of version 0.4.
-            if its.userinfo.is_some() || its.max_token_days.is_some() {
-                text += &json!([its.userinfo, its.max_token_days]).to_string();
+            if settings.userinfo.is_some() || settings.max_token_days.is_some() {
+                text += &json!([settings.userinfo, settings.max_token_days]).to_string();
             }
             text
         });
@@ -92,11 +99,14 @@ impl Providers {
         // These claims only select the keys. They are checked again after the signature.
         let claimed = Claims::unverified(token)?;
         let issuer = claimed.text("iss").unwrap_or_default();
+
+        // Prefer the provider with the token's audience. If there is none, another one reports the wrong audience.
         let candidates = self.iter().filter(|one| one.settings.issuer == issuer && !one.settings.is_for_people());
         let provider =
             candidates.max_by_key(|one| claimed.list("aud").iter().any(|aud| aud == one.settings.audience()));
         let provider = provider
             .ok_or_else(|| rejected(format!("no provider for jobs has the issuer {} (claim iss)", quoted(&issuer))))?;
+
         Ok((provider.as_ref(), provider.verify(token).await?))
     }
 }

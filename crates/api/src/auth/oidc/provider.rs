@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::fetch::{Published, fetch};
+use super::fetch::{ProviderInfo, fetch};
 use super::id_token::IdToken;
 use super::redeem::ClientAuth;
 use super::{Claims, OidcError, ProviderSettings};
@@ -26,15 +26,16 @@ const MAX_WAIT: Duration = Duration::from_secs(3);
 /// An OpenID Connect provider.
 pub struct Provider {
     pub settings: ProviderSettings,
-    known: Mutex<Known>,
+    state: Mutex<ProviderState>,
     /// Locked during a read. Holds the time of the last read that a request caused.
     reading: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
 
+/// The results of the node's latest requests to a provider.
 #[derive(Default)]
-struct Known {
+struct ProviderState {
     /// The result of the last successful read, and its time.
-    published: Option<(Arc<Published>, Instant)>,
+    published: Option<(Arc<ProviderInfo>, Instant)>,
     /// The reason why the last read failed.
     problem: Option<String>,
     /// The reason why the provider last rejected this client, and the hash of the secret that it was sent.
@@ -54,15 +55,13 @@ enum Occasion {
 
 impl Provider {
     pub(super) fn new(settings: ProviderSettings) -> Arc<Provider> {
-        Arc::new(Provider { settings, known: Mutex::default(), reading: Arc::default() })
+        Arc::new(Provider { settings, state: Mutex::default(), reading: Arc::default() })
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock()
-    }
-
-    fn usable(&self) -> Option<Arc<Published>> {
-        self.known().published.clone().filter(|(_, read)| read.elapsed() < MAX_KEY_AGE).map(|(published, _)| published)
+    /// Returns the result of the last successful read, unless it is too old.
+    fn usable(&self) -> Option<Arc<ProviderInfo>> {
+        let (published, read_at) = self.state.lock().published.clone()?;
+        (read_at.elapsed() < MAX_KEY_AGE).then_some(published)
     }
 
     /// Returns the number of keys that the node accepts.
@@ -74,27 +73,27 @@ impl Provider {
     /// Returns the reason why the provider does not work, if there is one.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
-        self.key_problem().or_else(|| self.known().rejection.clone().map(|(cause, _)| cause))
+        self.key_problem().or_else(|| self.state.lock().rejection.clone().map(|(cause, _)| cause))
     }
 
     pub(super) fn client_auth(&self) -> Option<ClientAuth> {
-        self.known().client_auth
+        self.state.lock().client_auth
     }
 
     pub(super) fn client_accepted(&self, method: ClientAuth) {
-        let mut known = self.known();
-        known.client_auth = Some(method);
-        known.rejection = None;
+        let mut state = self.state.lock();
+        state.client_auth = Some(method);
+        state.rejection = None;
     }
 
     /// Reports the provider as unusable until it accepts the client, or until the secret is replaced.
     pub(super) fn client_rejected(&self, cause: String, secret_hash: Hash) -> OidcError {
-        self.known().rejection = Some((cause.clone(), secret_hash));
+        self.state.lock().rejection = Some((cause.clone(), secret_hash));
         self.unavailable(cause)
     }
 
     fn key_problem(&self) -> Option<String> {
-        let failure = self.known().problem.clone();
+        let failure = self.state.lock().problem.clone();
         failure.or_else(|| match self.usable() {
             None => Some("it has not responded yet".to_owned()),
             Some(published) => published.keys.is_empty().then(|| "it has no RS256 or ES256 signing key".to_owned()),
@@ -105,6 +104,7 @@ impl Provider {
         OidcError::Unavailable { provider: self.settings.name.clone(), cause }
     }
 
+    /// Reads the keys every [`REFRESH_INTERVAL`], or every [`RETRY_INTERVAL`] while there is a problem.
     pub(super) async fn keep_current(self: &Arc<Self>) {
         loop {
             self.read(Occasion::Routine).await;
@@ -126,46 +126,50 @@ impl Provider {
 
     /// Reads the keys in a task, so that a caller that stops waiting does not waste the attempt.
     async fn read(self: &Arc<Self>, occasion: Occasion) {
-        let mut demanded = Arc::clone(&self.reading).lock_owned().await;
+        let mut last_demand = Arc::clone(&self.reading).lock_owned().await;
         if occasion == Occasion::Demand {
-            if demanded.is_some_and(|at| at.elapsed() < MIN_DEMAND_INTERVAL) {
+            if last_demand.is_some_and(|at| at.elapsed() < MIN_DEMAND_INTERVAL) {
                 return;
             }
-            *demanded = Some(Instant::now());
+            *last_demand = Some(Instant::now());
         }
+
         let provider = Arc::clone(self);
         let task = tokio::spawn(async move {
             provider.store(fetch(&provider.settings).await);
-            drop(demanded);
+            drop(last_demand);
         });
         drop(task.await);
     }
 
-    fn store(&self, read: Result<Published, String>) {
-        let (mut known, provider) = (self.known(), &self.settings.name);
+    fn store(&self, read: Result<ProviderInfo, String>) {
+        let mut state = self.state.lock();
+        let provider = &self.settings.name;
         match read {
             Ok(published) => {
-                if known.problem.take().is_some() || known.published.is_none() {
+                if state.problem.take().is_some() || state.published.is_none() {
                     tracing::info!(
                         provider,
                         keys = published.keys.len(),
                         "read the keys of an OpenID Connect provider"
                     );
                 }
-                known.rejection.take_if(|(_, secret_hash)| *secret_hash != published.secret_hash);
-                known.published = Some((Arc::new(published), Instant::now()));
+
+                // A rejection no longer applies once the secret has been replaced.
+                state.rejection.take_if(|(_, secret_hash)| *secret_hash != published.secret_hash);
+                state.published = Some((Arc::new(published), Instant::now()));
             }
             Err(cause) => {
-                if known.problem.as_ref() != Some(&cause) {
+                if state.problem.as_ref() != Some(&cause) {
                     tracing::warn!(provider, cause, "cannot read the keys of an OpenID Connect provider");
                 }
-                known.problem = Some(cause);
+                state.problem = Some(cause);
             }
         }
     }
 
     /// Returns the metadata and the keys, reading them first if the node has none.
-    pub(super) async fn published(self: &Arc<Self>) -> Result<Arc<Published>, OidcError> {
+    pub(super) async fn published(self: &Arc<Self>) -> Result<Arc<ProviderInfo>, OidcError> {
         if self.usable().is_none() {
             drop(timeout(MAX_WAIT, self.read(Occasion::Demand)).await);
         }
@@ -179,6 +183,7 @@ impl Provider {
         if let Some(claims) = verify()? {
             return Ok(claims);
         }
+
         // The provider may have a new key.
         let is_read = timeout(MAX_WAIT, self.read(Occasion::Demand)).await.is_ok();
         match (verify()?, self.key_problem()) {

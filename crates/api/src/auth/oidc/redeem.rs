@@ -6,7 +6,7 @@ use quartermaster_core::codec::sha256::sha256;
 use reqwest::RequestBuilder;
 use serde::Deserialize;
 
-use super::fetch::{Failed, Published, client_secret, json};
+use super::fetch::{ProviderInfo, RequestError, client_secret, json};
 use super::{OidcError, Provider, quoted, rejected};
 
 /// All characters but the unreserved ones of RFC 3986.
@@ -24,6 +24,7 @@ pub(super) enum ClientAuth {
     UnencodedBasic,
 }
 
+/// An authorization code, with the redirect URI and the PKCE verifier of the request that it answers.
 pub(super) struct Grant<'a> {
     pub(super) code: &'a str,
     pub(super) redirect: &'a str,
@@ -44,26 +45,32 @@ pub(super) fn form(pairs: &[(&str, &str)]) -> String {
     pairs.iter().map(|(name, value)| format!("{name}={}", encode(value))).collect::<Vec<_>>().join("&")
 }
 
-pub(super) async fn redeem(provider: &Provider, published: &Published, grant: &Grant<'_>) -> Result<Tokens, OidcError> {
+/// Exchanges a code for tokens. If the provider rejects the client, the other ways to present the secret are tried. If
+/// they fail too, the first rejection is reported.
+pub(super) async fn redeem(
+    provider: &Provider,
+    published: &ProviderInfo,
+    grant: &Grant<'_>,
+) -> Result<Tokens, OidcError> {
     let secret = client_secret(&provider.settings).await.map_err(|cause| provider.unavailable(cause))?;
     let secret = secret.as_deref();
 
     let mut first_cause = None;
     for method in methods(provider, published, secret) {
-        let failed = match json(request(provider, published, grant, method, secret)).await {
+        let error = match json(request(provider, published, grant, method, secret)).await {
             Ok(tokens) => {
                 provider.client_accepted(method);
                 return Ok(tokens);
             }
-            Err(failed) => failed,
+            Err(error) => error,
         };
-        if matches!(failed.code.as_str(), "invalid_grant" | "invalid_code") {
+        if matches!(error.code.as_str(), "invalid_grant" | "invalid_code") {
             return Err(rejected("the provider rejected the code: it has expired or was already used"));
         }
 
-        let cause = describe(&failed, &[secret.unwrap_or_default(), grant.verifier, grant.code]);
+        let cause = describe(&error, &[secret.unwrap_or_default(), grant.verifier, grant.code]);
         let is_about_client =
-            failed.is_unauthorized || matches!(failed.code.as_str(), "invalid_client" | "unauthorized_client");
+            error.is_unauthorized || matches!(error.code.as_str(), "invalid_client" | "unauthorized_client");
         if !is_about_client && first_cause.is_none() {
             return Err(provider.unavailable(format!("cannot redeem a code: {cause}")));
         }
@@ -75,7 +82,7 @@ pub(super) async fn redeem(provider: &Provider, published: &Published, grant: &G
 }
 
 /// Returns the methods to try, the most promising one first.
-fn methods(provider: &Provider, published: &Published, secret: Option<&str>) -> Vec<ClientAuth> {
+fn methods(provider: &Provider, published: &ProviderInfo, secret: Option<&str>) -> Vec<ClientAuth> {
     let Some(secret) = secret else { return vec![ClientAuth::Post] };
     let mut methods = vec![ClientAuth::Basic, ClientAuth::Post];
     if [provider.settings.audience(), secret].iter().any(|text| encode(text) != *text) {
@@ -92,7 +99,7 @@ fn methods(provider: &Provider, published: &Published, secret: Option<&str>) -> 
 
 fn request(
     provider: &Provider,
-    published: &Published,
+    published: &ProviderInfo,
     grant: &Grant<'_>,
     method: ClientAuth,
     secret: Option<&str>,
@@ -105,6 +112,7 @@ fn request(
         ("redirect_uri", grant.redirect),
         ("code_verifier", grant.verifier),
     ];
+
     match method {
         ClientAuth::Basic => request = request.basic_auth(encode(client_id), secret.map(encode)),
         ClientAuth::UnencodedBasic => request = request.basic_auth(client_id, secret),
@@ -117,13 +125,13 @@ fn request(
 }
 
 /// Returns the cause of a failure with the provider's explanation, from which the `secrets` are removed.
-fn describe(failed: &Failed, secrets: &[&str]) -> String {
-    if failed.description.is_empty() {
-        return failed.cause.clone();
+fn describe(error: &RequestError, secrets: &[&str]) -> String {
+    if error.description.is_empty() {
+        return error.cause.clone();
     }
-    let mut description = failed.description.clone();
+    let mut description = error.description.clone();
     for secret in secrets.iter().filter(|secret| !secret.is_empty()) {
         description = description.replace(secret, "…").replace(&encode(secret), "…");
     }
-    format!("{}: {}", failed.cause, quoted(&description))
+    format!("{}: {}", error.cause, quoted(&description))
 }

@@ -109,16 +109,22 @@ impl ProviderSettings {
         if self.audience.is_some() == self.client_id.is_some() || self.audience().is_empty() {
             return Err("set either audience (for jobs) or client_id (for people)".to_owned());
         }
+
         if self.needs_metadata() {
             secure_url("issuer", &self.issuer)?;
         } else if self.issuer.is_empty() {
             return Err("issuer must not be empty".to_owned());
         }
-        self.keys_url.as_deref().map(|url| secure_url("keys_url", url)).transpose()?;
-        self.proxy.as_deref().map(Proxy::new).transpose().map_err(|error| error.to_string())?;
+        if let Some(url) = &self.keys_url {
+            secure_url("keys_url", url)?;
+        }
+        if let Some(proxy) = self.proxy.as_deref() {
+            Proxy::new(proxy).map_err(|error| error.to_string())?;
+        }
         if self.token_file.is_some() && self.keys_url.is_none() {
             return Err("token_file requires keys_url".to_owned());
         }
+
         if self.is_for_people() { self.check_for_people() } else { self.check_for_jobs() }
     }
 
@@ -132,6 +138,7 @@ impl ProviderSettings {
         if self.userinfo.is_some() || self.max_token_days.is_some() {
             return Err("userinfo and max_token_days require client_id".to_owned());
         }
+
         if self.keys_url.is_some() && self.keys_file.is_some() {
             return Err("set only one of keys_url and keys_file".to_owned());
         }
@@ -169,13 +176,14 @@ pub fn check(all: &[ProviderSettings]) -> Result<(), String> {
     if all.len() > MAX_PROVIDERS {
         return Err(format!("limit of {MAX_PROVIDERS} oidc providers exceeded"));
     }
-    for (at, one) in all.iter().enumerate() {
-        let invalid = |what: &str| format!("invalid oidc provider {:?}: {what}", one.name);
-        one.check().map_err(|what| invalid(&what))?;
-        if all[..at].iter().any(|other| other.name == one.name) {
+
+    for (index, provider) in all.iter().enumerate() {
+        let invalid = |problem: &str| format!("invalid oidc provider {:?}: {problem}", provider.name);
+        provider.check().map_err(|problem| invalid(&problem))?;
+        if all[..index].iter().any(|other| other.name == provider.name) {
             return Err(invalid("another provider has the same name"));
         }
-        if all[..at].iter().any(|other| other.issuer == one.issuer && other.audience() == one.audience()) {
+        if all[..index].iter().any(|other| other.issuer == provider.issuer && other.audience() == provider.audience()) {
             return Err(invalid("another provider has the same issuer and audience, so their tokens look the same"));
         }
     }
@@ -183,7 +191,7 @@ pub fn check(all: &[ProviderSettings]) -> Result<(), String> {
 }
 
 /// Parses a URL whose traffic cannot be read or changed on the way.
-pub(super) fn secure_url(what: &str, text: &str) -> Result<Url, String> {
+pub(super) fn secure_url(setting: &str, text: &str) -> Result<Url, String> {
     let is_loopback = |url: &Url| {
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
@@ -191,7 +199,7 @@ pub(super) fn secure_url(what: &str, text: &str) -> Result<Url, String> {
     let is_secure = |url: &Url| url.scheme() == "https" || (url.scheme() == "http" && is_loopback(url));
     let url =
         Url::parse(text).ok().filter(|url| is_secure(url) && url.username().is_empty() && url.password().is_none());
-    url.ok_or_else(|| format!("{what} must be an https URL without credentials; http works only on loopback"))
+    url.ok_or_else(|| format!("{setting} must be an https URL without credentials; http works only on loopback"))
 }
 
 #[cfg(test)]

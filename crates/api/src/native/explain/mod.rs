@@ -39,7 +39,7 @@ type TimeFormat<'a> = dyn Fn(Moment) -> String + Sync + 'a;
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Subject {
     /// A seat type and a selection of its holders.
-    Seats(Name, Whose),
+    Seats(Name, HolderFilter),
     SeatTypes,
     /// A session or a place in a queue.
     Seat(u64),
@@ -68,7 +68,7 @@ enum Subject {
 
 /// Selects the relevant holders of a seat type.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Whose {
+enum HolderFilter {
     All,
     User(Name),
     Address(Name),
@@ -83,14 +83,14 @@ impl Subject {
 }
 
 /// Fills an explanation.
-trait Fill {
+trait ExplanationExt {
     fn number(&mut self, name: &str, value: u64);
 
     /// Adds rows to a table, and counts those that do not fit. A table without rows is left out.
     fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value);
 }
 
-impl Fill for Explanation {
+impl ExplanationExt for Explanation {
     fn number(&mut self, name: &str, value: u64) {
         self.numbers.insert(name.to_owned(), value);
     }
@@ -98,7 +98,10 @@ impl Fill for Explanation {
     fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value) {
         let mut items = items.into_iter();
         let room = MAX_ROWS - self.then.get(name).map_or(0, Vec::len);
-        items.by_ref().take(room).for_each(|item| self.then.entry(name.to_owned()).or_default().push(row(item)));
+        for item in items.by_ref().take(room) {
+            self.then.entry(name.to_owned()).or_default().push(row(item));
+        }
+
         if let rest @ 1.. = items.count() as u64 {
             *self.numbers.entry(format!("{name}_not_shown")).or_default() += rest;
         }
@@ -110,40 +113,46 @@ pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -
     let zone = call.head.flag(PLAIN)?.then(|| Zone::named(&call.view().state.settings.zone));
     let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
     let (mut explanation, subjects) = of_record(record, &time);
+
+    // Rebuild the state before the record. This is much faster without the usage reports.
     let needs_usage = subjects.iter().any(Subject::shows_usage)
         || matches!(
             record.kind,
             CommandKind::ReportUsage | CommandKind::ReportLateUsage | CommandKind::CloseDay | CommandKind::SetTime
         );
     let scope = if needs_usage { Scope::Everything } else { Scope::WithoutUsage };
-    let today = &call.view().state;
-    let (query, last) = (Query::new(today, When::Record(record.seq - 1), scope), today.heads.seq);
+    let current = &call.view().state;
+    let query = Query::new(current, When::Record(record.seq - 1), scope);
+    let last_seq = current.heads.seq;
     // Holding the state would force the state machine to copy whatever it modifies. The response only needs its age.
     call.view = Some(View { state: Arc::default(), usage: Arc::default(), age: call.view().age });
     let before = match record.seq {
         1 => Ok(Arc::default()),
         _ => call.cx.replica.as_of(query).await.map(|view| view.state),
     };
-    let watch = match before {
+
+    let search = match before {
         Ok(before) => {
             let mut after = Ledger { state: State::clone(&before) };
             after.replay(stored.bytes.clone()).map_err(|error| Unavailable::NotServing(error.to_string()))?;
             let subjects = tables::resolve(subjects, &before, &after.state);
             successes::changes(&mut explanation, record, &before, &after.state);
             tables::add(&mut explanation, &subjects, &after.state);
-            since::Watch::new(record, subjects, &after.state)
+            since::LaterSearch::new(record, subjects, &after.state)
         }
         Err(AsOfError::Forgotten { kept_from } | AsOfError::Lost { kept_from, .. }) => {
-            let (seq, time) = (kept_from.seq, time(kept_from.time));
+            let seq = kept_from.seq;
+            let time = time(kept_from.time);
             explanation.note = Some(format!(
                 "The state at that time is unavailable; history is retained only after record {seq} ({time})."
             ));
             successes::warnings(&mut explanation, record, &State::default());
-            since::Watch::new(record, subjects, &State::default())
+            since::LaterSearch::new(record, subjects, &State::default())
         }
         Err(AsOfError::Unavailable(unavailable)) => return Err(unavailable.into()),
     };
-    explanation.since = watch.search(&call.cx.replica, last, &time).await?;
+
+    explanation.since = search.run(&call.cx.replica, last_seq, &time).await?;
     Ok(explanation)
 }
 
@@ -153,13 +162,16 @@ fn of_record(record: &Record, time: &TimeFormat<'_>) -> (Explanation, Vec<Subjec
     let subjects = match &record.outcome {
         Outcome::Refused(refusal) => {
             let refusals::Reason { rule, would_pass_if, subjects } = refusals::reason(refusal, record, time);
-            (explanation.rule, explanation.would_pass_if) = (rule.to_owned(), would_pass_if);
+            rule.clone_into(&mut explanation.rule);
+            explanation.would_pass_if = would_pass_if;
+
             let numbers = refusal_messages::refusal(refusal).numbers.numbers();
             let unit = refusals::unit(refusal);
-            let numbers = numbers.as_object().into_iter().flatten();
-            explanation
-                .numbers
-                .extend(numbers.filter_map(|(name, one)| Some((format!("{name}{unit}"), one.as_u64()?))));
+            for (name, value) in numbers.as_object().into_iter().flatten() {
+                if let Some(number) = value.as_u64() {
+                    explanation.numbers.insert(format!("{name}{unit}"), number);
+                }
+            }
             subjects
         }
         Outcome::Repeated { seq } => {

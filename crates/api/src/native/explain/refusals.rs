@@ -18,7 +18,7 @@ use super::Subject::{
     self, Accounts, Gauge, Jobs, Keys, Licenses, Nodes, Pool, Right, Role, Roles, Seat, SeatTypes, Seats, Slave, Stack,
     Stacks, User, UserGroups,
 };
-use super::{TimeFormat, Whose, volume};
+use super::{HolderFilter, TimeFormat, volume};
 
 /// Why a request was refused.
 pub(super) struct Reason {
@@ -279,12 +279,12 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::SeatTypeExpired { seat_type, .. } => because(
             "Only valid licenses signed with a trusted key provide seats.",
             [format!("if a license for {seat_type} had been valid.")],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::ReadingStale { seat_type, source, feature, .. } => because(
             "A bound seat type grants seats only while its feature has a recent reading.",
             [format!("if an agent had read feature {feature} of source {source} within its last three intervals.")],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::SeatTypeBound { seat_type, source } => because(
             "The seats of a bound type belong to another license server, so they have no licenses, borrowing or proofs.",
@@ -302,17 +302,17 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             [SeatTypes],
         ),
         Refusal::NoSeatLeft { seat_type, count, held, kept, waiting } => {
-            no_seat(seat_type, actor, [*count, *held, *kept, *waiting])
+            no_seat(seat_type, actor, *count, *held, *kept, *waiting)
         }
         Refusal::NoWorkersLeft { seat_type, asked, free, .. } => because(
             "The number of workers in use cannot exceed the licensed number.",
             [format!("if {} more workers of {seat_type} had been free.", asked.saturating_sub(*free))],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::SeatNotAllowed { seat_type, user } => because(
             "A seat type's allow and deny lists determine who can take a seat; deny takes precedence.",
             [format!("if the allow and deny lists of {seat_type} had permitted {user}, directly or through a group.")],
-            [Seats(seat_type.clone(), Whose::User(user.clone())), User(user.clone())],
+            [Seats(seat_type.clone(), HolderFilter::User(user.clone())), User(user.clone())],
         ),
         Refusal::SeatsPerUser { seat_type, user, limit } => because(
             "A seat type can limit how many seats each user holds or queues for.",
@@ -320,7 +320,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
                 format!("if {user} had held or queued for fewer than {limit} seats."),
                 format!("if the `per_user` limit of {seat_type} had been higher."),
             ],
-            [Seats(seat_type.clone(), Whose::User(user.clone()))],
+            [Seats(seat_type.clone(), HolderFilter::User(user.clone()))],
         ),
         Refusal::TokenLimit { seat_type, principal, limit, held, asked, .. } => because(
             "A seat type can limit the tokens that a user, or the members of a group together, hold.",
@@ -329,7 +329,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
             } else {
                 format!("if no earlier job had been waiting for room in the limit of {principal}.")
             }],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::SeatsPerAddress { seat_type, address, limit } => because(
             "A seat type can limit how many seats can be held or queued for from one address.",
@@ -337,7 +337,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
                 format!("if clients at {address} had held or queued for fewer than {limit} seats."),
                 format!("if the `per_address` limit of {seat_type} had been higher."),
             ],
-            [Seats(seat_type.clone(), Whose::Address(address.clone()))],
+            [Seats(seat_type.clone(), HolderFilter::Address(address.clone()))],
         ),
         Refusal::ConcurrentUsers { seat_type, users, limit } => because(
             "Licenses can limit the number of concurrent users of a seat type.",
@@ -345,7 +345,7 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
                 format!("if fewer than {limit} users had held or queued for a seat."),
                 format!("if the licenses had allowed {} concurrent users.", users + 1),
             ],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::AccountLimit { limit, .. } => because(
             "Each account has daily limits, so that it cannot exhaust shared resources.",
@@ -401,12 +401,12 @@ pub(super) fn reason(refusal: &Refusal, record: &Record, time: &TimeFormat<'_>) 
         Refusal::BorrowBeyondLimit { seat_type, borrowed, .. } => because(
             "A seat type limits how many seats can be borrowed at the same time.",
             [format!("if the `borrow_seats` limit of {seat_type} had been {} or more.", borrowed + 1)],
-            [Seats(seat_type.clone(), Whose::Borrowers)],
+            [Seats(seat_type.clone(), HolderFilter::Borrowers)],
         ),
         Refusal::ReservedBeyondCount { seat_type, free, .. } => because(
             "Reservations cannot exceed the licensed number of seats.",
             [format!("if at most {free} seats had been requested.")],
-            [Seats(seat_type.clone(), Whose::All)],
+            [Seats(seat_type.clone(), HolderFilter::All)],
         ),
         Refusal::SessionClosing { session } => because(
             "A session that is being closed does not accept new jobs.",
@@ -481,14 +481,19 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
 fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();
-    let mut conditions =
-        Vec::from_iter((free > 0).then(|| format!("if the requested quota had been at most {}.", volume(free))));
+
+    let mut conditions = Vec::new();
+    if free > 0 {
+        conditions.push(format!("if the requested quota had been at most {}.", volume(free)));
+    }
     let lacking = at_least(asked.saturating_sub(free));
     conditions.push(format!("if another {lacking} had been free in the stack (add a license or shrink other pools)."));
     because("The combined quota of a stack's pools cannot exceed the stack's quota.", conditions, [Pool(pool)])
 }
 
-fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4]) -> Reason {
+/// Explains a lack of seats. Of `count` seats, `held` were in use and `kept` were reserved for others, while `waiting`
+/// clients were ahead in the queue.
+fn no_seat(seat_type: &Name, actor: &Name, count: u64, held: u64, kept: u64, waiting: u64) -> Reason {
     let needed = held + kept + waiting + 1;
     let mut conditions = Vec::new();
     if needed > count {
@@ -505,6 +510,7 @@ fn no_seat(seat_type: &Name, actor: &Name, [count, held, kept, waiting]: [u64; 4
         conditions.push(format!("if {actor} had been given a higher priority than the waiting clients."));
     }
     conditions.push(format!("if {actor} had asked to wait in the queue."));
+
     let rule = "Seats in use cannot exceed the licensed number. Reservations and queued clients take precedence.";
-    because(rule, conditions, [Seats(seat_type.clone(), Whose::All)])
+    because(rule, conditions, [Seats(seat_type.clone(), HolderFilter::All)])
 }

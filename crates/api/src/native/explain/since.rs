@@ -14,7 +14,7 @@ use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::{Page, Replica, Unavailable};
 
-use super::tables::About;
+use super::tables::SubjectFilter;
 use super::{Subject, TimeFormat, successes, volume};
 use crate::native::views::seat::shown_order;
 use crate::router::Result;
@@ -27,54 +27,67 @@ const MAX_SEARCHED_RECORDS: usize = 50_000;
 const CHUNK_RECORDS: usize = 1_000;
 
 /// The state of a search through later records.
-pub(super) struct Watch<'a> {
+pub(super) struct LaterSearch<'a> {
     record: &'a Record,
     subjects: Vec<Subject>,
     /// True if the record is a refusal, and its actor has not succeeded since.
-    is_open: bool,
-    /// The seats that caused the refusal, until the first of them is returned, or else the record's own seat.
+    awaits_success: bool,
+    /// The seats whose end is reported: the record's own seat, or else those that caused the refusal. This is cleared
+    /// when the first of them ends.
     holders: BTreeMap<u64, Arc<Session>>,
     /// The labels of the licenses behind the subjects.
     licenses: BTreeMap<LicenseId, Name>,
+    /// The pools of the stacks among the subjects.
     pools: BTreeSet<Name>,
 }
 
-impl Watch<'_> {
-    pub(super) fn new<'a>(record: &'a Record, mut subjects: Vec<Subject>, then: &State) -> Watch<'a> {
+impl LaterSearch<'_> {
+    pub(super) fn new<'a>(record: &'a Record, mut subjects: Vec<Subject>, state: &State) -> LaterSearch<'a> {
         let stacks = successes::day_of(record).into_iter().flat_map(|closed| closed.totals.stacks.keys());
         subjects.extend(stacks.cloned().map(Subject::Stack));
-        let (about, is_open) = (About(&subjects), matches!(record.outcome, Outcome::Refused(_)));
+        let relevant = SubjectFilter(&subjects);
+        let awaits_success = matches!(record.outcome, Outcome::Refused(_));
+
         let holders = match subjects.first() {
-            Some(Subject::Seat(id)) => Vec::from_iter(then.seats.sessions.get(id)),
-            _other => about.holders(then).filter(|_| is_open).collect(),
+            Some(Subject::Seat(id)) => Vec::from_iter(state.seats.sessions.get(id)),
+            _ if awaits_success => relevant.holders(state).collect(),
+            _ => Vec::new(),
         };
         let holders = holders.into_iter().map(|session| (session.id, Arc::clone(session))).collect();
-        let licenses = then.licensing.licenses.values().filter(|license| about.license(license));
+
+        let licenses = state.licensing.licenses.values().filter(|license| relevant.license(license));
         let licenses = licenses.map(|license| (license.id, license.label.clone())).collect();
-        let pools = then.pools.by_name.values().filter(|pool| about.stack(&pool.stack));
+        let pools = state.pools.by_name.values().filter(|pool| relevant.stack(&pool.stack));
         let pools = pools.map(|pool| pool.name.clone()).collect();
-        Watch { record, subjects, is_open, holders, licenses, pools }
+
+        LaterSearch { record, subjects, awaits_success, holders, licenses, pools }
     }
 
-    /// Returns a sentence for each finding up to record `last`. If the search stops early, a final sentence says so.
-    pub(super) async fn search(mut self, replica: &Replica, last: u64, time: &TimeFormat<'_>) -> Result<Vec<String>> {
-        let (mut sentences, mut after, mut searched) = (Vec::new(), self.record.seq, 0);
-        while self.is_open || !self.subjects.is_empty() {
+    /// Returns a sentence for each finding up to `last_seq`. If the search stops early, a final sentence says so.
+    pub(super) async fn run(mut self, replica: &Replica, last_seq: u64, time: &TimeFormat<'_>) -> Result<Vec<String>> {
+        let mut sentences = Vec::new();
+        let mut after = self.record.seq;
+        let mut searched = 0;
+        while self.awaits_success || !self.subjects.is_empty() {
             let (mut page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
-            page.retain(|stored| stored.seq <= last);
+            page.retain(|stored| stored.seq <= last_seq);
             if page.is_empty() {
                 break;
             }
+
             for stored in page {
                 if sentences.len() >= MAX_FINDINGS || searched >= MAX_SEARCHED_RECORDS {
                     sentences.push(format!("Records after {after} were not searched."));
                     return Ok(sentences);
                 }
+
                 let later =
                     Record::decode(&stored.bytes).map_err(|error| Unavailable::NotServing(error.to_string()))?;
                 let findings = self.findings(&later).into_iter();
-                sentences.extend(findings.map(|what| format!("Record {}, {}: {what}.", later.seq, time(later.at))));
-                (after, searched) = (stored.seq, searched + 1);
+                sentences
+                    .extend(findings.map(|finding| format!("Record {}, {}: {finding}.", later.seq, time(later.at))));
+                after = stored.seq;
+                searched += 1;
             }
         }
         Ok(sentences)
@@ -85,27 +98,35 @@ impl Watch<'_> {
         let actor = &later.actor.user;
         let found = events.iter().filter_map(|event| self.seat(event).or_else(|| self.change(event, actor)));
         let mut findings: Vec<String> = found.take(MAX_FINDINGS).collect();
-        let is_again = later.kind == self.record.kind && *actor == self.record.actor.user;
+
+        let is_retry = later.kind == self.record.kind && *actor == self.record.actor.user;
         // A successful checkout may only have been queued.
-        if is_again && later.kind != CommandKind::TakeSeat && std::mem::take(&mut self.is_open) && findings.is_empty() {
-            findings.push(format!("a later {} request by {actor} succeeded", later.kind.name()));
+        if is_retry && later.kind != CommandKind::TakeSeat && self.awaits_success {
+            self.awaits_success = false;
+            if findings.is_empty() {
+                findings.push(format!("a later {} request by {actor} succeeded", later.kind.name()));
+            }
         }
         findings
     }
 
     /// Reports that the first watched seat was freed, or that the refused or queued user got a seat.
     fn seat(&mut self, event: &Event) -> Option<String> {
-        let about = About(&self.subjects);
+        let relevant = SubjectFilter(&self.subjects);
         let (session, cause) = match event {
             Event::Seat(SeatEvent::Taken { session, .. }) => {
                 let was_refused = self.record.kind == CommandKind::TakeSeat
                     && session.user == self.record.actor.user
-                    && about.seat_type(&session.seat_type)
-                    && std::mem::take(&mut self.is_open);
-                return (was_refused || about.has(&Subject::Seat(session.id)))
+                    && relevant.seat_type(&session.seat_type)
+                    && self.awaits_success;
+                if was_refused {
+                    self.awaits_success = false;
+                }
+                return (was_refused || relevant.has(&Subject::Seat(session.id)))
                     .then(|| format!("{} got seat {} of {}", session.user, session.id, session.seat_type));
             }
             Event::Seat(SeatEvent::Claimed { id, token, .. }) => {
+                // Remember the token, because the seat ends with it.
                 Arc::make_mut(self.holders.get_mut(id)?).token = Some(*token);
                 return None;
             }
@@ -117,19 +138,23 @@ impl Watch<'_> {
             Event::UserDeleted { name } => (self.holders.values().find(|one| one.user == *name)?, EndCause::HolderGone),
             _other => return None,
         };
+
         let first = if self.holders.len() > 1 { " first" } else { "" };
-        let (id, user, cause) = (session.id, session.user.clone(), cause.name().replace('_', " "));
+        let id = session.id;
+        let user = session.user.clone();
+        let cause = cause.name().replace('_', " ");
         self.holders.clear();
         Some(format!("seat {id}, held by {user}, was freed{first} ({cause})"))
     }
 
     /// Reports a change to one of the subjects.
     fn change(&mut self, event: &Event, actor: &Name) -> Option<String> {
-        let about = About(&self.subjects);
-        let is_subject = || successes::of_event(event).iter().any(|subject| about.has(subject));
+        let relevant = SubjectFilter(&self.subjects);
+        let is_subject = || successes::of_event(event).iter().any(|subject| relevant.has(subject));
         let quota = |quota: &Quota| if let Quota::Bytes(bytes) = quota { volume(*bytes) } else { "MAX".to_owned() };
+
         Some(match event {
-            Event::LicenseInstalled { license } if about.license(license) => {
+            Event::LicenseInstalled { license } if relevant.license(license) => {
                 self.licenses.insert(license.id, license.label.clone());
                 format!("{actor} installed license \"{}\"", license.label)
             }
@@ -139,10 +164,10 @@ impl Watch<'_> {
             Event::KeyTrusted { key } if is_subject() => format!("{actor} trusted key {}", key.id),
             Event::KeyDistrusted { key } if is_subject() => format!("{actor} stopped trusting key {key}"),
             Event::GroupActivated { group } if is_subject() => format!("{actor} activated license group {group}"),
-            Event::WarningsReset { stack, .. } if about.stack(stack) => {
+            Event::WarningsReset { stack, .. } if relevant.stack(stack) => {
                 format!("the warnings for stack {stack} were reset")
             }
-            Event::PoolCreated { name, stack, quota: new, .. } if about.stack(stack) || is_subject() => {
+            Event::PoolCreated { name, stack, quota: new, .. } if relevant.stack(stack) || is_subject() => {
                 self.pools.insert(name.clone());
                 format!("{actor} created pool {name} with a quota of {}", quota(new))
             }
@@ -160,22 +185,22 @@ impl Watch<'_> {
             Event::RoleDeleted { name } if is_subject() => format!("{actor} deleted role {name}"),
             Event::NodeJoined { node, .. } if is_subject() => format!("node {node} joined or changed its addresses"),
             Event::NodeRemoved { node } if is_subject() => format!("node {node} was removed"),
-            Event::Seat(SeatEvent::RulesSet { seat_type, .. }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::RulesSet { seat_type, .. }) if relevant.seat_type(seat_type) => {
                 format!("{actor} changed the rules for seat type {seat_type}")
             }
-            Event::Seat(SeatEvent::Bound { seat_type, binding }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::Bound { seat_type, binding }) if relevant.seat_type(seat_type) => {
                 format!("{actor} bound seat type {seat_type} to {} on {}", binding.feature, binding.source)
             }
-            Event::Seat(SeatEvent::Unbound { seat_type }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::Unbound { seat_type }) if relevant.seat_type(seat_type) => {
                 format!("{actor} unbound seat type {seat_type}")
             }
-            Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::Reserved { seat_type, principal, seats }) if relevant.seat_type(seat_type) => {
                 format!("{actor} reserved {seats} seats of {seat_type} for {principal}")
             }
-            Event::Seat(SeatEvent::OrderSet { seat_type, order }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::OrderSet { seat_type, order }) if relevant.seat_type(seat_type) => {
                 format!("{actor} set the order of seat type {seat_type} to {}", shown_order(*order))
             }
-            Event::Seat(SeatEvent::LimitSet { seat_type, principal, tokens }) if about.seat_type(seat_type) => {
+            Event::Seat(SeatEvent::LimitSet { seat_type, principal, tokens }) if relevant.seat_type(seat_type) => {
                 match tokens {
                     0 => format!("{actor} removed the limit of {principal} for {seat_type}"),
                     _ => format!("{actor} set the limit of {principal} for {seat_type} to {tokens}"),

@@ -19,7 +19,7 @@ use quartermaster_core::projection::{pools, slaves};
 use quartermaster_types::quantity::at_least;
 use serde_json::json;
 
-use super::{Explanation, Fill as _, MAX_ROWS, Subject, Whose, rules, tables};
+use super::{Explanation, ExplanationExt as _, HolderFilter, MAX_ROWS, Subject, rules, tables};
 use crate::native::views::pool::{gate_settings, pool_name};
 use crate::native::views::usage::report_status;
 
@@ -60,7 +60,7 @@ fn of_object(object: Object<'_>) -> Vec<Subject> {
         Object::Role(name) => vec![Subject::Role(name.clone())],
         Object::UserGroup(_) => vec![Subject::UserGroups],
         Object::LicensedAccounts => vec![Subject::Accounts],
-        Object::SeatType(name) => vec![Subject::Seats(name.clone(), Whose::All)],
+        Object::SeatType(name) => vec![Subject::Seats(name.clone(), HolderFilter::All)],
         Object::AllSeatTypes => vec![Subject::SeatTypes],
         Object::Seat(id) | Object::NewSeat(id, _) => vec![Subject::Seat(id)],
         Object::Jobs(seat_type) => vec![Subject::Jobs(seat_type.clone())],
@@ -94,10 +94,14 @@ fn count_report(explanation: &mut Explanation, report: &ReportCounted) {
 pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &State, after: &State) {
     let Outcome::Done(events) = &record.outcome else { return };
     warnings(explanation, record, before);
+
     for event in events {
         if let Event::PoolEdited { name, .. } | Event::PoolDeleted { name } = event {
-            moved_slaves(explanation, name, [before, after]);
+            moved_slaves(explanation, name, before, after);
         }
+
+        // Seat counts and quotas are added only if the record has a single event, since several would share their
+        // names.
         match (event, events.len()) {
             (Event::DayClosed(closed), _) => closed_day(explanation, closed, before, after),
             (Event::Seat(SeatEvent::Ended { ids, .. }), _) => {
@@ -140,20 +144,20 @@ fn gate_changes(explanation: &mut Explanation, event: &GateEvent, before: &State
     );
 }
 
-/// The slaves that a pool names in only one of two states.
-fn moved_slaves(explanation: &mut Explanation, pool: &Name, states: [&State; 2]) {
-    let [before, after] = states.map(|state| {
+/// Adds the slaves that were added to a pool or removed from it.
+fn moved_slaves(explanation: &mut Explanation, pool: &Name, before: &State, after: &State) {
+    let members_in = |state: &State| -> BTreeSet<String> {
         state.pools.by_name.get(pool).map(|pool| pool.members.written().into_iter().collect()).unwrap_or_default()
-    });
-    let mut list = |table, these: &BTreeSet<String>, others| {
-        let row = |slave: &String| json!({"slave": slave, "label": slaves::label(states[1], slave), "pool": pool});
-        explanation.table(table, these.difference(others), row);
     };
-    list("added_slaves", &after, &before);
-    list("removed_slaves", &before, &after);
+    let old = members_in(before);
+    let new = members_in(after);
+
+    let row = |slave: &String| json!({"slave": slave, "label": slaves::label(after, slave), "pool": pool});
+    explanation.table("added_slaves", new.difference(&old), row);
+    explanation.table("removed_slaves", old.difference(&new), row);
 }
 
-/// The day that a record closes.
+/// Returns the day that a record closes.
 pub(super) fn day_of(record: &Record) -> Option<&DayClosed> {
     let Outcome::Done(events) = &record.outcome else { return None };
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&**closed) } else { None })
@@ -167,18 +171,21 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     explanation.number("reports", totals.reports);
     explanation.number("pools_over", totals.pools.values().filter(|used| used.is_over()).count() as u64);
     explanation.number("stacks_over", totals.stacks.values().filter(|used| used.is_over()).count() as u64);
+
     let stacks = totals.stacks.iter().map(|(stack, used)| (format!("stack {stack}"), used));
     let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
-    for (what, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
-        let (over, all) = (at_least(over_bytes(used)), at_least(used.used_bytes));
-        explanation.would_pass_if.push(format!("if {what} had used {over} less, or if its quota had been {all}."));
+    for (meter, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
+        let excess = at_least(over_bytes(used));
+        let total = at_least(used.used_bytes);
+        explanation.would_pass_if.push(format!("if {meter} had used {excess} less, or if its quota had been {total}."));
     }
 }
 
-/// The day's pools and stacks, the licenses behind them, and the slaves of those that were over.
+/// Adds the day's pools and stacks, the licenses behind them, and the slaves of those that exceeded their quota.
 fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State, after: &State) {
     let totals = &closed.totals;
     let stack_of = |uid: &PoolUid| before.pools.histories.get(uid).map(|pool| &pool.stack);
+
     let mut pools: Vec<_> = totals.pools.iter().collect();
     pools.sort_by_key(|(_, used)| Reverse((over_bytes(used), used.used_bytes)));
     explanation.table("pools", pools, |(uid, used)| {
@@ -188,6 +195,7 @@ fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State,
             "warnings": warning::pool_days(after, *uid).len(), "in_violation": after.pools.violating.contains_key(uid),
         })
     });
+
     explanation.table("stacks", &totals.stacks, |(name, used)| {
         let stack = before.licensing.stacks.get(name);
         json!({
@@ -196,6 +204,7 @@ fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State,
             "window_days": stack.map(|stack| stack.window_days),
         })
     });
+
     let licenses = before.licensing.licenses.values();
     let licenses = licenses.filter(|license| license.meters().any(|meter| totals.stacks.contains_key(&meter.stack)));
     explanation.table("licenses", licenses, |license| tables::license(license, before));
@@ -206,7 +215,11 @@ fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State,
     };
     let mut slaves = Vec::new();
     for slave in before.slaves.values().filter(|slave| slave.used.day == closed.day) {
-        slaves.extend(slave.by_pool.iter().filter_map(|(pool, bytes)| Some((slave, pool.filter(is_over)?, *bytes))));
+        for (pool, bytes) in &slave.by_pool {
+            if let Some(pool) = pool.filter(is_over) {
+                slaves.push((slave, pool, *bytes));
+            }
+        }
     }
     slaves.sort_by_key(|(.., bytes)| Reverse(*bytes));
     explanation.table("slaves", slaves, |(slave, pool, bytes)| {

@@ -11,7 +11,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::pools;
 use serde_json::{Value, json};
 
-use super::{Explanation, Fill as _, Subject, Whose};
+use super::{Explanation, ExplanationExt as _, HolderFilter, Subject};
 use crate::native::views::license::standing;
 use crate::native::views::pool::pool_name;
 use crate::native::views::seat::{shown_order, shown_reason};
@@ -21,48 +21,62 @@ const MAX_NAMES: usize = 20;
 
 /// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have ended them.
 pub(super) fn resolve(mut subjects: Vec<Subject>, before: &State, after: &State) -> Vec<Subject> {
-    let wider = |subject: &Subject, state: &State| match subject {
-        Subject::Seat(id) => {
-            let held = state.seats.sessions.get(id).map(|session| &session.seat_type);
-            let seat_type = held.or_else(|| state.seats.queue_entries.get(id).map(|entry| &entry.seat_type))?;
-            Some(Subject::Seats(seat_type.clone(), Whose::All))
-        }
-        Subject::Pool(name) => state.pools.by_name.get(name).map(|pool| Subject::Stack(pool.stack.clone())),
-        _other => None,
-    };
     for subject in subjects.clone() {
-        let unknown_pool = matches!(subject, Subject::Pool(_)).then_some(Subject::Stacks);
-        let wider = wider(&subject, after).or_else(|| wider(&subject, before)).or(unknown_pool);
-        subjects.extend(wider.filter(|wider| !subjects.contains(wider)));
+        let container = match container_of(&subject, after).or_else(|| container_of(&subject, before)) {
+            Some(container) => container,
+            // The pool does not exist, so all stacks and their pools are shown instead.
+            None if matches!(subject, Subject::Pool(_)) => Subject::Stacks,
+            None => continue,
+        };
+        if !subjects.contains(&container) {
+            subjects.push(container);
+        }
     }
     subjects
 }
 
+/// Returns the type of a seat, or the stack of a pool.
+fn container_of(subject: &Subject, state: &State) -> Option<Subject> {
+    match subject {
+        Subject::Seat(id) => {
+            let held = state.seats.sessions.get(id).map(|session| &session.seat_type);
+            let seat_type = held.or_else(|| state.seats.queue_entries.get(id).map(|entry| &entry.seat_type))?;
+            Some(Subject::Seats(seat_type.clone(), HolderFilter::All))
+        }
+        Subject::Pool(name) => state.pools.by_name.get(name).map(|pool| Subject::Stack(pool.stack.clone())),
+        _other => None,
+    }
+}
+
 /// Adds all tables that have rows about the subjects.
 pub(super) fn add(explanation: &mut Explanation, subjects: &[Subject], state: &State) {
-    let about = About(subjects);
-    seats(explanation, about, state);
-    volumes(explanation, about, state);
-    accounts(explanation, about, state);
-    let licenses = state.licensing.licenses.values().filter(|license| about.license(license));
+    let relevant = SubjectFilter(subjects);
+    seats(explanation, relevant, state);
+    volumes(explanation, relevant, state);
+    accounts(explanation, relevant, state);
+
+    let licenses = state.licensing.licenses.values().filter(|license| relevant.license(license));
     explanation.table("licenses", licenses, |one| license(one, state));
-    explanation.table(
-        "keys",
-        state.licensing.keys.values().filter(|_| about.has(&Subject::Keys)),
-        |key| json!({"key": key.id, "label": key.label, "distrusted": key.distrusted.map(|at| at.to_string())}),
-    );
-    explanation.table(
-        "nodes",
-        state.nodes.by_id.iter().filter(|_| about.has(&Subject::Nodes)),
-        |(id, node)| json!({"node": id, "name": node.address.name, "removed": node.removed.map(|at| at.to_string())}),
-    );
+
+    if relevant.has(&Subject::Keys) {
+        explanation.table("keys", state.licensing.keys.values(), |key| {
+            let distrusted = key.distrusted.map(|at| at.to_string());
+            json!({"key": key.id, "label": key.label, "distrusted": distrusted})
+        });
+    }
+    if relevant.has(&Subject::Nodes) {
+        explanation.table("nodes", state.nodes.by_id.iter(), |(id, node)| {
+            let removed = node.removed.map(|at| at.to_string());
+            json!({"node": id, "name": node.address.name, "removed": removed})
+        });
+    }
 }
 
 /// Tests whether an object concerns one of the subjects.
 #[derive(Clone, Copy)]
-pub(super) struct About<'a>(pub &'a [Subject]);
+pub(super) struct SubjectFilter<'a>(pub &'a [Subject]);
 
-impl About<'_> {
+impl SubjectFilter<'_> {
     pub(super) fn has(self, subject: &Subject) -> bool {
         self.0.contains(subject)
     }
@@ -90,14 +104,14 @@ impl About<'_> {
         let types: Vec<_> = self
             .0
             .iter()
-            .filter_map(|one| if let Subject::Seats(name, whose) = one { Some((name, whose)) } else { None })
+            .filter_map(|one| if let Subject::Seats(name, selection) = one { Some((name, selection)) } else { None })
             .collect();
         move |seat_type, user, address, borrowed| {
-            types.iter().filter(|(name, _)| *name == seat_type).any(|(_, whose)| match whose {
-                Whose::All => true,
-                Whose::User(name) => name == user,
-                Whose::Address(name) => name == address || address.strip_prefix("::ffff:") == Some(name),
-                Whose::Borrowers => borrowed,
+            types.iter().filter(|(name, _)| *name == seat_type).any(|(_, selection)| match selection {
+                HolderFilter::All => true,
+                HolderFilter::User(name) => name == user,
+                HolderFilter::Address(name) => name == address || address.strip_prefix("::ffff:") == Some(name),
+                HolderFilter::Borrowers => borrowed,
             })
         }
     }
@@ -129,10 +143,11 @@ pub(super) fn license(license: &License, state: &State) -> Value {
     })
 }
 
-fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
+fn seats(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
     let seats = &*state.seats;
-    explanation.table("seat_types", seats.types.values().filter(|kind| about.seat_type(&kind.name)), |kind| {
-        let (tally, rules) = (seats.tally(&kind.name), seats.rules_of(&kind.name));
+    explanation.table("seat_types", seats.types.values().filter(|kind| relevant.seat_type(&kind.name)), |kind| {
+        let tally = seats.tally(&kind.name);
+        let rules = seats.rules_of(&kind.name);
         json!({
             "type": kind.name, "count": kind.count, "held": tally.held, "waiting": tally.waiting,
             "workers": kind.workers, "workers_held": tally.workers, "deny": list(&rules.deny),
@@ -140,23 +155,28 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "order": shown_order(seats.sharing.order_of(&kind.name)),
         })
     });
-    let bound = seats.bindings.types.iter().filter(|(seat_type, _)| about.seat_type(seat_type));
+
+    let bound = seats.bindings.types.iter().filter(|(seat_type, _)| relevant.seat_type(seat_type));
     explanation.table("bindings", bound, |(seat_type, bound)| {
         json!({
             "type": seat_type, "source": bound.binding.source, "feature": bound.binding.feature,
             "outside": bound.count.map(|count| count.outside), "spare": bound.binding.spare,
         })
     });
+
     // The record's own seat comes first, so that truncation cannot drop it.
-    let own = if let Some(Subject::Seat(id)) = about.0.first() { seats.sessions.get(id) } else { None };
-    let others = about.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
+    let own = if let Some(Subject::Seat(id)) = relevant.0.first() { seats.sessions.get(id) } else { None };
+    let others = relevant.holders(state).filter(|other| own.is_none_or(|own| own.id != other.id));
     explanation.table("holders", own.into_iter().chain(others), holder);
-    queues(explanation, about, state);
-    let reservations = seats.reservations.iter().filter(|((seat_type, _), _)| about.seat_type(seat_type));
+    queues(explanation, relevant, state);
+
+    let reservations = seats.reservations.iter().filter(|((seat_type, _), _)| relevant.seat_type(seat_type));
     explanation.table("reservations", reservations, |((seat_type, owner), reserved)| {
         json!({"type": seat_type, "for": owner.to_string(), "seats": reserved.seats, "used": reserved.used})
     });
-    let jobs = state.jobs.jobs.values().filter(|job| job.is_open() && about.has(&Subject::Jobs(job.seat_type.clone())));
+
+    let jobs =
+        state.jobs.jobs.values().filter(|job| job.is_open() && relevant.has(&Subject::Jobs(job.seat_type.clone())));
     explanation.table("jobs", jobs, |job| {
         let since = job.asked.to_string();
         json!({"seat": job.session, "user": job.user, "label": job.label, "read_bytes": job.bytes, "since": since})
@@ -164,11 +184,11 @@ fn seats(explanation: &mut Explanation, about: About<'_>, state: &State) {
 }
 
 /// Adds the waiting jobs in order, and the limits in tokens.
-fn queues(explanation: &mut Explanation, about: About<'_>, state: &State) {
+fn queues(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
     let seats = &*state.seats;
-    let seat_types = || seats.types.keys().filter(|seat_type| about.seat_type(seat_type));
+    let seat_types = || seats.types.keys().filter(|seat_type| relevant.seat_type(seat_type));
 
-    let matches = about.seat_filter();
+    let matches = relevant.seat_filter();
     let waiting = seat_types().flat_map(|seat_type| queue::in_order(seats, seat_type));
     explanation.table(
         "queue",
@@ -189,18 +209,21 @@ fn queues(explanation: &mut Explanation, about: About<'_>, state: &State) {
     });
 }
 
-fn volumes(explanation: &mut Explanation, about: About<'_>, state: &State) {
-    if !about.0.iter().any(Subject::shows_usage) {
+fn volumes(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
+    if !relevant.0.iter().any(Subject::shows_usage) {
         return;
     }
+
     let today = state.calendar.today;
-    explanation.table("stacks", state.licensing.stacks.values().filter(|stack| about.stack(&stack.id)), |stack| {
+    explanation.table("stacks", state.licensing.stacks.values().filter(|stack| relevant.stack(&stack.id)), |stack| {
         let used = stack.used.on(today);
         json!({"stack": stack.id, "group": stack.group, "quota_bytes": stack.quota_bytes, "used_bytes": used})
     });
-    let mut pools: Vec<_> = pools::pools(state).filter(|view| about.stack(&view.pool.stack)).collect();
+
+    // The record's own pool comes first, followed by the largest ones.
+    let mut pools: Vec<_> = pools::pools(state).filter(|view| relevant.stack(&view.pool.stack)).collect();
     pools.sort_by_cached_key(|view| {
-        std::cmp::Reverse((about.has(&Subject::Pool(view.pool.name.clone())), view.effective_quota_bytes))
+        std::cmp::Reverse((relevant.has(&Subject::Pool(view.pool.name.clone())), view.effective_quota_bytes))
     });
     explanation.table("pools", pools, |view| {
         json!({
@@ -208,13 +231,15 @@ fn volumes(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "max": view.quota_bytes.is_none(), "used_bytes": view.used_bytes, "warnings": view.days_over.len(),
         })
     });
+
     let slaves =
-        about.0.iter().filter_map(|one| if let Subject::Slave(id) = one { state.slaves.get(id) } else { None });
+        relevant.0.iter().filter_map(|one| if let Subject::Slave(id) = one { state.slaves.get(id) } else { None });
     explanation.table("slaves", slaves, |slave| {
         let pool = slave.pool.and_then(|pool| pool_name(state, pool));
         json!({"slave": slave.id, "label": slave.label, "pool": pool, "used_bytes": slave.used.on(today)})
     });
-    if let Some(Subject::Gauge(gauge)) = about.0.first() {
+
+    if let Some(Subject::Gauge(gauge)) = relevant.0.first() {
         let slaves = state.usage.slaves_with_gauges.iter().filter_map(|id| state.slaves.get(id));
         let levels = slaves.flat_map(|slave| slave.levels.iter().map(move |level| (slave, level)));
         // A limit may be for the sum of several gauges.
@@ -226,13 +251,13 @@ fn volumes(explanation: &mut Explanation, about: About<'_>, state: &State) {
     }
 }
 
-fn accounts(explanation: &mut Explanation, about: About<'_>, state: &State) {
+fn accounts(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
     let accounts = &state.accounts;
-    let is_named = |role: &Name| about.has(&Subject::Role(role.clone()));
+    let is_named = |role: &Name| relevant.has(&Subject::Role(role.clone()));
     let users = accounts.users.iter().filter(|(name, user)| {
-        about.has(&Subject::User((*name).clone()))
+        relevant.has(&Subject::User((*name).clone()))
             || user.roles.iter().any(is_named)
-            || (about.has(&Subject::Accounts) && takes_seat(state, name, user))
+            || (relevant.has(&Subject::Accounts) && takes_seat(state, name, user))
     });
     explanation.table("users", users, |(name, user)| {
         json!({
@@ -240,16 +265,20 @@ fn accounts(explanation: &mut Explanation, about: About<'_>, state: &State) {
             "disabled": user.disabled, "created": user.created.to_string(),
         })
     });
+
     let roles = accounts.roles.iter().filter(|(name, role)| {
-        about.has(&Subject::Roles) || is_named(name) || role.rights.iter().any(|one| about.has(&Subject::Right(*one)))
+        relevant.has(&Subject::Roles)
+            || is_named(name)
+            || role.rights.iter().any(|one| relevant.has(&Subject::Right(*one)))
     });
     explanation.table(
         "roles",
         roles,
         |(name, role)| json!({"role": name, "rights": list(role.rights.iter().map(|right| right.name()))}),
     );
+
     let groups = accounts.user_groups.by_name().iter();
-    let groups = groups.filter(|(_, group)| about.has(&Subject::UserGroups) || group.roles.iter().any(is_named));
+    let groups = groups.filter(|(_, group)| relevant.has(&Subject::UserGroups) || group.roles.iter().any(is_named));
     explanation.table(
         "user_groups",
         groups,

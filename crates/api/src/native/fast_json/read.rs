@@ -1,6 +1,8 @@
 //! Reads usage reports from plain JSON in one pass, directly into a report batch. Parsing with serde would account for
 //! a tenth of the cost of a batch. Anything unusual (an escape, a fraction, or a field that is unknown, repeated or of
 //! the wrong type) falls back to serde, which either parses it or reports the error.
+//!
+//! Throughout this module, `None` means "leave the body to serde", and not that the body is invalid.
 
 use quartermaster_core::domain::slave::{MAX_REPORTS_PER_INTENT, MAX_ROWS_PER_REPORT};
 use quartermaster_core::domain::usage::batch::{BatchWriter, ReportBatch};
@@ -8,123 +10,145 @@ use quartermaster_core::domain::usage::report::{ReportRef, RowRef, RowRefs};
 
 use crate::native::schema::moment;
 
-/// The least size of a usual report, so that memory is allocated once.
+/// The minimum size of a typical report, so that memory is allocated once.
 const REPORT_BYTES: usize = 128;
 
-/// Reads the reports of a body: one report, or `{"reports":[…]}`. `None`: serde must read it.
+/// Reads the reports of a body: one report, or `{"reports":[…]}`.
 pub(in crate::native) fn reports(body: &[u8]) -> Option<ReportBatch> {
-    let mut from = Plain { text: std::str::from_utf8(body).ok()?, at: 0 };
-    let many =
-        from.text.trim_ascii_start().get(1..).is_some_and(|rest| rest.trim_ascii_start().starts_with("\"reports\""));
+    let mut parser = Parser { text: std::str::from_utf8(body).ok()?, offset: 0 };
+    let after_brace = parser.text.trim_ascii_start().get(1..);
+    let is_list = after_brace.is_some_and(|rest| rest.trim_ascii_start().starts_with("\"reports\""));
+
     let mut batch = ReportBatch::default();
-    if many {
+    if is_list {
         let mut writer = batch.write((body.len() / REPORT_BYTES).min(MAX_REPORTS_PER_INTENT));
         let mut seen = false;
-        from.object(|from| {
-            let first = from.field("\"reports\":") && !std::mem::replace(&mut seen, true);
-            first.then(|| from.list(MAX_REPORTS_PER_INTENT, |from| report(from, &mut writer)))?
+        parser.object(|parser| {
+            if seen || !parser.field("\"reports\":") {
+                return None;
+            }
+            seen = true;
+            parser.list(MAX_REPORTS_PER_INTENT, |parser| report(parser, &mut writer))
         })?;
     } else {
-        report(&mut from, &mut batch.write(1))?;
+        report(&mut parser, &mut batch.write(1))?;
     }
-    from.blanks();
-    (from.at == body.len()).then_some(batch)
+
+    parser.skip_whitespace();
+    (parser.offset == body.len()).then_some(batch)
 }
 
-fn report<'a>(from: &mut Plain<'a>, to: &mut BatchWriter<'a, '_>) -> Option<()> {
-    let (mut slave, mut sequence, mut time, mut rows) = (None, None, None, None);
-    let (mut epoch, mut report_id, mut pool) = (None, None, None);
-    from.object(|from| {
-        if from.field("\"slave\":") {
-            from.string(&mut slave)
-        } else if from.field("\"sequence\":") {
-            from.number(&mut sequence)
-        } else if rows.is_none() && from.field("\"rows\":") {
-            rows = Some(from.rows()?);
+fn report<'a>(parser: &mut Parser<'a>, writer: &mut BatchWriter<'a, '_>) -> Option<()> {
+    let mut slave = None;
+    let mut sequence = None;
+    let mut time = None;
+    let mut rows = None;
+    let mut epoch = None;
+    let mut report_id = None;
+    let mut pool = None;
+    parser.object(|parser| {
+        if parser.field("\"slave\":") {
+            parser.string(&mut slave)
+        } else if parser.field("\"sequence\":") {
+            parser.number(&mut sequence)
+        } else if rows.is_none() && parser.field("\"rows\":") {
+            rows = Some(parser.rows()?);
             Some(())
-        } else if time.is_none() && from.field("\"time\":") {
-            time = Some(moment(from.quoted()?).ok()?);
+        } else if time.is_none() && parser.field("\"time\":") {
+            time = Some(moment(parser.quoted()?).ok()?);
             Some(())
-        } else if from.field("\"epoch\":") {
-            from.string(&mut epoch)
-        } else if from.field("\"report_id\":") {
-            from.string(&mut report_id)
+        } else if parser.field("\"epoch\":") {
+            parser.string(&mut epoch)
+        } else if parser.field("\"report_id\":") {
+            parser.string(&mut report_id)
+        } else if parser.field("\"pool\":") {
+            parser.string(&mut pool)
         } else {
-            from.field("\"pool\":").then(|| from.string(&mut pool))?
+            None
         }
     })?;
+
     let [epoch, report_id, pool] = [epoch, report_id, pool].map(|string| string.unwrap_or_default().into());
-    let (rows, levels) = (rows.unwrap_or_default(), Vec::new());
-    to.put(&ReportRef { slave: slave?, sequence, epoch, report_id, pool, time, rows, levels });
+    let rows = rows.unwrap_or_default();
+    let levels = Vec::new();
+    writer.put(&ReportRef { slave: slave?, sequence, epoch, report_id, pool, time, rows, levels });
     Some(())
 }
 
-fn row<'a>(from: &mut Plain<'a>) -> Option<RowRef<'a>> {
-    let (mut bytes, mut sourcetype, mut host, mut source, mut index) = (None, None, None, None, None);
-    from.object(|from| {
-        if from.field("\"bytes\":") {
-            from.number(&mut bytes)
-        } else if from.field("\"sourcetype\":") {
-            from.string(&mut sourcetype)
-        } else if from.field("\"host\":") {
-            from.string(&mut host)
-        } else if from.field("\"source\":") {
-            from.string(&mut source)
+fn row<'a>(parser: &mut Parser<'a>) -> Option<RowRef<'a>> {
+    let mut bytes = None;
+    let mut sourcetype = None;
+    let mut host = None;
+    let mut source = None;
+    let mut index = None;
+    parser.object(|parser| {
+        if parser.field("\"bytes\":") {
+            parser.number(&mut bytes)
+        } else if parser.field("\"sourcetype\":") {
+            parser.string(&mut sourcetype)
+        } else if parser.field("\"host\":") {
+            parser.string(&mut host)
+        } else if parser.field("\"source\":") {
+            parser.string(&mut source)
+        } else if parser.field("\"index\":") {
+            parser.string(&mut index)
         } else {
-            from.field("\"index\":").then(|| from.string(&mut index))?
+            None
         }
     })?;
+
     let [sourcetype, host, source, index] =
         [sourcetype, host, source, index].map(|string| string.unwrap_or_default().into());
     Some(RowRef { bytes: bytes?, sourcetype, host, source, index })
 }
 
 /// The text, and the position up to which it was read.
-struct Plain<'a> {
+struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    offset: usize,
 }
 
-impl<'a> Plain<'a> {
-    fn next(&self) -> Option<u8> {
-        self.text.as_bytes().get(self.at).copied()
+impl<'a> Parser<'a> {
+    fn peek(&self) -> Option<u8> {
+        self.text.as_bytes().get(self.offset).copied()
     }
 
-    fn blanks(&mut self) {
-        while self.next().is_some_and(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')) {
-            self.at += 1;
+    fn skip_whitespace(&mut self) {
+        while self.peek().is_some_and(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')) {
+            self.offset += 1;
         }
     }
 
     /// Reads this byte and the whitespace before it. Usually there is none.
     fn take(&mut self, expected: u8) -> Option<()> {
-        if !self.is(expected) {
-            self.blanks();
-            return self.is(expected).then_some(());
+        if !self.eat(expected) {
+            self.skip_whitespace();
+            return self.eat(expected).then_some(());
         }
         Some(())
     }
 
-    fn is(&mut self, expected: u8) -> bool {
-        let is = self.next() == Some(expected);
-        self.at += usize::from(is);
-        is
+    /// Reads this byte if it comes next.
+    fn eat(&mut self, expected: u8) -> bool {
+        let is_next = self.peek() == Some(expected);
+        self.offset += usize::from(is_next);
+        is_next
     }
 
     /// Reads a string that has no escapes, and no characters that must be escaped.
     fn quoted(&mut self) -> Option<&'a str> {
         self.take(b'"')?;
-        let begin = self.at;
+        let begin = self.offset;
         let length = plain_length(&self.text.as_bytes()[begin..]);
-        self.at += length;
-        self.is(b'"').then(|| &self.text[begin..begin + length])
+        self.offset += length;
+        self.eat(b'"').then(|| &self.text[begin..begin + length])
     }
 
     /// Reads an object. `field` reads the name and the value of each field.
     fn object(&mut self, mut field: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.take(b'{')?;
         loop {
-            self.blanks();
+            self.skip_whitespace();
             field(self)?;
             if self.take(b',').is_none() {
                 return self.take(b'}');
@@ -135,16 +159,16 @@ impl<'a> Plain<'a> {
     /// Reads a field's name if it comes next. `name` includes the quotes and the colon. Comparing with a known name is
     /// faster than reading an unknown one.
     fn field(&mut self, name: &str) -> bool {
-        let is = self.text.as_bytes()[self.at..].starts_with(name.as_bytes());
-        self.at += if is { name.len() } else { 0 };
-        is
+        let is_next = self.text.as_bytes()[self.offset..].starts_with(name.as_bytes());
+        self.offset += if is_next { name.len() } else { 0 };
+        is_next
     }
 
-    /// Reads a list of 1 to `most` items. `one` reads each item.
-    fn list(&mut self, most: usize, mut one: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
+    /// Reads a list of 1 to `max_items` items. `read_item` reads each item.
+    fn list(&mut self, max_items: usize, mut read_item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.take(b'[')?;
-        for _ in 0..most {
-            one(self)?;
+        for _ in 0..max_items {
+            read_item(self)?;
             if self.take(b',').is_none() {
                 return self.take(b']');
             }
@@ -159,49 +183,66 @@ impl<'a> Plain<'a> {
         if self.take(b']').is_some() {
             return Some(RowRefs::One(first));
         }
-        let mut all = vec![first];
-        while self.take(b',').is_some() && all.len() < MAX_ROWS_PER_REPORT {
-            all.push(row(self)?);
+
+        let mut rows = vec![first];
+        while self.take(b',').is_some() && rows.len() < MAX_ROWS_PER_REPORT {
+            rows.push(row(self)?);
         }
-        self.take(b']').map(|()| RowRefs::Many(all))
+        self.take(b']').map(|()| RowRefs::Many(rows))
     }
 
     /// Reads a string. `None` if an earlier field had the same name.
-    fn string(&mut self, to: &mut Option<&'a str>) -> Option<()> {
-        to.replace(self.quoted()?).is_none().then_some(())
+    fn string(&mut self, slot: &mut Option<&'a str>) -> Option<()> {
+        slot.replace(self.quoted()?).is_none().then_some(())
     }
 
     /// Reads a whole number. `None` if an earlier field had the same name.
-    fn number(&mut self, to: &mut Option<u64>) -> Option<()> {
-        self.blanks();
-        let begin = self.at;
+    fn number(&mut self, slot: &mut Option<u64>) -> Option<()> {
+        self.skip_whitespace();
+        let begin = self.offset;
         let mut number = 0_u64;
-        while let Some(digit) = self.next().map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
+        while let Some(digit) = self.peek().map(|byte| byte.wrapping_sub(b'0')).filter(|digit| *digit < 10) {
             number = number.checked_mul(10)?.checked_add(u64::from(digit))?;
-            self.at += 1;
+            self.offset += 1;
         }
-        let digits = &self.text[begin..self.at];
-        let whole = !digits.is_empty() && (digits == "0" || !digits.starts_with('0'));
-        let ends = !self.next().is_some_and(|byte| matches!(byte, b'.' | b'e' | b'E'));
-        (whole && ends && to.replace(number).is_none()).then_some(())
+
+        let digits = &self.text[begin..self.offset];
+        let is_well_formed = !digits.is_empty() && (digits == "0" || !digits.starts_with('0'));
+        let is_integer = !self.peek().is_some_and(|byte| matches!(byte, b'.' | b'e' | b'E'));
+        (is_well_formed && is_integer && slot.replace(number).is_none()).then_some(())
     }
 }
 
-/// The length of the text before the first quote, backslash or control character. Checks eight bytes at a time.
+/// Returns the length of the text before the first quote, backslash or control character.
+///
+/// Eight bytes are checked at a time, as one integer. Subtracting `n` from every byte makes those below `n` wrap
+/// around, which sets their high bit, and `& !word` ignores the bytes whose high bit was already set. To find one
+/// particular byte, XOR first turns it into zero, which is below 1. For example, the search for a quote in `ab"c`:
+///
+/// ```text
+/// bytes        61 62 22 63
+/// XOR 22       43 40 00 41
+/// minus 1      42 3f ff 3f
+/// high bits    00 00 80 00    the length is 2
+/// ```
+///
+/// A borrow can mark a later byte by mistake, but the first mark is always right.
 pub(in crate::native) fn plain_length(text: &[u8]) -> usize {
     const ONES: u64 = u64::from_ne_bytes([1; 8]);
     const HIGH: u64 = ONES << 7;
-    let zero = |bytes: u64| bytes.wrapping_sub(ONES) & !bytes & HIGH;
-    let (eights, _) = text.as_chunks::<8>();
-    for (at, eight) in eights.iter().enumerate() {
-        let bytes = u64::from_le_bytes(*eight);
-        let below_blank = bytes.wrapping_sub(ONES * u64::from(b' ')) & !bytes & HIGH;
-        let found = zero(bytes ^ (ONES * u64::from(b'"'))) | zero(bytes ^ (ONES * u64::from(b'\\'))) | below_blank;
-        if found != 0 {
-            return at * 8 + found.trailing_zeros() as usize / 8;
+    let mark_below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word & HIGH;
+    let mark_equal = |word: u64, byte: u8| mark_below(word ^ (ONES * u64::from(byte)), 1);
+
+    let (chunks, _) = text.as_chunks::<8>();
+    for (index, chunk) in chunks.iter().enumerate() {
+        let word = u64::from_le_bytes(*chunk);
+        let marks = mark_equal(word, b'"') | mark_equal(word, b'\\') | mark_below(word, b' ');
+        if marks != 0 {
+            return index * 8 + marks.trailing_zeros() as usize / 8;
         }
     }
-    let rest = eights.len() * 8;
-    let ends = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..b' ');
-    text[rest..].iter().position(ends).map_or(text.len(), |at| rest + at)
+
+    let checked = chunks.len() * 8;
+    let is_special = |byte: &u8| matches!(byte, b'"' | b'\\' | 0..b' ');
+    text[checked..].iter().position(is_special).map_or(text.len(), |index| checked + index)
 }

@@ -1,5 +1,5 @@
 //! Writes the responses to the most frequent requests in one pass, byte for byte as serde would. Responses with rare
-//! content, such as a string that needs escaping, fall back to serde.
+//! content, such as a string that needs escaping, fall back to serde. A writer returns `None` to ask for that.
 //!
 //! The writers destructure their input without `..`, so a new field is a compile error here instead of being dropped.
 
@@ -13,61 +13,61 @@ use super::read::plain_length;
 use crate::native::schema::{QuickSlave, ReportResult, UsageAnswer};
 use crate::response::Response;
 
-/// The reply to usage reports.
+/// Returns the reply to usage reports.
 pub(in crate::native) fn usage_reply(answer: &UsageAnswer<'_>) -> Response {
-    response(|to| usage(to, answer), answer)
+    response(|out| usage(out, answer), answer)
 }
 
-/// The reply with a slave.
+/// Returns the reply with a slave.
 pub(in crate::native) fn slave_reply(value: &QuickSlave) -> Response {
-    response(|to| slave(to, value), value)
+    response(|out| slave(out, value), value)
 }
 
-fn response(write: impl FnOnce(&mut Json<'_>) -> Option<()>, value: &impl Serialize) -> Response {
+fn response(write: impl FnOnce(&mut JsonWriter<'_>) -> Option<()>, value: &impl Serialize) -> Response {
     write_line(write, Bytes::copy_from_slice)
         .map_or_else(|| Response::ok(value), |json| Response::written(StatusCode::OK, json))
 }
 
-/// Writes a line of JSON and returns what `with` makes of it. `None`: serde must write it.
-fn write_line<R>(write: impl FnOnce(&mut Json<'_>) -> Option<()>, with: impl FnOnce(&[u8]) -> R) -> Option<R> {
-    let mut whole = None;
-    let write = |to: &mut Vec<u8>| {
-        whole = write(&mut Json(to));
-        to.push(b'\n');
+/// Writes a line of JSON to a reused buffer, and returns the copy that `copy` makes of it.
+fn write_line<R>(write: impl FnOnce(&mut JsonWriter<'_>) -> Option<()>, copy: impl FnOnce(&[u8]) -> R) -> Option<R> {
+    let mut succeeded = None;
+    let write = |out: &mut Vec<u8>| {
+        succeeded = write(&mut JsonWriter(out));
+        out.push(b'\n');
     };
-    let made = codec::with_written(write, with);
-    whole.map(|()| made)
+    let line = codec::with_written(write, copy);
+    succeeded.map(|()| line)
 }
 
-/// `None`: serde must write it.
-fn usage(to: &mut Json<'_>, answer: &UsageAnswer<'_>) -> Option<()> {
+fn usage(out: &mut JsonWriter<'_>, answer: &UsageAnswer<'_>) -> Option<()> {
     let UsageAnswer { results, next_report_in_ms } = answer;
-    to.put("{\"results\":[");
-    for (at, result) in results.iter().enumerate() {
+    out.put("{\"results\":[");
+    for (index, result) in results.iter().enumerate() {
         let ReportResult { sequence, report_id, status, pool, reason, slave, day, disallowed_bytes, features, record } =
             result;
         if day.is_some() || disallowed_bytes.is_some() || features.is_some() || record.is_some() {
             return None;
         }
-        to.put(if at == 0 { "{\"sequence\":" } else { ",{\"sequence\":" });
+
+        out.put(if index == 0 { "{\"sequence\":" } else { ",{\"sequence\":" });
         match sequence {
-            Some(sequence) => to.number("", *sequence),
-            None => to.put("null"),
+            Some(sequence) => out.number("", *sequence),
+            None => out.put("null"),
         }
-        to.text_or_null(",\"report_id\":", *report_id)?;
-        to.text(",\"status\":", status)?;
-        to.text_or_null(",\"pool\":", *pool)?;
-        to.text_or_null(",\"reason\":", *reason)?;
-        to.text(",\"slave\":", slave)?;
-        to.put("}");
+        out.text_or_null(",\"report_id\":", *report_id)?;
+        out.text(",\"status\":", status)?;
+        out.text_or_null(",\"pool\":", *pool)?;
+        out.text_or_null(",\"reason\":", *reason)?;
+        out.text(",\"slave\":", slave)?;
+        out.put("}");
     }
-    to.number("],\"next_report_in_ms\":", *next_report_in_ms);
-    to.put("}");
+
+    out.number("],\"next_report_in_ms\":", *next_report_in_ms);
+    out.put("}");
     Some(())
 }
 
-/// `None`: serde must write it.
-fn slave(to: &mut Json<'_>, slave: &QuickSlave) -> Option<()> {
+fn slave(out: &mut JsonWriter<'_>, slave: &QuickSlave) -> Option<()> {
     let QuickSlave {
         slave: id,
         label,
@@ -86,85 +86,89 @@ fn slave(to: &mut Json<'_>, slave: &QuickSlave) -> Option<()> {
         silent,
         levels,
     } = slave;
-    to.text("{\"slave\":", id)?;
-    to.text(",\"label\":", label)?;
-    to.text(",\"state\":", state)?;
-    to.number(",\"used_bytes\":", *used_bytes);
-    to.number(",\"warning_count\":", *warning_count);
-    to.each(",\"warning_days\":[", warning_days, |to, comma, day| to.text(comma, day))?;
-    to.flag("],\"in_violation\":", *in_violation);
-    to.each(",\"pools\":[", pools, |to, comma, pool| to.text(comma, pool))?;
-    to.text_or_null("],\"pool\":", pool.as_deref())?;
-    to.each(",\"used_bytes_by_pool\":{", used_bytes_by_pool, |to, comma, (pool, bytes)| {
-        to.text(comma, pool)?;
-        to.number(":", *bytes);
+
+    out.text("{\"slave\":", id)?;
+    out.text(",\"label\":", label)?;
+    out.text(",\"state\":", state)?;
+    out.number(",\"used_bytes\":", *used_bytes);
+    out.number(",\"warning_count\":", *warning_count);
+    out.each(",\"warning_days\":[", warning_days, |out, comma, day| out.text(comma, day))?;
+    out.flag("],\"in_violation\":", *in_violation);
+
+    out.each(",\"pools\":[", pools, |out, comma, pool| out.text(comma, pool))?;
+    out.text_or_null("],\"pool\":", pool.as_deref())?;
+    out.each(",\"used_bytes_by_pool\":{", used_bytes_by_pool, |out, comma, (pool, bytes)| {
+        out.text(comma, pool)?;
+        out.number(":", *bytes);
         Some(())
     })?;
-    to.number("},\"disallowed_bytes\":", *disallowed_bytes);
-    to.each(",\"features\":{", features.iter(), |to, comma, (feature, status)| {
-        to.text(comma, feature)?;
-        to.flag(":", status == FeatureStatus::Enabled);
+    out.number("},\"disallowed_bytes\":", *disallowed_bytes);
+
+    out.each(",\"features\":{", features.iter(), |out, comma, (feature, status)| {
+        out.text(comma, feature)?;
+        out.flag(":", status == FeatureStatus::Enabled);
         Some(())
     })?;
-    to.text("},\"first_report\":", first_report)?;
-    to.text(",\"last_report\":", last_report)?;
-    to.flag(",\"silent\":", *silent);
-    to.each(",\"levels\":{", levels, |to, comma, (level, value)| {
-        to.text(comma, level)?;
-        to.number(":", *value);
+
+    out.text("},\"first_report\":", first_report)?;
+    out.text(",\"last_report\":", last_report)?;
+    out.flag(",\"silent\":", *silent);
+    out.each(",\"levels\":{", levels, |out, comma, (level, value)| {
+        out.text(comma, level)?;
+        out.number(":", *value);
         Some(())
     })?;
-    to.put("}}");
+    out.put("}}");
     Some(())
 }
 
-/// The output. `before` is written as it is, in front of the value.
-struct Json<'a>(&'a mut Vec<u8>);
+/// The output buffer. Each method first writes `prefix` verbatim: the punctuation and field name before the value.
+struct JsonWriter<'a>(&'a mut Vec<u8>);
 
-impl Json<'_> {
+impl JsonWriter<'_> {
     fn put(&mut self, json: &str) {
         self.0.extend_from_slice(json.as_bytes());
     }
 
-    /// `None`: something in the text must be escaped.
-    fn text(&mut self, before: &str, text: &str) -> Option<()> {
-        self.put(before);
+    /// Writes a string. Returns `None` if it needs escaping.
+    fn text(&mut self, prefix: &str, text: &str) -> Option<()> {
+        self.put(prefix);
         self.put("\"");
         self.put(text);
         self.put("\"");
         (plain_length(text.as_bytes()) == text.len()).then_some(())
     }
 
-    fn text_or_null(&mut self, before: &str, text: Option<&str>) -> Option<()> {
+    fn text_or_null(&mut self, prefix: &str, text: Option<&str>) -> Option<()> {
         if let Some(text) = text {
-            return self.text(before, text);
+            return self.text(prefix, text);
         }
-        self.put(before);
+        self.put(prefix);
         self.put("null");
         Some(())
     }
 
-    fn number(&mut self, before: &str, number: u64) {
-        self.put(before);
+    fn number(&mut self, prefix: &str, number: u64) {
+        self.put(prefix);
         self.put(itoa::Buffer::new().format(number));
     }
 
-    fn flag(&mut self, before: &str, yes: bool) {
-        self.put(before);
-        self.put(if yes { "true" } else { "false" });
+    fn flag(&mut self, prefix: &str, value: bool) {
+        self.put(prefix);
+        self.put(if value { "true" } else { "false" });
     }
 
-    /// Writes the items of a list or an object. `one` writes each item after a comma, and the first one after nothing.
+    /// Writes the items of a list or an object. `write_item` gets the separator to write first, which may be empty.
     fn each<T>(
         &mut self,
-        before: &str,
-        all: impl IntoIterator<Item = T>,
-        mut one: impl FnMut(&mut Json<'_>, &str, T) -> Option<()>,
+        prefix: &str,
+        items: impl IntoIterator<Item = T>,
+        mut write_item: impl FnMut(&mut JsonWriter<'_>, &str, T) -> Option<()>,
     ) -> Option<()> {
-        self.put(before);
+        self.put(prefix);
         let mut comma = "";
-        for next in all {
-            one(self, comma, next)?;
+        for item in items {
+            write_item(self, comma, item)?;
             comma = ",";
         }
         Some(())
@@ -181,7 +185,7 @@ mod tests {
 
     use super::*;
 
-    fn text(write: impl FnOnce(&mut Json<'_>) -> Option<()>) -> Option<String> {
+    fn text(write: impl FnOnce(&mut JsonWriter<'_>) -> Option<()>) -> Option<String> {
         write_line(write, |line| String::from_utf8(line.strip_suffix(b"\n").unwrap().to_vec()).unwrap())
     }
 
@@ -200,14 +204,14 @@ mod tests {
             record: None,
         };
         let mut answer = UsageAnswer { results: Vec::new(), next_report_in_ms: 60_000 };
-        let written = |answer: &UsageAnswer<'_>| text(|to| usage(to, answer));
-        for next in [
+        let written = |answer: &UsageAnswer<'_>| text(|out| usage(out, answer));
+        for item in [
             result(Some(u64::MAX), None, Some("p 1"), None),
             result(None, Some("r"), None, Some("gap_closed")),
             result(Some(0), Some(""), Some(""), None),
         ] {
             assert_eq!(written(&answer), serde_json::to_string(&answer).ok());
-            answer.results.push(next);
+            answer.results.push(item);
         }
         assert_eq!(written(&answer), serde_json::to_string(&answer).ok());
         for rare in [
@@ -259,11 +263,11 @@ mod tests {
             ..slave()
         };
         for usual in [slave(), full] {
-            assert_eq!(text(|to| super::slave(to, &usual)), serde_json::to_string(&usual).ok());
+            assert_eq!(text(|out| super::slave(out, &usual)), serde_json::to_string(&usual).ok());
         }
         let escaped = QuickSlave { label: "a\"b".into(), ..slave() };
-        assert_eq!(text(|to| super::slave(to, &escaped)), None);
+        assert_eq!(text(|out| super::slave(out, &escaped)), None);
         let escaped = QuickSlave { pools: ["a\\b".into()].into_iter().collect(), ..slave() };
-        assert_eq!(text(|to| super::slave(to, &escaped)), None);
+        assert_eq!(text(|out| super::slave(out, &escaped)), None);
     }
 }

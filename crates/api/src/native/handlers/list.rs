@@ -47,6 +47,7 @@ impl<T> Rows<T> {
 
 /// The query parameters of a list.
 struct ListQuery {
+    /// The page size, or `None` to stream the whole list.
     limit: Option<usize>,
     after: Option<String>,
 }
@@ -55,14 +56,11 @@ fn list_query(head: &Head) -> Result<ListQuery> {
     let all = head.flag("all")?;
     let limit = match head.number("limit")? {
         Some(0) => None,
-        Some(limit) => match usize::try_from(limit).ok().filter(|limit| *limit <= MAX_PAGE_SIZE) {
-            Some(limit) => Some(limit),
-            None => {
-                return Err(BadRequest::BadQuery {
-                    name: "limit",
-                    what: format!("must be at most {MAX_PAGE_SIZE}, or 0 for all"),
-                }
-                .into());
+        Some(limit) => match usize::try_from(limit) {
+            Ok(limit) if limit <= MAX_PAGE_SIZE => Some(limit),
+            _ => {
+                let what = format!("must be at most {MAX_PAGE_SIZE}, or 0 for all");
+                return Err(BadRequest::BadQuery { name: "limit", what }.into());
             }
         },
         None if all => None,
@@ -78,9 +76,9 @@ pub(super) fn search(call: &Call) -> Search {
 
 /// Returns the row limit if the client requested the list's alternative order. A sorted list has only one page.
 pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
-    let Some(asked) = call.head.param("sort").filter(|asked| !asked.is_empty()) else { return Ok(None) };
+    let Some(requested) = call.head.param("sort").filter(|requested| !requested.is_empty()) else { return Ok(None) };
     let query = list_query(&call.head)?;
-    if asked != order {
+    if requested != order {
         return Err(BadRequest::BadQuery { name: "sort", what: format!("the only supported order is {order}") }.into());
     }
     if query.after.is_some() {
@@ -110,16 +108,18 @@ pub(super) fn cursor(key: &str) -> String {
 
 /// Decodes a cursor. Text that is not a cursor is used as the key itself.
 pub(super) fn position(cursor: &str) -> String {
-    let digits = cursor
-        .strip_prefix(HEX)
-        .filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()))
-        .map(str::as_bytes);
-    let bytes = digits.and_then(|digits| {
-        let (pairs, rest) = digits.as_chunks::<2>();
-        let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-        rest.is_empty().then(|| pairs.iter().map(byte).collect::<Option<Vec<u8>>>()).flatten()
-    });
-    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_else(|| cursor.to_owned())
+    cursor.strip_prefix(HEX).and_then(decode_hex).unwrap_or_else(|| cursor.to_owned())
+}
+
+fn decode_hex(digits: &str) -> Option<String> {
+    let (pairs, rest) = digits.as_bytes().as_chunks::<2>();
+    if !rest.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+
+    let byte = |pair: &[u8; 2]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
+    let bytes = pairs.iter().map(byte).collect::<Option<Vec<u8>>>()?;
+    String::from_utf8(bytes).ok()
 }
 
 /// Responds with a page or a stream. `rows` returns the rows after a cursor; `total` is `None` if a filter hides it.
@@ -139,11 +139,12 @@ pub(super) fn response<T: Serialize + 'static>(
     }
 }
 
+/// The part of a streamed list that is sent next. The strings are the key after which the rows continue.
 enum Step {
     Begin(Option<String>),
     More(String),
     End,
-    Over,
+    Finished,
 }
 
 fn stream_list<T: Serialize + 'static>(
@@ -157,22 +158,23 @@ fn stream_list<T: Serialize + 'static>(
         let chunk = match step {
             Step::Begin(after) => Some(chunk(&rows(&view, after.as_deref(), CHUNK), b"{\"items\":[")),
             Step::More(after) => Some(chunk(&rows(&view, Some(&after), CHUNK), b",")),
-            Step::End => Some((Ok(Bytes::from(format!("],\"next\":null,\"total\":{total}}}\n"))), Step::Over)),
-            Step::Over => None,
+            Step::End => Some((Ok(Bytes::from(format!("],\"next\":null,\"total\":{total}}}\n"))), Step::Finished)),
+            Step::Finished => None,
         };
         std::future::ready(chunk)
     });
     Response::stream("application/json", Box::pin(chunks))
 }
 
-fn chunk<T: Serialize>(rows: &Rows<T>, before: &[u8]) -> (std::io::Result<Bytes>, Step) {
-    let mut chunk = before.to_vec();
-    for (at, item) in rows.items.iter().enumerate() {
-        if at > 0 {
+/// Serializes rows after `prefix`, and returns them with the next step.
+fn chunk<T: Serialize>(rows: &Rows<T>, prefix: &[u8]) -> (std::io::Result<Bytes>, Step) {
+    let mut chunk = prefix.to_vec();
+    for (index, item) in rows.items.iter().enumerate() {
+        if index > 0 {
             chunk.push(b',');
         }
         if let Err(error) = serde_json::to_writer(&mut chunk, item) {
-            return (Err(error.into()), Step::Over);
+            return (Err(error.into()), Step::Finished);
         }
     }
     let next = rows.next.clone().map_or(Step::End, Step::More);

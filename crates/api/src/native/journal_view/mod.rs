@@ -27,8 +27,8 @@ use super::views::account::credential;
 pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord {
     let (events, refused, repeats) = match &record.outcome {
         Outcome::Done(_) | Outcome::Counted(_) => {
-            let facts = record.outcome.events();
-            (facts.iter().map(|event| event::event(event.clone(), state)).collect(), None, None)
+            let events = record.outcome.events();
+            (events.iter().map(|event| event::event(event.clone(), state)).collect(), None, None)
         }
         Outcome::Refused(refusal) => {
             let RefusalMessage { message, numbers, .. } = refusal_messages::refusal(refusal);
@@ -37,6 +37,7 @@ pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord 
         }
         Outcome::Repeated { seq } => (Vec::new(), None, Some(*seq)),
     };
+
     let (credential, token_id) = credential(&record.actor.credential);
     JournalRecord {
         seq: record.seq,
@@ -54,7 +55,7 @@ pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord 
             Class::Bulk => RecordClass::Bulk,
         },
         origin: record.details.as_ref().map(|details| origin(&details.origin)),
-        asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(asked),
+        asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(refused_request),
         digest: hex(&stored.digest),
         explanation: None,
         about: about(record, state),
@@ -79,7 +80,7 @@ fn origin(origin: &Origin) -> schema::Origin {
     }
 }
 
-fn asked(asked: &RefusedRequest) -> schema::Asked {
-    let numbers = asked.numbers.iter().map(|(name, number)| (name.to_string(), *number)).collect();
-    schema::Asked { object: asked.object.to_string(), numbers }
+fn refused_request(request: &RefusedRequest) -> schema::Asked {
+    let numbers = request.numbers.iter().map(|(name, number)| (name.to_string(), *number)).collect();
+    schema::Asked { object: request.object.to_string(), numbers }
 }

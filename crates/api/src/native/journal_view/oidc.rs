@@ -13,15 +13,19 @@ pub(super) fn event(event: OidcEvent) -> Event {
         OidcEvent::LinksSet { group, links } => {
             Event::LinksSet { group: group.into(), links: links.iter().map(link).collect() }
         }
-        OidcEvent::PersonSet { user, identity: who } => {
-            Event::PersonSet { user: user.into(), identity: who.as_ref().map(identity) }
+        OidcEvent::PersonSet { user, identity: person } => {
+            Event::PersonSet { user: user.into(), identity: person.as_ref().map(identity) }
         }
-        OidcEvent::SignedIn { user, identity: who } => Event::SignedIn { user: user.into(), identity: identity(&who) },
+        OidcEvent::SignedIn { user, identity: person } => {
+            Event::SignedIn { user: user.into(), identity: identity(&person) }
+        }
         OidcEvent::TrustMarked { user, rules } => {
             Event::TrustMarked { user: user.into(), rules: rules.iter().map(rule).collect() }
         }
         OidcEvent::Vouched { user, voucher } => Event::Vouched { user: user.into(), groups: voucher.groups.len() },
-        OidcEvent::Banned { user, identity: who } => Event::Banned { user: user.into(), identity: identity(&who) },
+        OidcEvent::Banned { user, identity: person } => {
+            Event::Banned { user: user.into(), identity: identity(&person) }
+        }
         OidcEvent::PeopleMoved { from, provider, issuer } => {
             Event::PeopleMoved { from: from.into(), provider: provider.into(), issuer: issuer.into() }
         }

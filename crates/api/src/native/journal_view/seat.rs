@@ -94,6 +94,7 @@ fn queued(entry: &QueueEntry) -> Event {
         address: entry.address.to_string(),
         client: entry.client.to_string(),
         workers: entry.need.most,
+        // The queue sorts by rank, which is the inverted priority.
         priority: u8::MAX - entry.rank,
         until: entry.ends.into(),
     }

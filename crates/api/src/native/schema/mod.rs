@@ -18,26 +18,29 @@ use crate::error::BadRequest;
 /// Reads a JSON body.
 ///
 /// # Errors
-/// When it is not JSON, is nested too deeply, or does not fit the type.
+/// Fails if the body is not JSON, is nested too deeply, or does not fit the type.
 pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
     crate::request::check_depth(body)?;
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     if body.trim_ascii_start().starts_with(b"[") {
-        // serde would accept an array as an object whose fields are all optional
+        // Otherwise serde would accept an array as an object whose fields are all optional.
         return Err(BadRequest::BadBody { what: "expected a JSON object, found an array".to_owned() });
     }
+
     serde_json::from_slice(body).map_err(|error| {
         let what = match error.classify() {
             serde_json::error::Category::Eof if body.is_empty() => "a JSON body is required".to_owned(),
-            _ => quartermaster_types::text::decode(body)
-                .err()
-                .map_or_else(|| error.to_string(), |error| error.to_string()),
+            // A wrong encoding explains the failure better than serde's error does.
+            _ => match quartermaster_types::text::decode(body) {
+                Err(encoding_error) => encoding_error.to_string(),
+                Ok(_) => error.to_string(),
+            },
         };
         BadRequest::BadBody { what }
     })
 }
 
-/// A text that is no time.
+/// The error for text that is not a valid time.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a timestamp with a time zone, such as 2026-11-22T05:00:00Z")]
 pub struct TimeError(String);
@@ -45,7 +48,7 @@ pub struct TimeError(String);
 /// Parses an RFC 3339 time with any offset. Times before 1970 become 1970.
 ///
 /// # Errors
-/// When it is not an RFC 3339 time.
+/// Fails if the text is not an RFC 3339 time.
 pub fn moment(text: &str) -> Result<Moment, TimeError> {
     let time = DateTime::parse_from_rfc3339(text).map_err(|_reason| TimeError(text.to_owned()))?;
     Ok(Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
@@ -56,7 +59,7 @@ pub fn moment(text: &str) -> Result<Moment, TimeError> {
 pub struct InternedText(pub Name);
 
 impl<'de> serde::Deserialize<'de> for InternedText {
-    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<InternedText, D::Error> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<InternedText, D::Error> {
         struct Text;
         impl serde::de::Visitor<'_> for Text {
             type Value = InternedText;
@@ -69,7 +72,7 @@ impl<'de> serde::Deserialize<'de> for InternedText {
                 Ok(InternedText(codec::intern::interned(text)))
             }
         }
-        from.deserialize_str(Text)
+        deserializer.deserialize_str(Text)
     }
 }
 

@@ -30,12 +30,12 @@ pub struct QuickSlave {
     pub levels: BTreeMap<Name, u64>,
 }
 
-/// Pairs as an object.
-fn by_name<S: Serializer>(pairs: &InlineVec<(Name, u64)>, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_map(pairs.iter().map(|(name, value)| (name, value)))
+/// Serializes pairs as an object.
+fn by_name<S: Serializer>(pairs: &InlineVec<(Name, u64)>, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(pairs.iter().map(|(name, value)| (name, value)))
 }
 
-/// Features as an object: on or off.
-fn on_or_off<S: Serializer>(features: &Features, to: S) -> Result<S::Ok, S::Error> {
-    to.collect_map(features.iter().map(|(name, status)| (name, status == FeatureStatus::Enabled)))
+/// Serializes features as an object whose values are true for the enabled ones.
+fn on_or_off<S: Serializer>(features: &Features, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(features.iter().map(|(name, status)| (name, status == FeatureStatus::Enabled)))
 }

@@ -5,7 +5,7 @@ use quartermaster_core::domain::account::user::{Credential, TokenKind};
 
 use crate::native::schema::{self, CredentialKind};
 
-/// The kind of a credential, and its token's id.
+/// Returns the kind of a credential, and its token's id.
 pub(in crate::native) const fn credential(credential: &Credential) -> (CredentialKind, Option<u64>) {
     match *credential {
         Credential::System => (CredentialKind::System, None),

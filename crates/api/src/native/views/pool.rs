@@ -16,7 +16,7 @@ pub(in crate::native) fn gate_settings(policy: GatePolicy) -> [(&'static str, St
     ]
 }
 
-/// A pool's name, even if the pool was deleted.
+/// Returns a pool's name, even if the pool was deleted.
 pub(in crate::native) fn pool_name(state: &State, uid: PoolUid) -> Option<&Name> {
     state.pools.names.get(&uid).or_else(|| Some(&state.pools.histories.get(&uid)?.name))
 }

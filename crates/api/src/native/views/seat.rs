@@ -1,4 +1,4 @@
-//! The order, the limits and the reasons of a seat type's queue.
+//! Converts the order and the limits of a seat type's queue, and the reasons for waiting, to their API form.
 
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding;

@@ -20,15 +20,16 @@ pub(in crate::native) fn license(license: &SourceLicense) -> schema::SourceLicen
 }
 
 pub(in crate::native) fn meter(Meter { name, unit, daily, limit }: &Meter) -> schema::SourceMeter {
-    let (name, unit) = (name.to_string(), unit.to_string());
+    let name = name.to_string();
+    let unit = unit.to_string();
     schema::SourceMeter { name, unit, daily: *daily, limit: *limit, used: None, read_at: None }
 }
 
 pub(in crate::native) fn source_verdict(verdict: &Verdict) -> SourceVerdict {
-    let message = |one: &Message| SourceMessage {
-        severity: one.severity.as_str().into(),
-        text: one.text.to_string(),
-        needs_attention: one.needs_attention,
+    let message = |message: &Message| SourceMessage {
+        severity: message.severity.as_str().into(),
+        text: message.text.to_string(),
+        needs_attention: message.needs_attention,
     };
     SourceVerdict {
         unlicensed: verdict.unlicensed,
@@ -39,6 +40,7 @@ pub(in crate::native) fn source_verdict(verdict: &Verdict) -> SourceVerdict {
     }
 }
 
-pub(in crate::native) fn warnings(one: &Warnings) -> SourceWarnings {
-    SourceWarnings { meter: one.meter.to_string(), count: one.count, limit: one.limit, window_days: one.window_days }
+pub(in crate::native) fn warnings(warnings: &Warnings) -> SourceWarnings {
+    let Warnings { meter, count, limit, window_days } = warnings;
+    SourceWarnings { meter: meter.to_string(), count: *count, limit: *limit, window_days: *window_days }
 }

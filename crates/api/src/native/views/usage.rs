@@ -3,7 +3,7 @@
 use quartermaster_core::domain::slave::{ReportRefusal, ReportStatus};
 use quartermaster_core::domain::time::Day;
 
-/// A report's status, the reason for a refusal, and the day on which a late report was counted.
+/// Returns a report's status, the reason for a refusal, and the day on which a late report was counted.
 pub(in crate::native) fn report_status(status: &ReportStatus) -> (&'static str, Option<&'static str>, Option<Day>) {
     match status {
         ReportStatus::Accepted => ("accepted", None, None),
@@ -13,7 +13,7 @@ pub(in crate::native) fn report_status(status: &ReportStatus) -> (&'static str, 
     }
 }
 
-/// Why a report was not counted.
+/// Returns the code that says why a report was not counted.
 pub(super) const fn reason(refusal: &ReportRefusal) -> &'static str {
     match refusal {
         ReportRefusal::TooOld => "too_old",

@@ -52,8 +52,9 @@ pub(in crate::native) fn list_users(call: &Call) -> Result {
 }
 
 pub(in crate::native) fn get_user(call: &Call) -> Result {
-    must_be_or(call, call.path_param(0), Right::ManageUsers)?;
-    let (state, name) = (&call.view().state, call.path_param(0));
+    require_self_or(call, call.path_param(0), Right::ManageUsers)?;
+    let state = &call.view().state;
+    let name = call.path_param(0);
     let mut user = user(state, name, state.accounts.users.get(name).ok_or_else(|| missing("user", name))?);
     if call.caller().may(Right::ManageUsers) {
         let mentions = seats::mentions(state, &Principal::User(name.into()));
@@ -96,35 +97,40 @@ pub(in crate::native) async fn delete_token(call: &mut Call) -> Result {
     call.submit(Command::User(UserCommand::RevokeToken { id }), b"").await.map(|_| done())
 }
 
-/// The range of keys after a cursor.
+/// Returns the range of keys after a cursor.
 pub(super) fn list_after(after: Option<&str>) -> (std::ops::Bound<&str>, std::ops::Bound<&str>) {
     let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
     (begin, std::ops::Bound::Unbounded)
 }
 
-pub(super) fn must_be_or(call: &Call, name: &str, right: Right) -> Result<()> {
+/// Fails unless the caller is the named user or has the right.
+pub(super) fn require_self_or(call: &Call, name: &str, right: Right) -> Result<()> {
     if &*call.caller().actor.user == name { Ok(()) } else { call.caller().must(right).map_err(Into::into) }
 }
 
 pub(in crate::native) async fn login(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.login_bytes).await?;
     let request: schema::LoginRequest = schema::read(&body)?;
-    let (caller, most) = login::check_password(&call.cx, &call.head, request.username, request.password.0).await?;
+    let (caller, max_ttl_ms) =
+        login::check_password(&call.cx, &call.head, request.username, request.password.0).await?;
+
     let token_request = TokenRequest {
         user: caller.actor.user.clone(),
         kind: TokenKind::Session,
         label: request.label.into(),
-        ttl_ms: request.ttl_ms.map_or(most, |ttl_ms| ttl_ms.min(most)),
+        ttl_ms: request.ttl_ms.map_or(max_ttl_ms, |ttl_ms| ttl_ms.min(max_ttl_ms)),
     };
-    let (token, made) = login::make_token(&call.cx, &call.head, caller.actor, &token_request).await?;
-    logged_in(call, token, &made).await
+    let (token, created) = login::make_token(&call.cx, &call.head, caller.actor, &token_request).await?;
+    logged_in(call, token, &created).await
 }
 
-pub(super) async fn logged_in(call: &Call, token: String, made: &Token) -> Result {
-    let expires = made.expires.unless_never();
-    let here = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
-    let notices = login_notices(&here.state);
-    let reply = schema::LoginAnswer { token, token_id: made.id, username: made.user.to_string(), expires, notices };
+/// Returns the response to a successful login.
+pub(super) async fn logged_in(call: &Call, token: String, created: &Token) -> Result {
+    let expires = created.expires.unless_never();
+    let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
+    let notices = login_notices(&view.state);
+    let reply =
+        schema::LoginAnswer { token, token_id: created.id, username: created.user.to_string(), expires, notices };
     Ok(Response::ok(&reply).with("cache-control", "no-store"))
 }
 
@@ -195,7 +201,7 @@ fn lock_outs(state: &State, name: &str) -> Vec<schema::LockOut> {
     locks.collect()
 }
 
-/// The groups that a user belongs to.
+/// Returns the groups that a user belongs to.
 pub(super) fn groups_of(state: &State, name: &str) -> Vec<String> {
     state.accounts.user_groups.of_user(name).map(ToString::to_string).collect()
 }
@@ -218,13 +224,21 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewUser>().await?;
     check_password(&request.password.0)?;
     let source = request.source.map(Name::from);
-    let (name, roles, slave) = (&request.name, &request.roles, &request.slave);
+
+    // A retry is recognized by these fields instead of the body, so that no fast hash of the password is stored.
+    let name = &request.name;
+    let roles = &request.roles;
+    let slave = &request.slave;
     let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
-    let has_none = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
+
+    let is_passwordless = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
         && call.view().state.rules.guards_accounts();
-    let password = if has_none { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
+    let password = if is_passwordless { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
+
     let name = request.name.trim().to_owned();
-    let (user, roles, slave) = (Name::from(&name), names(request.roles), request.slave.map(Name::from));
+    let user = Name::from(&name);
+    let roles = names(request.roles);
+    let slave = request.slave.map(Name::from);
     let command = UserCommand::CreateUser { name: user, password, roles, slave, source };
     let reply = call.submit(Command::User(command), scope.as_bytes()).await?;
     one_user(&reply.view.state, &name, StatusCode::CREATED)
@@ -233,9 +247,12 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
 pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::UserChanges>().await?;
-    let (user, roles, disabled) = (Name::from(&name), request.roles.map(names), request.disabled);
+    let user = Name::from(&name);
+    let roles = request.roles.map(names);
+    let disabled = request.disabled;
     let slave = request.slave.map(|slave| slave.map(Name::from));
     let source = request.source.map(|source| source.map(Name::from));
+
     let command = UserCommand::EditUser { name: user, roles, disabled, slave, source };
     let reply = call.submit(Command::User(command), &body).await?;
     Ok(ended_seats::warn(one_user(&reply.view.state, &name, StatusCode::OK)?, &reply.outcome))
@@ -243,7 +260,7 @@ pub(in crate::native) async fn edit_user(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
-    must_be_or(call, &name, Right::ManageUsers)?;
+    require_self_or(call, &name, Right::ManageUsers)?;
     let (request, _) = call.json::<schema::NewPassword>().await?;
     check_password(&request.password.0)?;
     let password = call.cx.access.hash(request.password.0).await?;
@@ -284,6 +301,7 @@ pub(in crate::native) async fn put_role(call: &mut Call) -> Result {
             bad_body(format!("unknown permission: {}", quartermaster_presentation::refusal_messages::truncate(name)))
         })
     });
+
     let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights.collect::<Result<_>>()? };
     let reply = call.submit(Command::User(command), &body).await?;
     one_role(&reply.view.state, &name)
@@ -303,23 +321,24 @@ fn token(token: &Token, last_used: Option<Moment>) -> schema::Token {
 }
 
 pub(in crate::native) fn list_tokens(call: &Call) -> Result {
-    let all = call.caller().may(Right::ManageUsers);
+    let sees_all = call.caller().may(Right::ManageUsers);
     let owner = match call.head.param("user") {
         Some(user) => {
-            must_be_or(call, user, Right::ManageUsers)?;
+            require_self_or(call, user, Right::ManageUsers)?;
             Some(Name::from(user))
         }
-        None => (!all).then(|| call.caller().actor.user.clone()),
+        None => (!sees_all).then(|| call.caller().actor.user.clone()),
     };
+
     let search = list::search(call);
     let total = (owner.is_none() && search.is_empty()).then(|| call.view().state.accounts.tokens.len());
     list::response(call, total, move |view, after, limit| {
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
         let tokens = view.state.accounts.tokens.by_id().range(after..);
-        let visible = |found: &Token| {
-            let is_owners = owner.as_ref().is_none_or(|user| *user == found.user);
-            (is_owners && (search.is_in(&found.label) || search.is_in(&found.user)))
-                .then(|| token(found, token_use::last_used(&view.state, found)))
+        let visible = |candidate: &Token| {
+            let is_owners = owner.as_ref().is_none_or(|user| *user == candidate.user);
+            (is_owners && (search.is_in(&candidate.label) || search.is_in(&candidate.user)))
+                .then(|| token(candidate, token_use::last_used(&view.state, candidate)))
         };
         Rows::collect(tokens.map(|(id, token)| (*id, visible(token))), limit)
     })
@@ -329,20 +348,26 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewToken>().await?;
     let actor = call.caller().actor.clone();
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
-    must_be_or(call, &user, Right::ManageUsers)?;
+    require_self_or(call, &user, Right::ManageUsers)?;
+
+    // The tokens of a person who signs in through a provider are always restricted, and have a shorter lifetime.
     let person = call.view().state.accounts.oidc.person(&user);
     let is_person = person.is_some();
     let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);
     let personal_ttl_ms = max_days.map_or(MAX_PERSONAL_TOKEN_MS, |days| days * 24 * 3_600_000);
-    if let Some(days) = max_days.filter(|_| request.ttl_ms > Some(personal_ttl_ms)) {
+    if let Some(days) = max_days
+        && request.ttl_ms > Some(personal_ttl_ms)
+    {
         return Err(bad_body(format!("the tokens of this provider's people are valid for at most {days}d")));
     }
 
     let default_ttl_ms = if is_person { personal_ttl_ms } else { DEFAULT_TOKEN_TTL_MS };
-    let (label, ttl_ms) = (request.label.into(), request.ttl_ms.unwrap_or(default_ttl_ms));
+    let label = request.label.into();
+    let ttl_ms = request.ttl_ms.unwrap_or(default_ttl_ms);
     let kind = if request.restricted || is_person { TokenKind::Restricted } else { TokenKind::Api };
+
     let token_request = TokenRequest { user, kind, label, ttl_ms };
-    let (token, made) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
-    let reply = schema::TokenAnswer { token, facts: self::token(&made, None) };
+    let (token, created) = login::make_token(&call.cx, &call.head, actor, &token_request).await?;
+    let reply = schema::TokenAnswer { token, facts: self::token(&created, None) };
     Ok(Response::json(StatusCode::CREATED, &reply).with("cache-control", "no-store"))
 }

@@ -1,5 +1,7 @@
 //! Handlers for OpenID Connect: a job's login, trust rules, group links, and the state of this node's providers.
 
+use std::collections::BTreeSet;
+
 use hyper::StatusCode;
 use quartermaster_core::domain::account::oidc::{OidcCommand, TrustRule};
 use quartermaster_core::domain::account::user::{Right, UserCommand};
@@ -28,7 +30,7 @@ const MAX_PROBLEMS: usize = 100;
 pub(in crate::native) async fn login(call: &mut Call) -> Result {
     let request: schema::IdTokenRequest = schema::read(&call.body.read(&call.head, MAX_BODY_BYTES).await?)?;
     let error = match oidc_login::job(&call.cx, &call.head, &request).await {
-        Ok((token, made)) => return account::logged_in(call, token, &made).await,
+        Ok((token, created)) => return account::logged_in(call, token, &created).await,
         Err(error) => error,
     };
     error.record(&call.cx, &call.head);
@@ -135,14 +137,15 @@ pub(in crate::native) async fn check(call: &mut Call) -> Result {
         let problems = futures_util::future::join_all(call.cx.oidc.iter().map(|provider| provider.check())).await;
         return Ok(Response::ok(&status(call, problems)));
     };
+
     let token = request.id_token.0.trim();
-    let found = call.cx.oidc.verify_job(token).await.map_err(SignInError::from).and_then(|(provider, claims)| {
+    let trusted = call.cx.oidc.verify_job(token).await.map_err(SignInError::from).and_then(|(provider, claims)| {
         oidc_login::trusting_user(&call.view().state, provider, &claims, request.username.as_deref())
     });
     let token = schema::CheckedIdToken {
         claims: Claims::unverified(token).unwrap_or_default().flatten(),
-        problem: found.as_ref().err().and_then(SignInError::for_operators),
-        user: found.ok().map(|(user, _)| user.into()),
+        problem: trusted.as_ref().err().and_then(SignInError::for_operators),
+        user: trusted.ok().map(|(user, _)| user.into()),
     };
     let status = status(call, call.cx.oidc.iter().map(|provider| provider.problem()).collect());
     Ok(Response::ok(&schema::OidcStatus { token: Some(token), ..status }))
@@ -159,18 +162,10 @@ fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
         problem,
     });
     let providers: Vec<_> = providers.collect();
-    let oidc = &call.view().state.accounts.oidc;
-    let trusted = oidc.trust.iter().flat_map(|(user, rules)| rules.iter().map(move |rule| (user, &rule.provider)));
-    let trusted = trusted.map(|(user, provider)| ("user", user, provider, OidcProviderKind::Jobs));
-    let linked = oidc.links.iter().flat_map(|(group, links)| links.iter().map(move |link| (group, &link.provider)));
-    let linked = linked.map(|(group, provider)| ("user group", group, provider, OidcProviderKind::People));
-    let unusable = trusted.chain(linked).filter_map(|(what, name, provider, kind)| {
-        let is_known = providers.iter().any(|known| *provider == known.name && known.kind == kind);
-        (!is_known)
-            .then(|| format!("{what} {name} refers to {provider}, which is not a provider for {kind} on this node"))
-    });
-    let problems = unusable.collect::<Set<String>>().into_iter().take(MAX_PROBLEMS).collect();
-    let (node, settings_hash) = (call.cx.replica.status().node, call.cx.oidc.settings_hash());
+    let problems = unknown_providers(&call.view().state, &providers);
+
+    let node = call.cx.replica.status().node;
+    let settings_hash = call.cx.oidc.settings_hash();
     let describe = |(user, rule): (&Name, &TrustRule)| {
         format!("user {user} has a trust rule that does not identify its holder: {}", rule.label())
     };
@@ -178,6 +173,30 @@ fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
     schema::OidcStatus { node, settings_hash, providers, problems, warnings, token: None }
 }
 
+/// Describes the trust rules and group links whose provider this node lacks.
+fn unknown_providers(state: &State, providers: &[schema::OidcProvider]) -> Vec<String> {
+    let mut problems = BTreeSet::new();
+    let mut check = |noun: &str, name: &Name, provider: &Name, kind: OidcProviderKind| {
+        if !providers.iter().any(|known| *provider == known.name && known.kind == kind) {
+            let text = format!("{noun} {name} refers to {provider}, which is not a provider for {kind} on this node");
+            problems.insert(text);
+        }
+    };
+
+    for (user, rules) in &state.accounts.oidc.trust {
+        for rule in rules {
+            check("user", user, &rule.provider, OidcProviderKind::Jobs);
+        }
+    }
+    for (group, links) in &state.accounts.oidc.links {
+        for link in links {
+            check("user group", group, &link.provider, OidcProviderKind::People);
+        }
+    }
+    problems.into_iter().take(MAX_PROBLEMS).collect()
+}
+
+/// Returns the trust rules that do not identify their holder and are not marked as intended, each with its user.
 fn broad_rules(state: &State) -> impl Iterator<Item = (&Name, &TrustRule)> {
     let oidc = &state.accounts.oidc;
     oidc.trust.keys().flat_map(|user| oidc.unintended_of(user).map(move |rule| (user, rule)))

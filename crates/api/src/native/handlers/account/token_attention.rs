@@ -14,7 +14,9 @@ const KIND: &str = "token_expiring";
 /// Names at most `max_named` of the tokens that the caller may list, and counts the others.
 pub(in crate::native) fn items(state: &State, caller: &Caller, max_named: usize) -> Vec<AttentionItem> {
     let is_visible = |token: &&Token| caller.may(Right::ManageUsers) || token.user == caller.actor.user;
-    let mut items: Vec<_> = expiring(state).filter(is_visible).take(max_named).map(|one| named(state, one)).collect();
+    let mut items: Vec<_> =
+        expiring(state).filter(is_visible).take(max_named).map(|one| token_item(state, one)).collect();
+
     let others = expiring(state).count() - items.len();
     if others > 0 {
         let text =
@@ -27,11 +29,12 @@ pub(in crate::native) fn items(state: &State, caller: &Caller, max_named: usize)
     items
 }
 
-fn named(state: &State, token: &Token) -> AttentionItem {
+fn token_item(state: &State, token: &Token) -> AttentionItem {
     let Token { id, user, label, .. } = token;
     let label = if label.is_empty() { String::new() } else { format!(" ({label})") };
-    let left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
-    item(Severity::Warn, Topic::Token, KIND, format!("token {id}{label} of {user} is in use and expires in {left}"))
+    let time_left = duration::rough(token.expires.seconds().saturating_sub(state.now.seconds()));
+    let text = format!("token {id}{label} of {user} is in use and expires in {time_left}");
+    item(Severity::Warn, Topic::Token, KIND, text)
         .next("switch its clients to a new token, then revoke this one", &format!("token revoke {id}"))
         .about(&id.to_string())
         .due(token.expires.into())

@@ -10,7 +10,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::Object;
 use quartermaster_presentation::convert::name_list;
 
-use super::{groups_of, list_after, must_be_or, names};
+use super::{groups_of, list_after, names, require_self_or};
 use crate::auth::rights_of;
 use crate::condition::etag;
 use crate::native::handlers::list::Rows;
@@ -46,12 +46,12 @@ pub(in crate::native) fn list_rights(_call: &Call) -> Result {
     Ok(list::whole(Right::ALL.into_iter().map(known_right).collect()))
 }
 
-pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, whole: bool) -> schema::UserGroup {
+pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, with_members: bool) -> schema::UserGroup {
     schema::UserGroup {
         name: name.to_owned(),
         roles: name_list(&group.roles),
         member_count: group.members.len(),
-        members: whole.then(|| name_list(&group.members)),
+        members: with_members.then(|| name_list(&group.members)),
         links: state.accounts.oidc.links_of(name).iter().map(views::account::link).collect(),
         left: Vec::new(),
         etag: etag(state, Object::UserGroup(name)),
@@ -67,7 +67,8 @@ fn one_group(state: &State, name: &str, status: StatusCode) -> Result {
 pub(in crate::native) async fn put(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::NewUserGroup>().await?;
-    let (roles, members) = (names(request.roles), names(request.members));
+    let roles = names(request.roles);
+    let members = names(request.members);
     let command = UserCommand::PutUserGroup { name: name.as_str().into(), roles, members };
     let reply = call.submit(Command::User(command), &body).await?;
     one_group(&reply.view.state, &name, StatusCode::OK)
@@ -82,17 +83,21 @@ pub(in crate::native) async fn edit(call: &mut Call) -> Result {
             quartermaster_presentation::refusal_messages::truncate(both)
         )));
     }
-    let (add, remove) = (names(request.add), names(request.remove));
+
+    let add = names(request.add);
+    let remove = names(request.remove);
     let command = UserCommand::EditUserGroup { name: name.as_str().into(), add, remove };
     let reply = call.submit(Command::User(command), &body).await?;
     one_group(&reply.view.state, &name, StatusCode::OK)
 }
 
+/// Describes a permission, with each vendor's privileges that require it.
 fn known_right(right: Right) -> schema::KnownRight {
-    let names = |words: &[crate::rights::ProductName]| -> Vec<String> {
-        words.iter().filter(|word| word.needs.contains(&right)).map(|word| word.name.to_owned()).collect()
+    let names = |privileges: &[crate::rights::ProductName]| -> Vec<String> {
+        let needing = privileges.iter().filter(|privilege| privilege.needs.contains(&right));
+        needing.map(|privilege| privilege.name.to_owned()).collect()
     };
-    let dialects = VOCABULARIES.iter().map(|words| (words.dialect.to_owned(), names(words.privileges)));
+    let dialects = VOCABULARIES.iter().map(|vocabulary| (vocabulary.dialect.to_owned(), names(vocabulary.privileges)));
     schema::KnownRight {
         name: right.name().into(),
         dialects: dialects.filter(|(_, names)| !names.is_empty()).collect(),
@@ -101,18 +106,20 @@ fn known_right(right: Right) -> schema::KnownRight {
 
 pub(in crate::native) fn user_rights(call: &Call) -> Result {
     let name = call.path_param(0).to_owned();
-    must_be_or(call, &name, Right::ManageUsers)?;
+    require_self_or(call, &name, Right::ManageUsers)?;
     let state = &call.view().state;
     let user = state.accounts.users.get(name.as_str()).ok_or_else(|| missing("user", &name))?;
     let rights = rights_of(state, &name);
+
     let dialects: BTreeMap<_, _> = VOCABULARIES
         .iter()
-        .map(|words| {
-            let [privileges, roles] = [words.privileges, words.roles]
+        .map(|vocabulary| {
+            let [privileges, roles] = [vocabulary.privileges, vocabulary.roles]
                 .map(|names| names_of(names, &rights).into_iter().map(str::to_owned).collect());
-            (words.dialect.to_owned(), schema::ProductRights { privileges, roles })
+            (vocabulary.dialect.to_owned(), schema::ProductRights { privileges, roles })
         })
         .collect();
+
     Ok(Response::ok(&schema::Rights {
         roles: name_list(&user.roles),
         groups: groups_of(state, &name),

@@ -59,24 +59,26 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
         return Ok(());
     }
 
-    let which =
+    let description =
         other.index.as_ref().map_or("without an index".to_owned(), |index| format!("for index {:?}", truncate(index)));
-    Err(bad_body(format!("the pool has an adjustment {which} on {day}; change or undo that one")))
+    Err(bad_body(format!("the pool has an adjustment {description} on {day}; change or undo that one")))
 }
 
 /// Catches a misspelled index. The state machine cannot, because it has no totals by index.
 fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     let Some(index) = &request.index else { return Ok(()) };
     let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);
+
+    // This pool's own adjustment does not count, because the request replaces it.
     let all = adjustment::between(&call.view().state, day, day).map(usage_adjustment);
     let of_other_pools = all.filter(|other| other.index == request.index && other.pool != request.pool);
     let late = late_usage::counted(&call.view().state, day, day);
     let of_index = late.filter(|late| late.target.index.as_deref() == Some(index.as_str()));
     let changes = of_other_pools.map(|other| other.bytes).chain(of_index.map(|late| late.bytes));
-    let left = reported.saturating_add_signed(changes.fold(0, i64::saturating_add));
+    let available = reported.saturating_add_signed(changes.fold(0, i64::saturating_add));
 
-    if request.bytes < 0 && request.bytes.unsigned_abs() > left {
-        return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(left))));
+    if request.bytes < 0 && request.bytes.unsigned_abs() > available {
+        return Err(bad_body(format!("index {:?} has only {} on {day}", truncate(index), volume(available))));
     }
     Ok(())
 }

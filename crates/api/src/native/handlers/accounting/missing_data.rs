@@ -62,9 +62,9 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
 
     let mut longest: BTreeMap<&str, Shortfall<'_>> = BTreeMap::new();
     for shortfall in missing_data::in_period(state, period) {
-        let known = longest.entry(shortfall.slave.as_str()).or_insert(shortfall);
-        if length(&shortfall) > length(known) {
-            *known = shortfall;
+        let longest_so_far = longest.entry(shortfall.slave.as_str()).or_insert(shortfall);
+        if length(&shortfall) > length(longest_so_far) {
+            *longest_so_far = shortfall;
         }
     }
     let mut ranked: Vec<Shortfall<'_>> = longest.into_values().collect();
@@ -85,18 +85,18 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
 }
 
 fn advice(entry: &MissingData, statement: &str) -> AttentionItem {
-    let found = warning(format!("slave {} lacks data for {}: {}", entry.slave, entry.days(), one_line(&entry.cause())));
-    let found = match entry.reason {
-        MissingReason::Silent => found.next(
+    let item = warning(format!("slave {} lacks data for {}: {}", entry.slave, entry.days(), one_line(&entry.cause())));
+    let item = match entry.reason {
+        MissingReason::Silent => item.next(
             "start its agent, or forget the slave if it is retired",
             &with_name("slave forget", &entry.slave, ""),
         ),
-        MissingReason::Unreadable => found.next("let the agent read the path; its content is then billed", statement),
+        MissingReason::Unreadable => item.next("let the agent read the path; its content is then billed", statement),
         MissingReason::Gap | MissingReason::Other => {
-            found.next("settle each of these days with `usage adjust`, which can add an estimate", statement)
+            item.next("settle each of these days with `usage adjust`, which can add an estimate", statement)
         }
     };
-    found.about(&entry.slave)
+    item.about(&entry.slave)
 }
 
 fn warning(text: String) -> AttentionItem {

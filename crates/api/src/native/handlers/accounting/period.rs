@@ -12,8 +12,8 @@ use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::{Call, Result, date};
 use crate::native::schema::{Date, DayRange, DayState, PeriodCoverage, PeriodPreset, days_text};
 
-pub(in crate::native) fn bad(name: &'static str, what: impl Into<String>) -> ApiError {
-    BadRequest::BadQuery { name, what: what.into() }.into()
+pub(in crate::native) fn bad(name: &'static str, problem: impl Into<String>) -> ApiError {
+    BadRequest::BadQuery { name, what: problem.into() }.into()
 }
 
 /// Returns the first and the last day that a request selects with `period`, or with `from` and `to`.
@@ -56,16 +56,18 @@ pub(in crate::native) fn day_of(date: Date) -> Day {
     Day(u32::try_from(date.0.to_epoch_days()).unwrap_or(0))
 }
 
-/// Returns the states of a period's days up to today.
+/// Returns the states of a period's days up to today. Consecutive days with the same state form one range.
 pub(in crate::native) fn states(state: &State, period: Period, state_of: impl Fn(Day) -> DayState) -> Vec<DayRange> {
-    let days: Vec<_> =
-        (period.from.0..=period.to.min(state.calendar.today).0).map(|day| (Day(day), state_of(Day(day)))).collect();
-    let range = |days: &[(Day, DayState)]| DayRange {
-        from: days[0].0.into(),
-        to: days[days.len() - 1].0.into(),
-        state: days[0].1,
-    };
-    days.chunk_by(|one, next| one.1 == next.1).map(range).collect()
+    let last = period.to.min(state.calendar.today);
+    let mut ranges: Vec<DayRange> = Vec::new();
+    for day in (period.from.0..=last.0).map(Day) {
+        let day_state = state_of(day);
+        match ranges.last_mut() {
+            Some(range) if range.state == day_state => range.to = day.into(),
+            _ => ranges.push(DayRange { from: day.into(), to: day.into(), state: day_state }),
+        }
+    }
+    ranges
 }
 
 /// Returns a note if some of a period's days still accept late reports.
@@ -79,17 +81,17 @@ pub(in crate::native) fn count(items: usize) -> u32 {
 }
 
 /// Determines the coverage of a period, and collects the notes that explain any gaps.
-pub(in crate::native) struct Gaps<'a> {
+pub(in crate::native) struct CoverageNotes<'a> {
     state: &'a State,
     period: Period,
     pub(in crate::native) notes: Vec<String>,
 }
 
-impl<'a> Gaps<'a> {
-    pub(in crate::native) fn new(state: &'a State, period: Period) -> Gaps<'a> {
+impl<'a> CoverageNotes<'a> {
+    pub(in crate::native) fn new(state: &'a State, period: Period) -> CoverageNotes<'a> {
         let today = state.calendar.today;
         let open = (period.to >= today).then(|| format!("The period has not ended. Today, {today}, is incomplete."));
-        Gaps { state, period, notes: open.into_iter().collect() }
+        CoverageNotes { state, period, notes: open.into_iter().collect() }
     }
 
     /// `kept_from` is the first day for which the volume is kept in the grouping that is asked for.
@@ -108,18 +110,19 @@ impl<'a> Gaps<'a> {
 
     pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
         let state = self.state;
-        let (what, is_measured, rules) = match unit {
+        let (measure, is_measured, rules) = match unit {
             Unit::Seats => ("Seat time", state.rules.keeps_accounting(), 8),
             Unit::Workers => ("Worker time", state.rules.records_demand(), 9),
         };
 
         let partial = measured.partial_day();
-        let coverage =
-            self.coverage(what, &measured.days(), &[], |day| day_state::of_measured(state, day, Some(day) != partial));
+        let coverage = self
+            .coverage(measure, &measured.days(), &[], |day| day_state::of_measured(state, day, Some(day) != partial));
         if !is_measured {
-            let how = "Run `quartermaster cluster upgrade`.";
-            self.notes
-                .push(format!("{what} is only measured once the cluster has adopted rules version {rules}. {how}"));
+            let remedy = "Run `quartermaster cluster upgrade`.";
+            self.notes.push(format!(
+                "{measure} is only measured once the cluster has adopted rules version {rules}. {remedy}"
+            ));
         }
         coverage
     }
@@ -127,31 +130,32 @@ impl<'a> Gaps<'a> {
     /// `days` are those with any data, and `state_of` is asked only about them. The `explained` days already have a note.
     fn coverage(
         &mut self,
-        what: &str,
+        measure: &str,
         days: &[Day],
         explained: &[Date],
         state_of: impl Fn(Day) -> DayState,
     ) -> PeriodCoverage {
-        let Gaps { state, period, .. } = *self;
+        let CoverageNotes { state, period, .. } = *self;
         let state_of = |day| if days.binary_search(&day).is_ok() { state_of(day) } else { DayState::Unknown };
         let covered = count(days.len());
 
         if let Some(&first) = days.first() {
             if first > period.from {
                 let length = period.length(state);
-                self.notes.push(format!("{what} is only available from {first}, for {covered} of {length} days."));
+                self.notes.push(format!("{measure} is only available from {first}, for {covered} of {length} days."));
             }
+
             let since_first = Period { from: first, ..period };
             let unknown = since_first.recent_days(state).filter(|day| state_of(*day) == DayState::Unknown);
             let unexplained: Vec<Date> = unknown.map(Date::from).filter(|day| !explained.contains(day)).collect();
             let unknown = days_text(&unexplained);
             if !unknown.is_empty() {
                 self.notes.push(format!(
-                    "{what} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."
+                    "{measure} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."
                 ));
             }
         } else {
-            self.notes.push(format!("{what} is not available for this period."));
+            self.notes.push(format!("{measure} is not available for this period."));
         }
 
         let states = states(state, period, state_of);

@@ -51,6 +51,7 @@ pub(in crate::native) fn percent(ppm: u64) -> String {
     format!("{}.{:04}", ppm / 10_000, ppm % 10_000)
 }
 
+/// A CSV file under construction.
 pub(in crate::native) struct Sheet {
     columns: &'static [&'static str],
     /// The cells that every row has.
@@ -63,6 +64,7 @@ impl Sheet {
         Sheet { columns, common, text: format!("{}{}\n", csv::BOM, columns.join(",")) }
     }
 
+    /// Appends a row. The cells may be in any order, and columns without a cell stay empty.
     pub(in crate::native) fn row(&mut self, cells: &[Cell]) {
         debug_assert!(cells.iter().all(|(column, _)| self.columns.contains(column)), "every cell has a column");
         let find = |column: &&str| cells.iter().chain(&self.common).find(|(name, _)| name == column);

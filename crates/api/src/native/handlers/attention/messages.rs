@@ -29,15 +29,20 @@ pub(super) fn items(state: &State) -> Vec<AttentionItem> {
 }
 
 fn of_message(state: &State, message: &MessageView) -> AttentionItem {
-    let (pool, id) = (option("--pool", &message.pool), message.license.map(|id| hex(&id)).unwrap_or_default());
-    let who = format!("usage history --top {pool}");
+    let pool = option("--pool", &message.pool);
+    let license_id = message.license.map(|license_id| hex(&license_id)).unwrap_or_default();
+    let top_consumers = format!("usage history --top {pool}");
+
     let (severity, topic, step, command) = match message.category {
         Category::LicenseExpired => {
             (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
         }
-        Category::PoolViolatedSlaveCount => {
-            (Severity::Error, Topic::Pool, "keep the pool within its quota until enough warnings have expired", who)
-        }
+        Category::PoolViolatedSlaveCount => (
+            Severity::Error,
+            Topic::Pool,
+            "keep the pool within its quota until enough warnings have expired",
+            top_consumers,
+        ),
         Category::StackOverQuota => {
             let step = "see which pool used the most; adding a license before midnight avoids the warning";
             (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
@@ -46,7 +51,7 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             Severity::Warn,
             Topic::Pool,
             "check the top consumers; raising the quota before midnight avoids the warning",
-            who,
+            top_consumers,
         ),
         Category::PoolGateClosed => {
             let step = "the pool's logs are being diverted; raise its quota, or open its gate for a while";
@@ -69,16 +74,17 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             with_name("slave move", &message.slave, "--to POOL"),
         ),
     };
+
     let name = match topic {
         Topic::Pool => &message.pool,
         Topic::Stack => &message.stack,
         Topic::Slave => &message.slave,
-        _ => id.as_str(),
+        _ => license_id.as_str(),
     };
     let (remedy, target) = remedy_of(message.category, name);
-    let found = item(severity, topic, message.category.name(), &message.plain);
-    let found = found.next(step, &command).about(name).offer(remedy, target);
-    AttentionItem { due_at: deadline(state, message).map(Into::into), ..found }
+    let attention = item(severity, topic, message.category.name(), &message.plain);
+    let attention = attention.next(step, &command).about(name).offer(remedy, target);
+    AttentionItem { due_at: deadline(state, message).map(Into::into), ..attention }
 }
 
 /// Returns the time until which serious harm can be prevented.
@@ -113,7 +119,7 @@ const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
 /// Summarizes `count` messages that are not listed, of which this one is the worst.
 fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
     let kind = worst.category.name();
-    let what = match worst.category {
+    let plural = match worst.category {
         Category::LicenseExpired => "expired licenses",
         Category::PoolViolatedSlaveCount => "pools with slaves in violation",
         Category::StackOverQuota => "stacks over their quota",
@@ -124,7 +130,7 @@ fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
         Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
         Category::OrphanSlave => "slaves without a pool",
     };
-    shortlist::summary(&of_message(state, worst), what, count)
+    shortlist::summary(&of_message(state, worst), plural, count)
         .next("list all of them", &format!("message list --category {kind}"))
         .offer(Remedy::ListMessages, kind)
 }

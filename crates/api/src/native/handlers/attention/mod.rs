@@ -31,11 +31,15 @@ const MAX_PER_KIND: usize = 3;
 const SILENT_MS: u64 = 3 * 86_400_000;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    let (state, usage) = (&call.view().state, &call.view().usage);
-    let (mut items, mut has_leader) = (Vec::new(), true);
+    let state = &call.view().state;
+    let usage = &call.view().usage;
+    let mut items = Vec::new();
+    let mut has_leader = true;
+
     // The journal does not record the health of nodes, so as-of queries omit it.
     if !as_of::is_requested(&call.head) {
-        let (cluster, zone) = (cluster::cluster(call, state), Zone::named(&state.settings.zone));
+        let cluster = cluster::cluster(call, state);
+        let zone = Zone::named(&state.settings.zone);
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
         items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect()));
@@ -46,12 +50,14 @@ pub(in crate::native) fn get(call: &Call) -> Result {
             items.push(item);
         }
     }
+
     items.extend(no_license(state));
     items.extend(limited_accounts(state));
     items.extend(misnamed::attention(state, MAX_PER_KIND));
     items.extend(misnamed::host_attention(state, MAX_PER_KIND));
     items.extend(late::attention(state));
     items.extend(messages::items(state));
+
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         outlook::add(&mut items, state, usage);
@@ -60,45 +66,53 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         items.extend(agent::attention(state, MAX_PER_KIND));
         items.extend(agent::outdated(state));
     }
+
     items.extend(attention::items(state, has_leader, MAX_PER_KIND));
     items.extend(token_attention::items(state, call.caller(), MAX_PER_KIND));
     items.extend(notices(state).iter().take(MAX_PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
     }));
-    // The pool of a free or trial license cannot be edited.
-    let is_fixed = |name: &str| state.pools.by_name.get(name).is_some_and(|pool| pool.fixed);
-    for found in &mut items {
-        if found.remedy == Some(Remedy::RaiseQuota) && found.target.as_deref().is_some_and(is_fixed) {
-            found.remedy = Some(Remedy::InstallLicense);
-            found.target = None;
-        }
-    }
+
+    replace_impossible_remedies(&mut items, state);
     health::sort(&mut items, state.now.into());
     Ok(Response::ok(&Attention { items }))
+}
+
+/// Offers a new license instead of a larger quota for the pool of a free or trial license, which cannot be edited.
+fn replace_impossible_remedies(items: &mut [AttentionItem], state: &State) {
+    let is_fixed = |name: &str| state.pools.by_name.get(name).is_some_and(|pool| pool.fixed);
+    for item in items {
+        if item.remedy == Some(Remedy::RaiseQuota) && item.target.as_deref().is_some_and(is_fixed) {
+            item.remedy = Some(Remedy::InstallLicense);
+            item.target = None;
+        }
+    }
 }
 
 /// Returns a warning if backups are scheduled but no node can make them. A node that is down or runs an older release
 /// is assumed to have a folder.
 fn no_backup_folder(call: &Call, state: &State) -> Option<AttentionItem> {
-    let members = (state.backups.every_ms > 0).then(|| call.cx.replica.status().members)?;
-    (!members.is_empty() && members.iter().all(|member| member.report.lacks_backup_folder)).then(|| {
-        item(
-            Severity::Warn,
-            Topic::Cluster,
-            "no_backup_folder",
-            "backups are scheduled, but no node has a backup_folder",
-        )
-        .next("set backup_folder in the configuration of at least one node, and restart that node", "")
-    })
+    if state.backups.every_ms == 0 {
+        return None;
+    }
+    let members = call.cx.replica.status().members;
+    if members.is_empty() || members.iter().any(|member| !member.report.lacks_backup_folder) {
+        return None;
+    }
+
+    let text = "backups are scheduled, but no node has a backup_folder";
+    let step = "set backup_folder in the configuration of at least one node, and restart that node";
+    Some(item(Severity::Warn, Topic::Cluster, "no_backup_folder", text).next(step, ""))
 }
 
 /// Returns a warning if the only valid licenses are the built-in ones that every cluster starts with.
 fn no_license(state: &State) -> Option<AttentionItem> {
     let mut valid =
-        state.licensing.licenses.values().filter(|one| one.status(state, state.now) == LicenseStatus::Valid);
-    let is_chosen = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
+        state.licensing.licenses.values().filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
+    let is_active = |group: &str| group == &*state.licensing.active_group && !group.is_empty();
     let has_license =
-        valid.any(|one| one.format != Format::Builtin || one.meters().any(|meter| is_chosen(&meter.group)));
+        valid.any(|license| license.format != Format::Builtin || license.meters().any(|meter| is_active(&meter.group)));
+
     // A cluster that only monitors other license servers needs no license.
     (!has_license && state.sources.is_empty()).then(|| {
         item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
@@ -110,15 +124,17 @@ fn no_license(state: &State) -> Option<AttentionItem> {
 /// Returns warnings for accounts that have reached a daily limit today.
 fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
-    let (mut limited, mut items) = (fair_use::limited(state), Vec::new());
+    let mut limited = fair_use::limited(state);
+    let mut items = Vec::new();
     for (user, limit) in limited.by_ref().take(MAX_PER_KIND) {
         let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
              fix the client and unlock the account";
-        let found = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
+        let item = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
         items.push(
-            found.next(step, &format!("journal tail {}", option("--actor", user))).offer(Remedy::UnlockUser, user),
+            item.next(step, &format!("journal tail {}", option("--actor", user))).offer(Remedy::UnlockUser, user),
         );
     }
+
     if let rest @ 1.. = limited.count() {
         items.push(
             warning(format!("more users who reached a daily limit: {rest}"))
@@ -130,9 +146,11 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
 }
 
 fn silent_slaves(state: &State) -> Option<AttentionItem> {
-    let lately = state.slaves.values().filter(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
-    let mut silent = lately.filter(|slave| is_silent(state, slave));
-    let (first, others) = (silent.next()?, silent.count() as u64);
+    let recent = state.slaves.values().filter(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
+    let mut silent = recent.filter(|slave| is_silent(state, slave));
+    let first = silent.next()?;
+    let others = silent.count() as u64;
+
     let (text, name) = match others {
         0 => (format!("slave {} has stopped reporting", first.label), &*first.id),
         _ => (format!("{} have stopped reporting", counted(others + 1, "slave")), ""),

@@ -16,7 +16,7 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 /// Adds the items of the forecast and of bound seat types. Expiring licenses already have messages.
 pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory) {
     let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage);
-    let to_item = |ahead: &Item<'_>| of_forecast(state, ahead);
+    let to_item = |prediction: &Item<'_>| of_forecast(state, prediction);
 
     // The item about a pool's coming violation includes its warning count.
     let violations = shortlist::of_one_kind(&violations, to_item);
@@ -42,35 +42,35 @@ fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {
     item.name.as_deref().map_or(0, |name| state.seats.tally(name).waiting)
 }
 
-fn of_forecast(state: &State, ahead: &Item<'_>) -> AttentionItem {
+fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
     const CHECK_POOL: &str = "check top consumers or raise the quota";
-    let name = ahead.name;
-    let text = forecast::item(ahead.clone(), state.now).text;
-    let new = |severity, topic, kind| item(severity, topic, kind, text.trim_end_matches('.')).about(name);
+    let name = prediction.name;
+    let text = forecast::item(prediction.clone(), state.now).text;
+    let new_item = |severity, topic, kind| item(severity, topic, kind, text.trim_end_matches('.')).about(name);
     let top_consumers = format!("usage history --top {}", option("--pool", name));
     let sessions = format!("seat sessions {}", option("--type", name));
 
-    match ahead.basis {
-        Basis::Stack(_) => new(Severity::Warn, Topic::Stack, "stack_runs_out")
+    match prediction.basis {
+        Basis::Stack(_) => new_item(Severity::Warn, Topic::Stack, "stack_runs_out")
             .next("see which pool uses the most", "usage history --top")
             .offer(Remedy::InstallLicense, ""),
-        Basis::Pool(_) => new(Severity::Warn, Topic::Pool, "pool_runs_out")
+        Basis::Pool(_) => new_item(Severity::Warn, Topic::Pool, "pool_runs_out")
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name),
-        Basis::Warnings { .. } => new(Severity::Warn, Topic::Pool, "violation_ahead")
+        Basis::Warnings { .. } => new_item(Severity::Warn, Topic::Pool, "violation_ahead")
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name)
-            .due(ahead.at.into()),
+            .due(prediction.at.into()),
         Basis::NoSeats { waiting, .. } => {
             let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-            new(severity, Topic::Seats, "no_seat_free")
+            new_item(severity, Topic::Seats, "no_seat_free")
                 .next("release an unused seat, or buy more seats", &sessions)
                 .offer(Remedy::ReleaseSeat, name)
         }
-        Basis::Seats { .. } => new(Severity::Info, Topic::Seats, "seats_run_out")
+        Basis::Seats { .. } => new_item(Severity::Info, Topic::Seats, "seats_run_out")
             .next("buy more seats soon", &sessions)
             .offer(Remedy::InstallLicense, "")
-            .due(ahead.at.into()),
-        Basis::License(_) => new(Severity::Warn, Topic::License, Category::LicenseExpiring.name()),
+            .due(prediction.at.into()),
+        Basis::License(_) => new_item(Severity::Warn, Topic::License, Category::LicenseExpiring.name()),
     }
 }

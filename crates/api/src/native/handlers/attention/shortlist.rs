@@ -31,8 +31,8 @@ pub(super) fn of_one_kind<T>(problems: &[T], to_item: impl Fn(&T) -> AttentionIt
 }
 
 /// Returns the summary of `count` problems that are not listed. It ranks like the worst of them.
-pub(super) fn summary(worst: &AttentionItem, what: &str, count: usize) -> AttentionItem {
-    let summary = item(worst.severity, worst.topic, &worst.kind, format!("more {what}: {count}"));
+pub(super) fn summary(worst: &AttentionItem, plural: &str, count: usize) -> AttentionItem {
+    let summary = item(worst.severity, worst.topic, &worst.kind, format!("more {plural}: {count}"));
     AttentionItem { due_at: worst.due_at, ..summary.summarizes(count) }
 }
 

@@ -29,23 +29,23 @@ const RIGHTS: [Right; 2] = [Right::ManageUsers, Right::ReadLicenseText];
 const BYTES: &str = "quartermaster-backup-bytes";
 
 /// A writer that sends its data as the chunks of a response.
-struct Sender {
+struct ChunkWriter {
     chunks: mpsc::Sender<std::io::Result<Bytes>>,
-    next: BytesMut,
+    buffer: BytesMut,
 }
 
-impl Sender {
+impl ChunkWriter {
     fn send(&mut self) -> io::Result<()> {
-        let chunk = self.next.split().freeze();
-        let gone = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
-        if chunk.is_empty() { Ok(()) } else { self.chunks.blocking_send(Ok(chunk)).map_err(gone) }
+        let chunk = self.buffer.split().freeze();
+        let disconnected = |_gone| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
+        if chunk.is_empty() { Ok(()) } else { self.chunks.blocking_send(Ok(chunk)).map_err(disconnected) }
     }
 }
 
-impl Write for Sender {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.next.extend_from_slice(bytes);
-        if self.next.len() >= CHUNK_BYTES {
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() >= CHUNK_BYTES {
             self.send()?;
         }
         Ok(bytes.len())
@@ -59,29 +59,35 @@ impl Write for Sender {
 /// Streams a backup with everything that this node has applied.
 pub(in crate::native) async fn get(call: &mut Call) -> Result {
     call.no_body().await?;
-    let (state, user) = (&call.view().state, &call.caller().actor.user);
+    let state = &call.view().state;
+    let user = &call.caller().actor.user;
     if let Some(needs) = RIGHTS.into_iter().find(|right| !has_right(state, user, *right)) {
         return Err(ApiError::Refused(Refusal::NotAllowed { needs }));
     }
+
     let head = Head::new(state, call.cx.replica.status().node);
-    let sign = signer(&call.cx, head.made)?;
+    let signer = signer(&call.cx, head.made)?;
+
     // Holding the view during the copy would force the state machine to copy whatever it modifies.
     call.view = None;
     let files = call.cx.replica.backup().await?;
     let head = head.at(files.seq, &files.digest);
     let measured = tokio::task::spawn_blocking(move || size_of(files.dir()).map(|bytes| (files, bytes)));
     let (files, bytes) = measured.await.map_err(failed)?.map_err(failed)?;
-    let (chunks, waiting) = mpsc::channel(MAX_BUFFERED_CHUNKS);
+
+    // A blocking task writes the archive. The bounded channel holds it to the client's pace.
+    let (chunks, receiver) = mpsc::channel(MAX_BUFFERED_CHUNKS);
     tokio::task::spawn_blocking(move || {
-        let sender = Sender { chunks: chunks.clone(), next: BytesMut::with_capacity(2 * CHUNK_BYTES) };
-        if let Err(error) = write(&head, files.dir(), &sign, sender) {
+        let writer = ChunkWriter { chunks: chunks.clone(), buffer: BytesMut::with_capacity(2 * CHUNK_BYTES) };
+        if let Err(error) = write(&head, files.dir(), &signer, writer) {
             tracing::warn!(%error, "failed to finish sending the backup");
             // The error closes the connection, so that the client knows that the backup is incomplete.
             drop(chunks.blocking_send(Err(error)));
         }
     });
+
     let chunks =
-        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+        stream::unfold(receiver, |mut receiver| async move { receiver.recv().await.map(|chunk| (chunk, receiver)) });
     Ok(Response::stream("application/x-tar", Box::pin(chunks)).with(BYTES, &bytes.to_string()))
 }
 

@@ -58,7 +58,7 @@ pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
     call.no_body().await?;
     if call.head.dry_run {
         check_member(call, node, |_role| true, "not a member")?;
-        check_rest(&call.cx.replica.status().members, node)?;
+        check_remaining_quorum(&call.cx.replica.status().members, node)?;
     } else {
         call.cx.replica.remove(node, call.head.deadline).await?;
     }
@@ -69,6 +69,7 @@ pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
     let node = call.number()?;
     let (request, _) = call.json::<schema::MemberAddresses>().await?;
     let schema::MemberAddresses { peer, api } = request;
+
     let is_address =
         |peer: &String| peer.parse::<Authority>().is_ok_and(|peer| peer.port_u16().is_some_and(|port| port > 0));
     let is_url = |api: &String| {
@@ -84,6 +85,7 @@ pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
     if [&peer, &api].into_iter().flatten().any(|text| check_text("address", text, 2 * MAX_NAME_CHARS).is_err()) {
         return Err(bad_body(format!("an address can have at most {} characters", 2 * MAX_NAME_CHARS)));
     }
+
     if call.head.dry_run {
         check_member(call, node, |_role| true, "not a member")?;
     } else {
@@ -106,8 +108,8 @@ pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
 /// Checks, for a dry run, that the node is a member with a suitable role.
 fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
     let status = call.cx.replica.status();
-    let found = status.members.iter().any(|member| member.id == node && matches(member.role));
-    if found { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
+    let is_suitable = status.members.iter().any(|member| member.id == node && matches(member.role));
+    if is_suitable { Ok(()) } else { Err(Unavailable::Membership(format!("node {node} is {otherwise}")).into()) }
 }
 
 /// Checks, for a dry run, that a member is up and its disk responds.
@@ -119,15 +121,16 @@ fn check_syncs(call: &Call, node: u64) -> Result<()> {
 }
 
 /// Checks that a majority of the other voters is up, as the leader does before it removes a voter.
-fn check_rest(members: &[MemberStatus], node: u64) -> Result<()> {
+fn check_remaining_quorum(members: &[MemberStatus], node: u64) -> Result<()> {
     let (removed, rest): (Vec<_>, Vec<_>) =
         members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
     let up = rest.iter().filter(|member| member.can_sync()).count();
     if removed.is_empty() || up * 2 > rest.len() {
         return Ok(());
     }
-    let why = format!("without node {node}, only {up} of {} voters would be up, which is not a quorum", rest.len());
-    Err(Unavailable::Membership(why).into())
+
+    let reason = format!("without node {node}, only {up} of {} voters would be up, which is not a quorum", rest.len());
+    Err(Unavailable::Membership(reason).into())
 }
 
 /// Adopts the newest rules version that all members support. An unreachable member might return with an older build
@@ -143,8 +146,9 @@ pub(in crate::native) async fn upgrade_rules(call: &mut Call) -> Result {
 /// Sets cluster time from the clocks of a majority of nodes. Does nothing if it already agrees with them.
 pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
     call.no_body().await?;
-    let right = call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
-    if !right {
+    let is_accurate =
+        call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
+    if !is_accurate {
         let set = call.cx.replica.right_time()?;
         let reply = call.submit(Command::SetTime(set), b"").await?;
         if call.head.dry_run {
@@ -204,7 +208,8 @@ pub(super) fn cluster(call: &Call, state: &State) -> schema::Cluster {
     }
 }
 
-/// Compares with the members instead of looking for recorded removals, because a removal is recorded in a second step.
+/// Returns the nodes that are no longer members and whose name has not been reused. This compares with the members
+/// instead of looking for recorded removals, because a removal is recorded in a second step.
 fn former_members(status: &Status, state: &State) -> Vec<schema::FormerMember> {
     let mut by_name = BTreeMap::new();
     for (&id, node) in &state.nodes.by_id {
@@ -288,15 +293,18 @@ pub(in crate::native) async fn create_ticket(call: &mut Call) -> Result {
     let ttl_ms = request.ttl_ms.unwrap_or(DEFAULT_TICKET_TTL_MS);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms }));
     let reply = call.submit(command, &body).await?;
+
     let Outcome::Done(events) = &reply.outcome else {
         return Err(Unavailable::NotServing("unexpected result while creating a ticket".to_owned()).into());
     };
-    let made = events.iter().find_map(|event| match event {
+    let created_ticket = events.iter().find_map(|event| match event {
         Event::TicketCreated { ticket } => Some(ticket),
         _ => None,
     });
-    let ticket = made.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
-    let (status, state) = (call.cx.replica.status(), &reply.view.state);
+    let ticket = created_ticket.ok_or_else(|| Unavailable::NotServing("no ticket was created".to_owned()))?;
+
+    let status = call.cx.replica.status();
+    let state = &reply.view.state;
     let members = status.members.iter().map(|member| self::member(member, &status, state)).collect();
     let cluster_id = state.cluster_id.to_string();
     let authority = Some(state.authority().to_string());
@@ -318,12 +326,12 @@ mod tests {
             MemberStatus { id, role, down_since, ..MemberStatus::default() }
         };
         let two = [member(1, MemberRole::Leader, true), member(2, MemberRole::Learner, true)];
-        assert!(check_rest(&two, 1).is_err() && check_rest(&two, 2).is_ok());
+        assert!(check_remaining_quorum(&two, 1).is_err() && check_remaining_quorum(&two, 2).is_ok());
         let three = [
             member(1, MemberRole::Leader, true),
             member(2, MemberRole::Follower, true),
             member(3, MemberRole::Follower, false),
         ];
-        assert!(check_rest(&three, 2).is_err() && check_rest(&three, 3).is_ok());
+        assert!(check_remaining_quorum(&three, 2).is_err() && check_remaining_quorum(&three, 3).is_ok());
     }
 }

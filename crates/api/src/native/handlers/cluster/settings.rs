@@ -25,7 +25,7 @@ const DAY_MOVE_TIMEOUT: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    Ok(response(&all(&call.view().state)))
+    Ok(response(&all_settings(&call.view().state)))
 }
 
 pub(in crate::native) async fn set_policy(call: &mut Call) -> Result {
@@ -34,7 +34,7 @@ pub(in crate::native) async fn set_policy(call: &mut Call) -> Result {
     let names = || policy.choices().iter().map(|choice| choice.name()).collect::<Vec<_>>().join(" or ");
     let choice = Choice::named(&request.choice).ok_or_else(|| bad_body(format!("choice is {}", names())))?;
     let reply = call.submit(Command::SetPolicy { policy, choice }, &body).await?;
-    Ok(response(&all(&reply.view.state)))
+    Ok(response(&all_settings(&reply.view.state)))
 }
 
 pub(in crate::native) async fn change(call: &mut Call) -> Result {
@@ -42,23 +42,27 @@ pub(in crate::native) async fn change(call: &mut Call) -> Result {
     if let Some(zone) = request.zone.as_ref().filter(|zone| !is_zone(zone)) {
         return Err(bad_body(format!("unknown time zone {zone:?}; use an IANA name such as Europe/Berlin")));
     }
-    let before = call.view().state.calendar;
+
+    let old_calendar = call.view().state.calendar;
     // Since rules version 7, the current day keeps its end.
-    let moves = !call.view().state.rules.defers_zone_changes()
+    let moves_day_end = !call.view().state.rules.defers_zone_changes()
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
+
     let (settings, schedule) = domain_changes(&request);
     let schedule = if schedule == ChangeSchedule::default() { None } else { Some(schedule) };
     let command = Command::ChangeSettings { settings, schedule };
     let mut view = call.submit(command, &body).await?.view;
-    // The leader moves the current day's end right after. It stays where both zones have the same midnight.
-    let end = Instant::now() + DAY_MOVE_TIMEOUT;
-    while moves && !call.head.dry_run && view.state.calendar == before && Instant::now() < end {
+
+    // Wait for the leader to move the end of the current day. If both zones have the same midnight, this times out.
+    let deadline = Instant::now() + DAY_MOVE_TIMEOUT;
+    while moves_day_end && !call.head.dry_run && view.state.calendar == old_calendar && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
         view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     }
-    let mut settings = all(&view.state);
-    if moves && call.head.dry_run {
-        // Only the leader knows it, once it has moved.
+
+    let mut settings = all_settings(&view.state);
+    if moves_day_end && call.head.dry_run {
+        // The new end is unknown, because the leader only computes it after a real change.
         settings.day_ends = None;
     }
     Ok(response(&settings))
@@ -68,13 +72,13 @@ fn response(settings: &schema::Settings) -> Response {
     Response::ok(settings).with_etag(settings.etag.as_ref())
 }
 
-/// The settings of a new cluster.
+/// Returns the settings of a new cluster.
 pub fn default_settings() -> schema::Settings {
-    all(&State::default())
+    all_settings(&State::default())
 }
 
-/// All settings, with the current choice for each policy.
-fn all(state: &State) -> schema::Settings {
+/// Returns all settings, with the current choice for each policy.
+fn all_settings(state: &State) -> schema::Settings {
     let current = |policy: Policy| (policy.name().into(), policy::current_choice(state, policy).name().into());
     schema::Settings {
         policies: Policy::ALL.into_iter().map(current).collect(),

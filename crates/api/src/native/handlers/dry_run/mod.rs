@@ -27,6 +27,7 @@ pub(in crate::native) async fn respond(call: &mut Call) -> Result {
     let may_view = call.caller.as_ref().is_some_and(|caller| caller.may(Right::View));
     let wants_changes = call.head.flag("changes")? && may_view;
     let days = replay::days(call)?;
+
     let mut response = call.handle().await?;
     if let Some(days) = days {
         response = with_fields(response, json!(schema::DryRunReplay { replay: replay::answer(call, days).await? }));
@@ -34,6 +35,7 @@ pub(in crate::native) async fn respond(call: &mut Call) -> Result {
     if !wants_changes {
         return Ok(response);
     }
+
     let head = Arc::clone(&call.head);
     let compare = async move { json!(differences(head.preview.get().map(AsRef::as_ref))) };
     // The comparison visits all pools, which is too slow for the replica's thread, where quick routes run.
@@ -52,6 +54,7 @@ fn with_fields(response: Response, added: Value) -> Response {
         with_body.headers.extend(response.headers);
         return with_body;
     }
+
     let Ok(mut fields) = serde_json::from_slice::<Map<String, Value>>(body) else { return response };
     fields.extend(added);
     Response { body: Response::ok(&fields).body, ..response }
@@ -62,21 +65,29 @@ fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
     let Some(Preview { before, after, starts }) = preview else {
         return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };
     };
-    let then = starts.map(|starts| outlook::as_of(&after.state, starts));
-    let later = then.iter().flat_map(|then| changes::between(&after.state, then)).map(|found| (found, *starts));
-    let mut all = changes::between(&before.state, &after.state).map(|found| (found, None)).chain(later);
-    let changes = all.by_ref().take(MAX_CHANGES).map(|(found, from)| change(found, from)).collect();
+
+    // If the write installs a license that starts in the future, the changes at that time follow the immediate ones.
+    let future = starts.map(|starts| outlook::as_of(&after.state, starts));
+    let later = future.iter().flat_map(|future| changes::between(&after.state, future)).map(|change| (change, *starts));
+    let immediate = changes::between(&before.state, &after.state).map(|change| (change, None));
+
+    let mut all = immediate.chain(later);
+    let changes = all.by_ref().take(MAX_CHANGES).map(|(change, from)| to_schema(change, from)).collect();
     schema::DryRunChanges { changes, more_changes: all.count() }
 }
 
-fn change(Change { kind, name, license, field, before, after }: Change<'_>, from: Option<Moment>) -> schema::Change {
+/// Converts a change. `from` is the time at which it takes effect, unless that is now.
+fn to_schema(change: Change<'_>, from: Option<Moment>) -> schema::Change {
+    let Change { kind, name, license, field, before, after } = change;
     let [before, after] = [before, after].map(|value| match value {
         None => Value::Null,
         Some(changes::Value::Number(number)) => number.into(),
         Some(changes::Value::Flag(flag)) => flag.into(),
-        Some(changes::Value::LicenseStatus(found)) => standing(found).as_str().into(),
+        Some(changes::Value::LicenseStatus(status)) => standing(status).as_str().into(),
         Some(changes::Value::Members(slaves)) => slaves.written().into(),
     });
-    let (kind, field, from) = (kind.into(), field.into(), from.map(Into::into));
+    let kind = kind.into();
+    let field = field.into();
+    let from = from.map(Into::into);
     schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }
 }

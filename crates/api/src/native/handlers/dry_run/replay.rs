@@ -40,18 +40,23 @@ pub(in crate::native) fn days(call: &Call) -> Result<Option<u32>> {
     if !is_requested(&call.head) {
         return Ok(None);
     }
+
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
     // `replay` does not imply a dry run, because a 0.1 node would ignore it and apply the change.
     if !call.head.dry_run || !call.route.takes(REPLAY) {
         return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
     }
     call.caller().must(Right::View)?;
+
     let days = call.head.param(REPLAY).and_then(|text| text.strip_suffix('d')?.parse().ok());
     let days = days.filter(|days| (1..=MAX_RETENTION_DAYS).contains(days));
     days.map(Some).ok_or_else(|| bad(format!("expected a number of days from 1d to {MAX_RETENTION_DAYS}d")))
 }
 
 /// Replays the last `days` days under the change that the handler has previewed.
+///
+/// Volume is recomputed from the daily totals. Seats need a scan of the audit records, so they are replayed only if a
+/// seat type shrinks.
 pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> {
     let unchanged = || Preview { before: call.view().clone(), after: call.view().clone(), starts: None };
     let Preview { before, after: View { state: mut after, .. }, starts } =
@@ -63,9 +68,12 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
             evolve(Arc::make_mut(&mut after), &Event::LicenseRemoved { license });
         }
     }
-    let (from, last) = (before.state.calendar.today.back(days), before.state.heads.seq);
+
+    let from = before.state.calendar.today.back(days);
+    let last_seq = before.state.heads.seq;
     // A license that is replaced must not count for the rest of its last day either.
     let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
+
     // The lock moves into the task, which keeps running if the request is cancelled.
     let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
     let work = tokio::task::spawn_blocking(move || {
@@ -77,13 +85,15 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
         (replay, Box::new(SeatReplay::new(&before.state, &after, from)), guard)
     });
     let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
+
     if !seats.types.is_empty() {
         let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
             Record::decode(&stored.bytes).map(|record| seats.add(&record))
         };
-        let seats = call.cx.replica.fold_audit(last, seats, add).await?;
+        let seats = call.cx.replica.fold_audit(last_seq, seats, add).await?;
         add_seats(&mut replay, &seats, call.caller().may(Right::ReadJournal));
     }
+
     if replay.notes.is_empty() {
         replay.notes.push(
             "The change makes no difference to today's quotas, seats, or the assignment of usage to pools.".to_owned(),
@@ -98,64 +108,87 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
 fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     let today = before.state.calendar.today;
     let replayed = volume::replay(&before.state, after, &before.usage.slaves, from);
-    let (mut days, mut notes) = (Vec::new(), Vec::new());
+    let mut days = Vec::new();
+    let mut notes = Vec::new();
+
     for (meter, over) in replayed.meters.iter().take(MAX_METERS) {
         let (kind, name, violation) = match meter {
             Meter::Stack(name) => ("stack", name, None),
             Meter::Pool(name) => ("pool", name, volume::violation(after, name, over)),
         };
-        let would = over.iter().filter(|day| day.used.is_over()).count();
-        let was = over.iter().filter(|day| day.was_over).count();
-        let before = if would == was { "as before".to_owned() } else { format!("instead of {was}") };
-        notes.push(format!("The {kind} {name} would have been over its quota on {}, {before}.", in_words(would)));
-        notes.extend(
-            violation.map(|day| format!("The pool {name} would have been in violation from the end of {day}.")),
-        );
+        let days_over = over.iter().filter(|day| day.used.is_over()).count();
+        let days_over_before = over.iter().filter(|day| day.was_over).count();
+        let comparison = if days_over == days_over_before {
+            "as before".to_owned()
+        } else {
+            format!("instead of {days_over_before}")
+        };
+        notes.push(format!(
+            "The {kind} {name} would have been over its quota on {}, {comparison}.",
+            in_words(days_over)
+        ));
+        if let Some(day) = violation {
+            notes.push(format!("The pool {name} would have been in violation from the end of {day}."));
+        }
+
         days.extend(over.iter().map(|&OverDay { day, used, was_over }| {
             let DayUse { used_bytes, quota_bytes } = used;
-            let (day, kind, name) = (day.into(), kind.into(), name.to_string());
-            ReplayedDay { day, kind, name, used_bytes, quota_bytes, was_over, over: used.is_over() }
+            ReplayedDay {
+                day: day.into(),
+                kind: kind.into(),
+                name: name.to_string(),
+                used_bytes,
+                quota_bytes,
+                was_over,
+                over: used.is_over(),
+            }
         }));
     }
     days.sort_by_key(|one| one.day);
+
+    // The remaining notes say what the list of days leaves out.
     if replayed.meters.len() > MAX_METERS {
         notes.push(format!("The change affects {} pools and stacks; {MAX_METERS} are listed.", replayed.meters.len()));
     }
     if replayed.unpooled_bytes > 0 {
         notes.push(format!("Another {} of usage would not have belonged to any pool.", human(replayed.unpooled_bytes)));
     }
-    let (old, new) = (&before.state.pools, &after.pools);
+    let old = &before.state.pools;
+    let new = &after.pools;
     if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
         let days = in_words(replayed.days_without_slaves as usize);
         notes.push(format!(
             "Per-slave usage is unavailable for {days}, so the replay ignores slave moves for that period."
         ));
     }
-    let known = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
-    if known > from && !notes.is_empty() {
-        notes.push(format!("No usage data is available before {known}."));
+    let first_known_day = before.state.usage.days.get_min().map_or(today, |(day, _)| *day);
+    if first_known_day > from && !notes.is_empty() {
+        notes.push(format!("No usage data is available before {first_known_day}."));
     }
     if !notes.is_empty() && adjustment::changes(&before.state, from, today).next().is_some() {
         notes.push("Like warnings, the replay leaves out adjustments and late usage.".to_owned());
     }
+
     Replay { from: from.into(), to: today.into(), days, seats: Vec::new(), notes }
 }
 
-fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_who: bool) {
+fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_users: bool) {
     for (seat_type, Shrunk { seats, granted, refused, .. }) in &replayed.types {
         replay.notes.push(format!(
             "If the seat count of {seat_type} had been {seats}, {refused} of the {granted} granted requests would have \
                  been refused or queued."
         ));
     }
+
     let refused: u64 = replayed.types.values().map(|shrunk| shrunk.refused).sum();
-    if refused > 0 && !may_see_who {
+    if refused > 0 && !may_see_users {
         replay.notes.push("Listing these requests requires the `read_journal` permission.".to_owned());
         return;
     }
     if refused > MAX_LISTED_REFUSALS as u64 {
         replay.notes.push(format!("Only the latest {MAX_LISTED_REFUSALS} requests are listed."));
     }
+
     replay.seats.extend(replayed.refused.iter().map(|refused| ReplayedSeat {
         day: refused.day.into(),
         time: refused.session.since.into(),

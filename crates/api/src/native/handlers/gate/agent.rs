@@ -70,13 +70,15 @@ pub(in crate::native) fn list(call: &Call) -> Result {
     list::response(call, total, move |view, after, limit| {
         // No name contains a slash, so it can separate the parts of a key.
         let mut parts = after.unwrap_or_default().split('/').map(Name::from);
-        let [user, host, id] = [(); 3].map(|()| parts.next().unwrap_or_default());
+        let user = parts.next().unwrap_or_default();
+        let host = parts.next().unwrap_or_default();
+        let id = parts.next().unwrap_or_default();
         let later =
             view.state.gates.agents.by_key().range((Bound::Excluded(AgentKey { user, host, id }), Bound::Unbounded));
 
-        let row = |(key, found): (&AgentKey, &Agent)| {
+        let row = |(key, stored): (&AgentKey, &Agent)| {
             let position = format!("{}/{}/{}", key.user, key.host, key.id);
-            (position, search.is_in(&key.host).then(|| agent(&view.state, key, found)))
+            (position, search.is_in(&key.host).then(|| agent(&view.state, key, stored)))
         };
         Rows::collect(later.map(row), limit)
     })
@@ -100,14 +102,15 @@ fn agent(state: &State, key: &AgentKey, agent: &Agent) -> schema::Agent {
 pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Agent, "agent_problem", text);
     let agents = state.gates.agents.by_key().iter();
-    let mut problems =
-        agents.flat_map(|(key, agent)| agent.current_problems(state).into_iter().map(move |(_, why)| (&key.host, why)));
+    let mut problems = agents.flat_map(|(key, agent)| {
+        agent.current_problems(state).into_iter().map(move |(_, problem)| (&key.host, problem))
+    });
 
     let mut items = Vec::new();
-    for (host, why) in problems.by_ref().take(limit) {
-        let found = warning(format!("the agent on {host} has a problem: {}", one_line(why)));
+    for (host, problem) in problems.by_ref().take(limit) {
+        let item = warning(format!("the agent on {host} has a problem: {}", one_line(problem)));
         items.push(
-            found.next("check the agent on that host, or forget it if the host is gone", "agent list").about(host),
+            item.next("check the agent on that host, or forget it if the host is gone", "agent list").about(host),
         );
     }
     if let rest @ 1.. = problems.count() {

@@ -1,4 +1,5 @@
-//! Handlers for the gates of pools.
+//! Handlers for the gates of pools. Agents divert a pool's logs while its gate is closed, and an administrator can hold
+//! the gate open for a while.
 
 pub(crate) mod agent;
 
@@ -41,10 +42,11 @@ fn end_of_opening(state: &State, text: &str) -> Result<Moment> {
     if let Some((_, last)) = times::span(text, &Zone::named(&state.settings.zone)) {
         return Ok(last);
     }
+
     // A bare number would be read as seconds, although it probably means an hour of the day.
-    match duration::parse(text).ok().filter(|_| duration::missing_unit_warning(text).is_none()) {
-        Some(span) => Ok(state.now.plus_ms(duration::millis(span))),
-        None => Err(bad_body(format!(
+    match duration::parse(text) {
+        Ok(span) if duration::missing_unit_warning(text).is_none() => Ok(state.now.plus_ms(duration::millis(span))),
+        _ => Err(bad_body(format!(
             "until must be a duration such as 2h, or a time such as 2026-11-30T18:00, not {:?}",
             truncate(text)
         ))),
@@ -58,7 +60,8 @@ pub(super) fn change(
     warn_only: Option<bool>,
 ) -> Option<PolicyChange> {
     let [near_at, close_at] = [near_at, close_at].map(|percent| percent.map(|percent| percent.0));
-    Some(PolicyChange { near_at, close_at, warn_only }).filter(|change| *change != PolicyChange::default())
+    let change = PolicyChange { near_at, close_at, warn_only };
+    if change == PolicyChange::default() { None } else { Some(change) }
 }
 
 pub(super) fn view(state: &State, pool: &Pool) -> schema::PoolGate {

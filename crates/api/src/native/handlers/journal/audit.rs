@@ -37,9 +37,11 @@ pub(in crate::native) fn checkpoint(call: &Call) -> Result {
     }))
 }
 
+/// Recomputes the hash chain of the audit records up to `seq`, for comparison with a signed position.
 pub(in crate::native) async fn chain(call: &mut Call) -> Result {
     let Position { cluster, seq: last, .. } = Position::of(&call.view().state);
     let seq = call.head.number("seq")?.unwrap_or(last).min(last);
+
     // Holding the view would force the state machine to copy whatever it modifies.
     call.view = None;
     let _guard = call.cx.audit_scan_lock.lock().await;
@@ -50,47 +52,56 @@ pub(in crate::native) async fn chain(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn true_up(call: &mut Call) -> Result {
     let scope = scope(call)?;
-    let file = format!("attachment; filename=\"true-up-{}-{}.tar\"", scope.from, scope.to);
+    let disposition = format!("attachment; filename=\"true-up-{}-{}.tar\"", scope.from, scope.to);
     let last = call.view().state.heads.seq;
     let is_short = call.head.flag("short_excerpt")?;
-    let sign = signer(&call.cx, call.view().state.now.seconds())?;
+    let signer = signer(&call.cx, call.view().state.now.seconds())?;
     let report = Report::new(scope, &call.view().state, |refusal| {
         let texts = refusal_messages::refusal(refusal);
         (texts.numbers.code(), texts.message)
     })
     .with_short_excerpt(is_short);
+
+    // Build the report in one pass over the audit records, without holding on to the state.
     call.view = None;
     let guard = call.cx.audit_scan_lock.clone().lock_owned().await;
     let report = call.cx.replica.fold_audit(last, Box::new(report), |report, stored| report.add(stored)).await?;
     // The lock moves into the task, which keeps running if the request is cancelled.
-    let (signed, _guard) = tokio::task::spawn_blocking(move || (report.finish(&sign), guard)).await.map_err(failed)?;
+    let (signed, _guard) =
+        tokio::task::spawn_blocking(move || (report.finish(&signer), guard)).await.map_err(failed)?;
     let signed = signed.map_err(failed)?;
-    let ((sender, mut chunks), replica) = (mpsc::channel(1), call.cx.replica.clone());
+
+    // The excerpt of the journal can be large, so it is read again while it is sent.
+    let (sender, mut chunks) = mpsc::channel(1);
+    let replica = call.cx.replica.clone();
     tokio::spawn(async move {
         if let Err(error) = send(&replica, signed.parts, &sender).await {
             tracing::warn!(%error, "failed to finish sending the true-up report");
             drop(sender.send(Err(std::io::Error::other(error))).await);
         }
     });
+
     let response = Response::stream("application/x-tar", Box::pin(stream::poll_fn(move |cx| chunks.poll_recv(cx))));
-    Ok(response.with("content-length", &signed.bytes.to_string()).with("content-disposition", &file))
+    Ok(response.with("content-length", &signed.bytes.to_string()).with("content-disposition", &disposition))
 }
 
 /// Streams a report at the client's pace, until it is complete or the client disconnects.
 async fn send(
     replica: &Replica,
     parts: Vec<Part>,
-    to: &mpsc::Sender<std::io::Result<Bytes>>,
+    sender: &mpsc::Sender<std::io::Result<Bytes>>,
 ) -> std::result::Result<(), Unavailable> {
     for part in parts {
         match part {
-            Part::Bytes(bytes) => drop(to.send(Ok(bytes.into())).await),
+            Part::Bytes(bytes) => drop(sender.send(Ok(bytes.into())).await),
             Part::Lines(mut lines) => {
-                while let Some(after) = lines.after().filter(|_| !to.is_closed()) {
+                while let Some(after) = lines.after()
+                    && !sender.is_closed()
+                {
                     let (page, _) = replica.audit_records(Page { after, limit: CHUNK_RECORDS }).await?;
-                    let text = lines.write(&page).map_err(|why| Unavailable::NotServing(why.to_string()))?;
+                    let text = lines.write(&page).map_err(|error| Unavailable::NotServing(error.to_string()))?;
                     if !text.is_empty() {
-                        drop(to.send(Ok(text.into())).await);
+                        drop(sender.send(Ok(text.into())).await);
                     }
                 }
             }
@@ -99,6 +110,7 @@ async fn send(
     Ok(())
 }
 
+/// Parses the days that a report covers, and the people whom it may name.
 fn scope(call: &Call) -> Result<Scope> {
     let bad = |name, what: String| ApiError::from(BadRequest::BadQuery { name, what });
     let today = call.view().state.calendar.today;
@@ -111,6 +123,7 @@ fn scope(call: &Call) -> Result<Scope> {
     if to.0 - from.0 >= MAX_REPORT_DAYS {
         return Err(bad("from", format!("a report can cover at most {MAX_REPORT_DAYS} days")));
     }
+
     let named = call.head.query.iter().filter(|(name, _)| name == "person");
     let people: BTreeSet<Name> = named.map(|(_, person)| person.into()).collect();
     let is_anonymous = call.head.flag("anonymous")?;
@@ -125,6 +138,6 @@ pub(in crate::native) fn signer(context: &Context, at: u64) -> Result<Arc<Signer
     context.signer.as_ref().ok_or(Unavailable::NoCertificate)?.at(at).map_err(failed)
 }
 
-pub(in crate::native) fn failed(why: impl ToString) -> ApiError {
-    Unavailable::NotServing(why.to_string()).into()
+pub(in crate::native) fn failed(error: impl ToString) -> ApiError {
+    Unavailable::NotServing(error.to_string()).into()
 }

@@ -20,12 +20,13 @@ const MAX_SEARCHED_BYTES: usize = 16 << 20;
 #[derive(Default)]
 pub(super) struct Changes(Vec<Change>);
 
+/// The values of one object before and after the record `seq`.
 struct Change {
     seq: u64,
     after: Properties,
     before: Option<Properties>,
-    /// True while the old values have yet to be found.
-    is_open: bool,
+    /// True until the previous event about the same object has been found.
+    needs_old_values: bool,
 }
 
 impl Changes {
@@ -38,8 +39,8 @@ impl Changes {
                 && let Some(after) = Properties::set_by(event)
             {
                 let is_new = creates || matches!(event, Event::PoolCreated { .. });
-                let is_open = !is_new && after.kind != Kind::Standalone;
-                self.0.push(Change { seq: stored.seq, after, before: None, is_open });
+                let needs_old_values = !is_new && after.kind != Kind::Standalone;
+                self.0.push(Change { seq: stored.seq, after, before: None, needs_old_values });
             }
         }
         Ok(())
@@ -47,11 +48,12 @@ impl Changes {
 
     /// Returns a line for each changed object, by record number.
     pub(super) async fn describe(mut self, replica: &Replica) -> Result<BTreeMap<String, Vec<String>>> {
+        // Search backwards until every change has its old values. Beyond the limits, only new values are shown.
         let mut before = u64::MAX;
         let mut records = 0;
         let mut bytes = 0;
         while records < MAX_SCANNED_RECORDS && bytes < MAX_SEARCHED_BYTES {
-            let Some(newest) = self.newest_open() else { break };
+            let Some(newest) = self.newest_incomplete() else { break };
             let chunk = PageBack { before: before.min(newest), limit: CHUNK, audit_only: true };
             let earlier = replica.journal_back(chunk).await?;
             if earlier.is_empty() {
@@ -74,8 +76,8 @@ impl Changes {
         Ok(lines)
     }
 
-    fn newest_open(&self) -> Option<u64> {
-        self.0.iter().filter(|change| change.is_open).map(|change| change.seq).max()
+    fn newest_incomplete(&self) -> Option<u64> {
+        self.0.iter().filter(|change| change.needs_old_values).map(|change| change.seq).max()
     }
 
     /// Completes the later changes of a record's objects. Records must be passed newest first.
@@ -84,9 +86,9 @@ impl Changes {
         let all = events.iter().rev().flat_map(|event| [Properties::set_by(event), Properties::reset_by(event)]);
         for old in all.flatten() {
             for change in &mut self.0 {
-                if change.is_open && change.seq > stored.seq && change.after.is_same_object(&old) {
+                if change.needs_old_values && change.seq > stored.seq && change.after.is_same_object(&old) {
                     change.before = Some(old.clone());
-                    change.is_open = false;
+                    change.needs_old_values = false;
                 }
             }
         }

@@ -43,65 +43,80 @@ pub(in crate::native) struct Filter {
     /// The range of positions that can match.
     pub(in crate::native) positions: Range<u64>,
     /// The historical state of an as-of query. It determines the end of the journal and the names of pools.
-    pub(in crate::native) then: Option<Arc<State>>,
+    pub(in crate::native) past_state: Option<Arc<State>>,
 }
 
 impl Filter {
     /// Parses the query and resolves its times to positions. This waits for the journal, so it releases the call's view.
-    pub(in crate::native) async fn of(call: &mut Call) -> Result<Filter> {
+    pub(in crate::native) async fn parse(call: &mut Call) -> Result<Filter> {
         let param = |name| call.head.param(name).map(str::to_owned);
-        let (kind, actor, outcome) = (param("kind"), param("actor"), param("outcome"));
+        let kind = param("kind");
+        let actor = param("actor");
+        let outcome = param("outcome");
+
         let is_audit_kind = kind.as_deref().is_some_and(|kind| {
             !CommandKind::ALL.iter().any(|known| known.name() == kind && known.class() == Class::Bulk)
         });
         // Demoted records have these kinds too, but searching them means reading all usage records, so it is opt-in.
         let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;
+
         let state = &call.view().state;
         let object = param("object").filter(|name| !name.trim().is_empty()).map(|name| Subject::new(state, &name));
-        let (from, to) = (span(call, "from")?.map(|(first, _)| first), span(call, "to")?.map(|(_, last)| last));
+        let from = span(call, "from")?.map(|(first, _)| first);
+        let to = span(call, "to")?.map(|(_, last)| last);
         let times = from.unwrap_or_default()..=to.unwrap_or(NEVER);
         if times.is_empty() {
             return Err(BadRequest::BadQuery { name: "from", what: "must not be later than `to`".to_owned() }.into());
         }
-        let (end, times_set) = (state.heads.seq + 1, state.times_set);
-        let then = as_of::is_requested(&call.head).then(|| Arc::clone(state));
+
+        let end = state.heads.seq + 1;
+        let times_set = state.times_set;
+        let past_state = as_of::is_requested(&call.head).then(|| Arc::clone(state));
         call.view = None;
+
         let mut positions = 1..u64::MAX;
         if from.or(to).is_some() {
             positions = positions_of(&call.cx.replica, &times, end, times_set).await?;
         }
-        if then.is_some() {
+        if past_state.is_some() {
             positions.end = positions.end.min(end);
         }
+
         let words =
             call.head.param("search").unwrap_or_default().split_whitespace().take(MAX_WORDS).map(Search::new).collect();
-        Ok(Filter { kind, actor, outcome, object, words, times, is_audit_only, is_brief, positions, then })
+        Ok(Filter { kind, actor, outcome, object, words, times, is_audit_only, is_brief, positions, past_state })
     }
 
     pub(in crate::native) fn matches(&self, record: &Record, state: &State) -> bool {
-        let about = LazyCell::new(|| about(record, state).unwrap_or_default());
+        let subject = LazyCell::new(|| about(record, state).unwrap_or_default());
         let occurs = |word: &Search| {
-            let is_sign_in = || matches!(record.outcome.events().first(), Some(Event::TokenPut { token }) if token.kind == TokenKind::Session);
             word.is_in(&record.actor.user)
                 || word.is_in(record.kind.name())
-                || (record.kind == CommandKind::CreateToken && word.is_in("sign-in") && is_sign_in())
+                || (record.kind == CommandKind::CreateToken && word.is_in("sign-in") && is_sign_in(record))
                 || (record.kind == CommandKind::SignIn && word.is_in("sign-in"))
-                || word.is_in(&about)
+                || word.is_in(&subject)
         };
-        self.matches_but_for_object(record)
+
+        self.matches_header(record)
             && self.words.iter().all(occurs)
             && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
     }
 
     /// Checks the parts of the filter that do not need the record's events.
-    pub(in crate::native) fn matches_but_for_object(&self, record: &Record) -> bool {
-        let is = |expected: &Option<String>, found: &str| expected.as_deref().is_none_or(|expected| expected == found);
-        is(&self.kind, record.kind.name())
-            && is(&self.actor, &record.actor.user)
-            && is(&self.outcome, journal_view::outcome(&record.outcome).as_str())
+    pub(in crate::native) fn matches_header(&self, record: &Record) -> bool {
+        let accepts =
+            |expected: &Option<String>, actual: &str| expected.as_deref().is_none_or(|expected| expected == actual);
+        accepts(&self.kind, record.kind.name())
+            && accepts(&self.actor, &record.actor.user)
+            && accepts(&self.outcome, journal_view::outcome(&record.outcome).as_str())
             && self.times.contains(&record.at)
     }
+}
+
+/// Returns true if the record creates a login token.
+fn is_sign_in(record: &Record) -> bool {
+    matches!(record.outcome.events().first(), Some(Event::TokenPut { token }) if token.kind == TokenKind::Session)
 }
 
 /// Returns true if a refusal names the object, such as the seat type of a checkout that accepted any type.
@@ -119,6 +134,10 @@ fn span(call: &Call, name: &'static str) -> Result<Option<(Moment, Moment)>> {
 }
 
 /// Returns a range of positions that contains all records of a period. If time was set back, it may contain others too.
+///
+/// The journal consists of runs in which time never decreases. Each run is bisected, and the result reaches from the
+/// first match to the last. For example, matches at `10..20` and `50..60` give `10..60`. `end` is the position after
+/// the last record, and `times_set` counts how often cluster time was set.
 async fn positions_of(
     replica: &Replica,
     times: &RangeInclusive<Moment>,
@@ -127,8 +146,8 @@ async fn positions_of(
 ) -> Result<Range<u64>> {
     let mut positions = end..end;
     for run in replica.runs(end - 1, times_set).await? {
-        let first = first_from(replica, *times.start(), run.clone()).await?;
-        let beyond = first_from(replica, times.end().plus_ms(1), first..run.end).await?;
+        let first = first_position_from(replica, *times.start(), run.clone()).await?;
+        let beyond = first_position_from(replica, times.end().plus_ms(1), first..run.end).await?;
         // More records may still be appended.
         let beyond = if beyond == end { u64::MAX } else { beyond };
         if first < beyond {
@@ -139,7 +158,7 @@ async fn positions_of(
 }
 
 /// Bisects for the first position whose record is not earlier than `time`. Time must be monotonic within the range.
-async fn first_from(replica: &Replica, time: Moment, Range { mut start, mut end }: Range<u64>) -> Result<u64> {
+async fn first_position_from(replica: &Replica, time: Moment, Range { mut start, mut end }: Range<u64>) -> Result<u64> {
     while start < end {
         let middle = start.midpoint(end);
         // If bulk records were dropped here, this returns a later record.

@@ -46,7 +46,7 @@ const MAX_WAIT_MS: u64 = 30_000;
 
 /// A [`schema::JournalPage`] under construction. Its records are already serialized, so that its size is known.
 #[derive(Default, Serialize)]
-struct Draft {
+struct PageBuilder {
     cluster_id: String,
     records: Vec<Box<RawValue>>,
     next: u64,
@@ -64,7 +64,7 @@ struct Draft {
     scanned_bytes: usize,
 }
 
-impl Draft {
+impl PageBuilder {
     /// Adds a record if it matches the filter.
     fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
         self.scanned += 1;
@@ -99,25 +99,31 @@ pub(in crate::native) async fn list(call: &mut Call) -> Result {
     if wait_ms > MAX_WAIT_MS {
         return Err(BadRequest::BadQuery { name: "wait_ms", what: format!("must be at most {MAX_WAIT_MS}") }.into());
     }
+
     if wait_ms > 0 {
         shedding::admit_long_poll(call)?;
     }
     if let Some(refusal) = refuse_position(call, after)? {
         return Ok(refusal);
     }
-    let (cluster_id, last) = (call.view().state.cluster_id.to_string(), call.view().state.heads.seq);
-    let filter = Filter::of(call).await?;
+
+    let cluster_id = call.view().state.cluster_id.to_string();
+    let last = call.view().state.heads.seq;
+    let filter = Filter::parse(call).await?;
     let next = after.max(filter.positions.start - 1);
-    let mut page = Draft { cluster_id, next, limit: usize::try_from(limit).unwrap_or(usize::MAX), ..Draft::default() };
+    let mut page =
+        PageBuilder { cluster_id, next, limit: usize::try_from(limit).unwrap_or(usize::MAX), ..PageBuilder::default() };
     if let Some(before) = call.head.number("before")? {
         page.next = before.saturating_sub(1).min(last);
         return newest(call, &filter, page).await;
     }
-    let until = Instant::now() + Duration::from_millis(if filter.then.is_some() { 0 } else { wait_ms });
+
+    // Read forwards, and wait for new records only while the page is empty. The past never gets new records.
+    let until = Instant::now() + Duration::from_millis(if filter.past_state.is_some() { 0 } else { wait_ms });
     loop {
-        let left =
+        let wait =
             if page.records.is_empty() { until.saturating_duration_since(Instant::now()) } else { Duration::ZERO };
-        let read = fill(call, &filter, &mut page, left).await?;
+        let read = read_next_chunk(call, &filter, &mut page, wait).await?;
         let waiting = page.records.is_empty() && Instant::now() < until;
         if page.is_done() || (read == 0 && !waiting) {
             return Ok(Response::ok(&page));
@@ -132,17 +138,19 @@ pub(in crate::native) async fn list(call: &mut Call) -> Result {
 /// Returns an error response if the caller's position does not belong to this journal. A restored journal ends earlier
 /// and continues with different records.
 fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
-    let Some(asked) = call.head.param("cluster") else { return Ok(None) };
+    let Some(requested_id) = call.head.param("cluster") else { return Ok(None) };
     let state = &call.view().state;
-    let (id, last) = (state.cluster_id.as_str(), state.heads.seq);
-    if asked != id {
+    let id = state.cluster_id.as_str();
+    let last = state.heads.seq;
+    if requested_id != id {
         return Ok(Some(errors::conflict(
             "another_cluster",
-            format!("the position is from the journal of cluster {}, but this is cluster {id}", truncate(asked)),
-            json!({"asked": truncate(asked), "cluster": id}),
+            format!("the position is from the journal of cluster {}, but this is cluster {id}", truncate(requested_id)),
+            json!({"asked": truncate(requested_id), "cluster": id}),
             "the cluster was restored, or the address points to another cluster; choose a position in this journal",
         )));
     }
+
     // A stale state cannot tell where the journal ends.
     if after > last && consistency(&call.head)? == Consistency::Linearizable {
         return Ok(Some(errors::conflict(
@@ -155,12 +163,14 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
     Ok(None)
 }
 
-/// Returns the newest records up to `page.next`, in order. After about [`MAX_SCANNED_RECORDS`] records, `previous` continues the scan.
-async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
+/// Returns the newest records up to `page.next`, in order. After about [`MAX_SCANNED_RECORDS`] records,
+/// `previous` continues the scan.
+async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
     let describes = call.head.flag("describe")?;
     let mut changes = Changes::default();
     let first = filter.positions.start;
     let mut previous = filter.positions.end.min(page.next + 1);
+
     while previous > first && !page.is_done() {
         let chunk = PageBack { before: previous, limit: CHUNK, audit_only: filter.is_audit_only };
         let stored = call.cx.replica.journal_back(chunk).await?;
@@ -180,6 +190,7 @@ async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
             }
         }
     }
+
     page.changes = changes.describe(&call.cx.replica).await?;
     page.records.reverse();
     page.previous = Some(if previous > first { previous } else { 1 });
@@ -187,13 +198,16 @@ async fn newest(call: &Call, filter: &Filter, mut page: Draft) -> Result {
 }
 
 /// Reads the next chunk after `page.next`, and returns the number of records read.
-async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration) -> Result<usize> {
+async fn read_next_chunk(call: &mut Call, filter: &Filter, page: &mut PageBuilder, wait: Duration) -> Result<usize> {
     // Release the view before waiting, or the state machine would have to copy whatever it modifies.
     call.view = None;
-    let (chunk, last) = (Page { after: page.next, limit: CHUNK }, filter.positions.end - 1);
+
+    let chunk = Page { after: page.next, limit: CHUNK };
+    let last = filter.positions.end - 1;
     let (stored, searched_to) = if page.next >= last {
         (Vec::new(), last)
     } else if filter.is_audit_only {
+        // Reading audit records cannot wait, so first wait for a record of any kind.
         if !wait.is_zero() {
             call.cx.replica.journal(Page { limit: 1, ..chunk }, wait).await?;
         }
@@ -204,6 +218,7 @@ async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration
     if stored.is_empty() {
         page.next = page.next.max(searched_to.min(last));
     }
+
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     let state = &call.view.insert(view).state;
     let mut read = 0;
@@ -223,19 +238,26 @@ async fn fill(call: &mut Call, filter: &Filter, page: &mut Draft, wait: Duration
 
 /// Returns the API form of a record if it matches the filter.
 fn matching(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
-    let show = |record: &Record| journal_view::record(stored, record, filter.then.as_deref().unwrap_or(state));
+    let show = |record: &Record| journal_view::record(stored, record, filter.past_state.as_deref().unwrap_or(state));
+
+    // Try to decide about a large record without decoding its events.
     let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
     match &brief {
-        Some(brief) if !filter.matches_but_for_object(brief) => return Ok(None),
+        Some(brief) if !filter.matches_header(brief) => return Ok(None),
         Some(brief) if filter.is_brief && filter.matches(brief, state) => return Ok(Some(show(brief))),
         Some(_) | None => {}
     }
+
     let record = decode(stored)?;
     if !filter.matches(&record, state) {
         return Ok(None);
     }
+
     let is_description = record.kind == CommandKind::DescribeSource;
-    let mut converted = show(&brief.filter(|_| filter.is_brief).unwrap_or(record));
+    let mut converted = match &brief {
+        Some(brief) if filter.is_brief => show(brief),
+        _ => show(&record),
+    };
     if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
         converted.events.clear();
     }
@@ -254,9 +276,10 @@ pub(in crate::native) async fn digest(call: &Call) -> Result {
     let seq = call.head.number("seq")?.unwrap_or(state.heads.seq);
     let digest =
         if seq == state.heads.seq { Some(state.journal_digest()) } else { call.cx.replica.digest_at(seq).await? };
-    let digest = digest.filter(|_| !as_of::is_later(call, seq));
-    let digest = digest.ok_or_else(|| missing("journal position", &seq.to_string()))?;
-    Ok(Response::ok(&schema::Digest { seq, digest: hex(&digest) }))
+    match digest {
+        Some(digest) if !as_of::is_later(call, seq) => Ok(Response::ok(&schema::Digest { seq, digest: hex(&digest) })),
+        _ => Err(missing("journal position", &seq.to_string())),
+    }
 }
 
 pub(in crate::native) async fn checksums(call: &mut Call) -> Result {
@@ -270,11 +293,15 @@ pub(in crate::native) async fn checksums(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn get(call: &mut Call) -> Result {
     let seq = call.number()?;
-    let gone = || missing("journal record", &seq.to_string());
-    let after = seq.checked_sub(1).filter(|_| !as_of::is_later(call, seq)).ok_or_else(gone)?;
-    let stored = call.cx.replica.journal(Page { after, limit: 1 }, Duration::ZERO).await?;
-    let stored = stored.first().filter(|stored| stored.seq == seq).ok_or_else(gone)?;
+    let not_found = || missing("journal record", &seq.to_string());
+    if seq == 0 || as_of::is_later(call, seq) {
+        return Err(not_found());
+    }
+
+    let stored = call.cx.replica.journal(Page { after: seq - 1, limit: 1 }, Duration::ZERO).await?;
+    let stored = stored.first().filter(|stored| stored.seq == seq).ok_or_else(not_found)?;
     let record = decode(stored)?;
+
     let mut converted = journal_view::record(stored, &record, &call.view().state);
     if call.head.flag("explain")? {
         converted.explanation = Some(explain::explain(call, stored, &record).await?);

@@ -22,6 +22,7 @@ use crate::native::views::seat::shown_order;
 /// Maximum number of names that are spelled out in one list.
 const MAX_NAMES: usize = 3;
 
+/// The kind of an object. Values are compared only between objects of the same kind and name.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Pool,
@@ -34,6 +35,7 @@ pub(super) enum Kind {
     Standalone,
 }
 
+/// The labeled values of one object, formatted for display.
 #[derive(Clone)]
 pub(super) struct Properties {
     pub(super) kind: Kind,
@@ -127,7 +129,8 @@ impl Properties {
         self.kind == other.kind && self.name == other.name
     }
 
-    /// Lists the values that differ from `before`, or all that are set if that is unknown.
+    /// Lists the values that differ from `before`, or all that are set if that is unknown. An example is
+    /// `ann: added roles admin; account from disabled to enabled`.
     pub(super) fn describe(&self, before: Option<&Properties>) -> Option<String> {
         let mut parts: Vec<String> = Vec::new();
         for (label, value) in &self.values {

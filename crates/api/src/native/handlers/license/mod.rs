@@ -81,9 +81,10 @@ pub(in crate::native) fn list_stacks(call: &Call) -> Result {
 }
 
 pub(in crate::native) fn get_stack(call: &Call) -> Result {
-    let (state, id) = (&call.view().state, call.path_param(0));
-    let found = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
-    Ok(Response::ok(&stack(found, state)))
+    let state = &call.view().state;
+    let id = call.path_param(0);
+    let stored = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
+    Ok(Response::ok(&stack(stored, state)))
 }
 
 fn key(key: &TrustedKey) -> schema::Key {
@@ -116,8 +117,8 @@ fn id_in_path(call: &Call) -> Result<LicenseId> {
 }
 
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
-    let found = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
-    found.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
+    let stored = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
+    stored.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
 }
 
 fn license(license: &License, state: &State, installed: bool) -> schema::License {
@@ -139,7 +140,8 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
     }
 }
 
-/// The other built-in licenses only exist once somebody has asked for them.
+/// Returns true for the built-in Elastic license if no slave reports a level that it limits. The other built-in
+/// licenses only exist once somebody has asked for them.
 fn is_unused(license: &License, state: &State) -> bool {
     if license.id != BuiltinGrant::ElasticBasic.id() {
         return false;
@@ -151,21 +153,26 @@ fn is_unused(license: &License, state: &State) -> bool {
 
 pub(in crate::native) fn list_licenses(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
-    let expected = call.head.param("state").map(str::to_owned);
+    let expected_state = call.head.param("state").map(str::to_owned);
     let search = list::search(call);
-    let all = stack.is_none() && expected.is_none() && search.is_empty();
-    let total = all.then(|| call.view().state.licensing.licenses.len());
+    let is_unfiltered = stack.is_none() && expected_state.is_none() && search.is_empty();
+    let total = is_unfiltered.then(|| call.view().state.licensing.licenses.len());
+
     list::response(call, total, move |view, after, limit| {
         let after = after.and_then(from_hex);
         let begin = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
-        let walk = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, found)| {
-            let (id, state) = (hex(id), standing(found.status(&view.state, view.state.now)));
-            let in_stack = stack.as_deref().is_none_or(|stack| found.meters().any(|meter| *meter.stack == *stack));
-            let is_found = [&*found.label, &found.owner, &found.kind, &id].iter().any(|text| search.is_in(text));
-            let matches = in_stack && is_found && expected.as_deref().is_none_or(|expected| expected == state.as_str());
-            (id, matches.then(|| license(found, &view.state, true)))
+        let rows = view.state.licensing.licenses.range((begin, std::ops::Bound::Unbounded)).map(|(id, stored)| {
+            let id = hex(id);
+            let state = standing(stored.status(&view.state, view.state.now));
+            let in_stack = stack.as_deref().is_none_or(|stack| stored.meters().any(|meter| *meter.stack == *stack));
+            let matches_search =
+                [&*stored.label, &stored.owner, &stored.kind, &id].iter().any(|text| search.is_in(text));
+            let matches = in_stack
+                && matches_search
+                && expected_state.as_deref().is_none_or(|expected_state| expected_state == state.as_str());
+            (id, matches.then(|| license(stored, &view.state, true)))
         });
-        Rows::collect(walk, limit)
+        Rows::collect(rows, limit)
     })
 }
 
@@ -174,24 +181,26 @@ pub(in crate::native) async fn install(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
     let text = &text::decode(&body).map_err(not_text)?;
     if call.head.dry_run {
-        let found = call.read_license(text).await?;
-        return match call
-            .submit(Command::InstallLicense { license: Box::new(found.clone()), replaced: None }, b"")
-            .await
-        {
-            Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
-                let view = call.view();
-                let starts = Some(found.starts).filter(|starts| *starts > view.state.now);
-                call.head
-                    .preview
-                    .get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
-                Ok(Response::ok(&license(&found, &view.state, false)))
-            }
-            Err(error) => Err(error),
-        };
+        return preview_install(call, text).await;
     }
+
     let (reply, id) = call.install_license("native", text, &body).await?;
     installed_license(&reply, &id)
+}
+
+async fn preview_install(call: &mut Call, text: &str) -> Result {
+    let verified = call.read_license(text).await?;
+    let command = Command::InstallLicense { license: Box::new(verified.clone()), replaced: None };
+    match call.submit(command, b"").await {
+        Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {}
+        Err(error) => return Err(error),
+    }
+
+    // A refusal leaves no preview behind, so a duplicate gets one without changes.
+    let view = call.view();
+    let starts = Some(verified.starts).filter(|starts| *starts > view.state.now);
+    call.head.preview.get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
+    Ok(Response::ok(&license(&verified, &view.state, false)))
 }
 
 /// Installs a license instead of those in the path. This is a route of its own, because an older node would ignore a
@@ -216,8 +225,8 @@ fn not_text(error: impl std::fmt::Display) -> ApiError {
 
 fn installed_license(reply: &Reply, id: &LicenseId) -> Result {
     let state = &reply.view.state;
-    let found = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
-    Ok(Response::json(StatusCode::CREATED, &license(found, state, true)))
+    let stored = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
+    Ok(Response::json(StatusCode::CREATED, &license(stored, state, true)))
 }
 
 /// Revokes a license, whether or not it is installed. With `?series=true`, revokes every issue of an installed license.
@@ -243,12 +252,12 @@ fn group(view: GroupView) -> schema::Group {
 }
 
 fn one_group(state: &State, name: &str) -> Result {
-    let found = groups::group(state, name).ok_or_else(|| missing("group", name))?;
-    Ok(Response::ok(&group(found)))
+    let stored = groups::group(state, name).ok_or_else(|| missing("group", name))?;
+    Ok(Response::ok(&group(stored)))
 }
 
 fn stack(stack: &Stack, state: &State) -> schema::Stack {
-    let counts = |license: &License| {
+    let is_valid_in_stack = |license: &License| {
         license.meters().any(|meter| meter.stack == stack.id)
             && license.status(state, state.now) == LicenseStatus::Valid
     };
@@ -276,7 +285,7 @@ fn stack(stack: &Stack, state: &State) -> schema::Stack {
             .licensing
             .licenses
             .iter()
-            .filter(|(_, license)| counts(license))
+            .filter(|(_, license)| is_valid_in_stack(license))
             .map(|(id, _)| hex(id))
             .collect(),
     }

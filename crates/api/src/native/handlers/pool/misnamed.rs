@@ -1,4 +1,6 @@
 //! Finds the entries of pools that are probably meant for a slave, but do not match its id.
+//!
+//! For example, a pool may list `web-1`, while the slave has a GUID as its id and `Web-1.example.com` as its label.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +19,8 @@ const MAX_IDLE_MS: u64 = 3 * 86_400_000;
 /// Maximum number of slaves that are examined, because every page of the console asks for these items.
 const MAX_EXAMINED: usize = 50_000;
 
-/// Returns an item for each of the first `most` pools with such an entry, and one for all other affected slaves.
-pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionItem> {
+/// Returns an item for each of the first `limit` pools with such an entry, and one for all other affected slaves.
+pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     if state.pools.by_slave.is_empty() {
         return Vec::new();
     }
@@ -26,19 +28,19 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
     let warning = |text: String| item(Severity::Warn, Topic::Pool, "pool_entry_unmatched", text);
     let mut items = Vec::new();
     let mut listed = BTreeSet::new();
-    let mut rest = 0;
+    let mut omitted = 0;
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
     for slave in active.take(MAX_EXAMINED) {
         let Some((pool, name)) = intended_pool(state, slave) else { continue };
-        if items.len() == most || !listed.insert(pool.uid) {
-            rest += 1;
+        if items.len() == limit || !listed.insert(pool.uid) {
+            omitted += 1;
             continue;
         }
 
         let Some(entry) = pool.members.named.iter().find(|entry| pattern::matches(entry, &name)) else { continue };
-        let what = if name == slave.label.as_str() { "the label" } else { "another spelling" };
+        let matched_part = if name == slave.label.as_str() { "the label" } else { "another spelling" };
         let text = format!(
-            "pool {} lists {}, which matches only {what} of slave {}",
+            "pool {} lists {}, which matches only {matched_part} of slave {}",
             pool.name,
             pattern::written(entry),
             slave.id
@@ -48,9 +50,9 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
         items.push(warning(text).next(step, &command).about(&pool.name).offer(Remedy::MoveSlave, &slave.id));
     }
 
-    if rest > 0 {
-        let text = format!("more slaves that a pool lists only by label or in another spelling: {rest}");
-        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list").summarizes(rest));
+    if omitted > 0 {
+        let text = format!("more slaves that a pool lists only by label or in another spelling: {omitted}");
+        items.push(warning(text).next("compare the slaves' ids with the pools", "slave list").summarizes(omitted));
     }
     items
 }
@@ -60,7 +62,7 @@ pub(in crate::native) fn attention(state: &State, most: usize) -> Vec<AttentionI
 pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Slave, "host_name_mismatch", text);
     let mut items = Vec::new();
-    let mut rest = 0;
+    let mut omitted = 0;
     for stored in notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::HostName) {
         let NoticeKey { slave, subject: host, .. } = &stored.notice.key;
         let Some(pool) = other_pool(state, slave, host) else { continue };
@@ -70,7 +72,7 @@ pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<Atte
             continue;
         }
         if items.len() == limit {
-            rest += 1;
+            omitted += 1;
             continue;
         }
 
@@ -85,9 +87,9 @@ pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<Atte
         items.push(warning(text).next(&step, ""));
     }
 
-    if rest > 0 {
-        let text = format!("more hosts that report under an id in another pool: {rest}");
-        items.push(warning(text).next("correct the others to see them", "").summarizes(rest));
+    if omitted > 0 {
+        let text = format!("more hosts that report under an id in another pool: {omitted}");
+        items.push(warning(text).next("correct the others to see them", "").summarizes(omitted));
     }
     items
 }

@@ -30,10 +30,12 @@ const MAX_SLAVES: usize = 10_000;
 
 pub(in crate::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
-    let (state, search) = (&call.view().state, list::search(call));
+    let state = &call.view().state;
+    let search = list::search(call);
     let owned = owned::pools(call);
     let filter = call.head.param("state").filter(|word| !word.is_empty()).map(PoolFilter::from);
     let in_state = filter.map(|filter| names_in_state(state, filter));
+
     let count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
     let total = (stack.is_none() && search.is_empty() && filter.is_none()).then_some(count);
     let matches = move |pool: &&Pool| {
@@ -42,15 +44,17 @@ pub(in crate::native) fn list(call: &Call) -> Result {
             && owned.as_ref().is_none_or(|owned| owned.contains(&pool.name))
             && in_state.as_ref().is_none_or(|names| names.contains(&pool.name))
     };
+
     if let Some(limit) = list::sorted(call, "fullest")? {
         let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
         let fullest = pools::views(state, pools::fullest(state, &matching, limit));
         return Ok(list::top(fullest.map(|view| pool(state, &view)), matching.len()));
     }
+
     list::response(call, total, move |view, after, limit| {
         let later = view.state.pools.by_name.range::<_, str>(list_after(after));
         let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
-        Rows { items: pools::views(&view.state, items).map(|found| pool(&view.state, &found)).collect(), next }
+        Rows { items: pools::views(&view.state, items).map(|pool_view| pool(&view.state, &pool_view)).collect(), next }
     })
 }
 
@@ -75,9 +79,9 @@ fn quota(value: &QuotaWord) -> Result<Quota> {
         QuotaWord::Bytes(bytes) => Ok(Quota::Bytes(*bytes)),
         QuotaWord::Text(text) if text.trim().eq_ignore_ascii_case("max") => Ok(Quota::Max),
         QuotaWord::Text(text) => {
-            let wanted =
+            let message =
                 || format!("quota must be a number of bytes, a size such as \"50MB\", or \"MAX\", not {text:?}");
-            quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(wanted()))
+            quantity::bytes(text).map(Quota::Bytes).map_err(|_reason| bad_body(message()))
         }
     }
 }
@@ -127,18 +131,21 @@ pub(in crate::native) async fn move_slaves(call: &mut Call) -> Result {
     one(&reply.view.state, call.path_param(0), None, StatusCode::OK)
 }
 
+/// Responds with one pool, including a page of its slaves' usage that starts after the slave `after`.
 pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
     let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
     let mut converted = pool(state, &view);
+
     let (used, next) = slaves_used(state, view.pool, after);
     converted.slaves_used_bytes = Some(used);
     converted.slaves_next = Some(next.as_deref().map(list::cursor));
+
     let named = view.pool.members.named.iter();
     converted.slave_labels = named.filter_map(|id| Some((id.to_string(), slave::own_label(state, id)?))).collect();
     Ok(Response::json(status, &converted).with_etag(converted.etag.as_ref()))
 }
 
-/// One page of the bytes that each slave used of a pool today.
+/// Returns one page of the bytes that each slave used of a pool today, and the last slave if more pages follow.
 fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<String, u64>, Option<String>) {
     let mut used = BTreeMap::new();
     let mut last = None;

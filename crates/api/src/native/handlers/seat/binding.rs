@@ -77,21 +77,34 @@ pub(in crate::native) fn shown(state: &State, seat_type: &Name, bound: &BoundTyp
 }
 
 /// Returns the holders of a source's bound features, or `None` if it has none. Other hosts never enter the log.
-pub(in crate::native) fn holders(state: &State, source: &str, mut all: schema::SourceHolders) -> Option<Box<Holders>> {
+pub(in crate::native) fn holders(
+    state: &State,
+    source: &str,
+    mut reported: schema::SourceHolders,
+) -> Option<Box<Holders>> {
     let features = state.seats.bindings.of_source(source).map(|(_, bound)| {
-        let hosts = all.hosts.remove(bound.binding.feature.as_str()).unwrap_or_default();
+        let hosts = reported.hosts.remove(bound.binding.feature.as_str()).unwrap_or_default();
         (bound.binding.feature.clone(), hosts.into_iter().map(|(host, seats)| (Name::from(host), seats)).collect())
     });
     let hosts: Vec<_> = features.collect();
-    (!hosts.is_empty()).then(|| Box::new(Holders { interval_ms: all.interval_ms, hosts }))
+    (!hosts.is_empty()).then(|| Box::new(Holders { interval_ms: reported.interval_ms, hosts }))
 }
 
 /// Returns all problems of bound types.
 pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
-    let warning = |text: String| item(Severity::Warn, Topic::Seats, "seats_paused", text);
-    let paused = state.seats.bindings.types.iter().filter_map(|(name, bound)| {
+    paused(state)
+        .chain(exhausted(state))
+        .chain(unmatched(state))
+        .chain(oversized(state))
+        .chain(blocked(state))
+        .collect()
+}
+
+/// Returns a warning for each type that grants no seats, because it has no current reading or all seats are spare.
+fn paused(state: &State) -> impl Iterator<Item = AttentionItem> {
+    state.seats.bindings.types.iter().filter_map(move |(name, bound)| {
         let Binding { source, feature, spare } = &bound.binding;
-        let (why, step) = match (bound.count, bound.current(state.now)) {
+        let (problem, step) = match (bound.count, bound.current(state.now)) {
             (None, _) => ("has not been read yet".to_owned(), "check the feature's name and the source's agent"),
             (Some(count), None) => {
                 let age = rough(state.now.seconds().saturating_sub(count.at.seconds()));
@@ -102,15 +115,11 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
             }
             _ => return None,
         };
-        let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {why}");
-        Some(warning(text).next(step, &with_name("source show", source, "")).about(name))
-    });
-    let mut items: Vec<AttentionItem> = paused.collect();
-    items.extend(exhausted(state));
-    items.extend(unmatched(state));
-    items.extend(oversized(state));
-    items.extend(blocked(state));
-    items
+
+        let text = format!("seat type {name} grants no seats: feature {feature} of source {source} {problem}");
+        let warning = item(Severity::Warn, Topic::Seats, "seats_paused", text);
+        Some(warning.next(step, &with_name("source show", source, "")).about(name))
+    })
 }
 
 /// Returns a warning for each type whose jobs wait because no seat is available.
@@ -143,7 +152,9 @@ fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
         let session = &seats.sessions[id];
         let count = seats.bindings.types.get(&session.seat_type).and_then(|bound| bound.current(state.now));
         if count.is_some_and(|count| session.since.plus_ms(MAX_UNMATCHED_MS) <= count.at) {
-            by_type.entry(&session.seat_type).or_insert((0, &session.client)).0 += evidence.weight.seats();
+            // The first client of each type serves as the example in the warning.
+            let (unmatched_seats, _) = by_type.entry(&session.seat_type).or_insert((0, &session.client));
+            *unmatched_seats += evidence.weight.seats();
         }
     }
 
@@ -163,6 +174,7 @@ fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
 fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
     let seats = &state.seats;
     seats.evidence.types.keys().filter_map(|name| {
+        // Without a current reading, the capacity is unknown.
         seats.bindings.types.get(name)?.current(state.now)?;
         let capacity = bound_queue::capacity(seats, name);
         let mut requests = bound_queue::first_of_each_size(seats, name);

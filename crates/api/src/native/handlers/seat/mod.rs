@@ -41,8 +41,9 @@ pub(in crate::native) fn list_types(call: &Call) -> Result {
     may_see(call)?;
     list::response(call, Some(call.view().state.seats.types.len()), |view, after, limit| {
         let names = view.state.seats.types.range::<_, str>(list_after(after)).map(|(name, _)| name);
-        let types =
-            names.map(|name| (name.clone(), seats::of_type(&view.state, name).map(|found| kind(&view.state, &found))));
+        let types = names.map(|name| {
+            (name.clone(), seats::of_type(&view.state, name).map(|type_view| to_schema(&view.state, &type_view)))
+        });
         Rows::collect(types, limit)
     })
 }
@@ -61,47 +62,51 @@ pub(super) fn may_see(call: &Call) -> Result<()> {
     Err(AuthError::Forbidden { needs: Right::TakeSeats }.into())
 }
 
-fn kind(state: &State, view: &TypeView<'_>) -> schema::SeatType {
-    let (kind, tally) = (view.seat_type, view.tally);
+fn to_schema(state: &State, view: &TypeView<'_>) -> schema::SeatType {
+    let seat_type = view.seat_type;
+    let tally = view.tally;
     schema::SeatType {
-        product: kind.name.to_string(),
-        description: kind.description.to_string(),
-        count: kind.count,
+        product: seat_type.name.to_string(),
+        description: seat_type.description.to_string(),
+        count: seat_type.count,
         used: view.used,
         free: view.free,
         available: Some(view.available),
         kept: tally.held_back,
         borrowed: tally.borrowed,
-        proofs_without_seat: Some(proofs::without_seat(state, &kind.name)).filter(|proofs| *proofs > 0),
+        proofs_without_seat: Some(proofs::without_seat(state, &seat_type.name)).filter(|proofs| *proofs > 0),
         waiting: tally.waiting,
         estimate_ms: view.estimate_ms,
-        workers: kind.workers,
+        workers: seat_type.workers,
         used_workers: tally.workers,
         free_workers: view.free_workers,
-        can_choose_workers: kind.can_choose_workers,
-        fixed_workers: (!kind.can_choose_workers).then(|| kind.fixed_workers()),
-        audited: kind.audited,
-        audit_threshold_bytes: kind.audit_threshold_bytes,
-        expires: kind.expires.unless_never(),
+        can_choose_workers: seat_type.can_choose_workers,
+        fixed_workers: (!seat_type.can_choose_workers).then(|| seat_type.fixed_workers()),
+        audited: seat_type.audited,
+        audit_threshold_bytes: seat_type.audit_threshold_bytes,
+        expires: seat_type.expires.unless_never(),
         binding: view.bound.map(|bound| binding::shown(state, &view.seat_type.name, bound)),
         rules: None,
         reservations: None,
         limits: None,
-        etag: etag(state, Object::SeatType(&kind.name)),
+        etag: etag(state, Object::SeatType(&seat_type.name)),
     }
 }
 
-fn known<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
+fn find_type<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
     seats::of_type(state, name).ok_or_else(|| missing("seat type", name))
 }
 
+/// Responds with one seat type, including the rules, limits and reservations that lists leave out.
 pub(super) fn one(state: &State, name: &str) -> Result {
-    let view = known(state, name)?;
-    let mut converted = kind(state, &view);
+    let view = find_type(state, name)?;
+    let mut converted = to_schema(state, &view);
+
     let is_shared = state.rules.has_shared_queues();
     let order = is_shared.then(|| shown_order(state.seats.sharing.order_of(name)));
     converted.rules = Some(schema::SeatRules { order, ..rules(&state.seats.rules_of(name)) });
     converted.limits = is_shared.then(|| shown_limits(state, &view.seat_type.name));
+
     let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
         schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
     });
@@ -121,7 +126,9 @@ fn principals(texts: &[String]) -> Result<Set<Principal>> {
 pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
     let name = call.path_param(0).to_owned();
     let (request, body) = call.json::<schema::SeatRulesChanges>().await?;
-    let priority = |(who, priority): (&String, &u8)| Ok((principal(who)?, *priority));
+
+    let priority = |(name, priority): (&String, &u8)| Ok((principal(name)?, *priority));
+    // A missing field leaves the list unchanged, and null allows everybody.
     let allow = match &request.allow {
         None => None,
         Some(None) => Some(None),
@@ -135,13 +142,14 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
         priorities: request
             .priorities
             .as_ref()
-            .map(|all| all.iter().map(priority).collect::<Result<Map<_, _>>>())
+            .map(|priorities| priorities.iter().map(priority).collect::<Result<Map<_, _>>>())
             .transpose()?,
         lease_ms: request.lease_ms,
         place_ms: request.place_ms,
         borrow_seats: request.borrow_seats,
         borrow_ms: request.borrow_ms,
     };
+
     let order = sharing::requested_order(&call.view().state, request.order)?;
     let command = SeatCommand::SetRules { seat_type: name.as_str().into(), changes: Box::new(changes), order };
     let reply = call.submit(Command::Seat(command), &body).await?;
@@ -150,26 +158,28 @@ pub(in crate::native) async fn set_rules(call: &mut Call) -> Result {
 
 pub(in crate::native) async fn reserve(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewReservation>().await?;
-    let (seat_type, principal) = (call.path_param(0).into(), principal(call.path_param(1))?);
+    let seat_type = call.path_param(0).into();
+    let principal = principal(call.path_param(1))?;
     let command = SeatCommand::Reserve { seat_type, principal, seats: request.seats };
     let reply = call.submit(Command::Seat(command), &body).await?;
     one(&reply.view.state, call.path_param(0))
 }
 
-/// A type's queue in order. The cursor is the number of entries up to the last one that was returned.
+/// Lists a type's queue in order. The cursor is the number of entries up to the last one that was returned.
 pub(in crate::native) fn queue(call: &Call) -> Result {
     let name = call.path_param(0);
     may_see(call)?;
-    let seat_type = known(&call.view().state, name)?.seat_type.name.clone();
-    let all = call.caller().may(Right::View);
-    let me = call.caller().actor.user.clone();
+    let seat_type = find_type(&call.view().state, name)?.seat_type.name.clone();
+    let sees_all = call.caller().may(Right::View);
+    let user = call.caller().actor.user.clone();
     let total = call.view().state.seats.tally(name).waiting;
+
     list::response(call, usize::try_from(total).ok(), move |view, after, limit| {
         let after: u64 = after.and_then(|after| after.parse().ok()).unwrap_or(0);
         let state = &view.state;
         let later = (1_u64..).zip(queue::in_order(&state.seats, &seat_type)).filter(|(number, _)| *number > after);
         let rows = later.map(|(number, entry)| {
-            let is_visible = all || entry.user == me;
+            let is_visible = sees_all || entry.user == user;
             (number, is_visible.then(|| session::seat(state, &seats::queue_entry(state, entry))))
         });
         Rows::collect(rows, limit)
@@ -184,11 +194,13 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let (from, to) = period::bounds(call)?;
     let to = to.unwrap_or(today);
     let from = from.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
+
     let items: Vec<schema::SeatDay> = seats::days(state, &name.into(), Period { from, to })
         .map(|(day, stats)| seat_day(state, day, &stats, state.seats.bindings.is_external(name)))
         .collect();
+    // A type that no longer exists still has its history, so the name is only checked if there is none.
     if items.is_empty() {
-        known(state, name)?;
+        find_type(state, name)?;
     }
     Ok(list::whole(items))
 }

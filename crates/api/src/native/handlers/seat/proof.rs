@@ -30,9 +30,11 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     if nonce.len() > MAX_NONCE_DIGITS || !nonce.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return bad("nonce", format!("expected at most {MAX_NONCE_DIGITS} hex digits"));
     }
+
     let state = &call.view().state;
     let session = seat::own_session(state, &call.caller().actor, id).map_err(ApiError::Refused)?;
     seat::binding::check_not_bound(state, &session.seat_type).map_err(ApiError::Refused)?;
+
     let signer = signer(&call.cx, state.now.seconds())?;
     let basis = cover::basis(state, session);
     let statement = serde_json::to_string(&statement(state, session, nonce, &basis)).map_err(failed)?;
@@ -72,7 +74,9 @@ fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -
 /// Returns the claims of a license only if it is bound to sites. Any other license could be copied from the proof and
 /// installed wherever its key is trusted.
 fn signed_claims(license: &License) -> Option<SignedClaims> {
-    let envelope = license.program().and_then(|_| Envelope::parse(&license.text).ok())?;
+    license.program()?;
+
+    let envelope = Envelope::parse(&license.text).ok()?;
     let (payload, signature) = envelope.signed();
     Some(SignedClaims { payload: STANDARD.encode(payload), signature: STANDARD.encode(signature) })
 }

@@ -39,7 +39,7 @@ use crate::{borrow_proof, submit};
 /// Minimum time allowed for the claim after a wait, because the request's own deadline may have passed by then.
 const MIN_CLAIM_TIME: Duration = Duration::from_secs(5);
 
-/// Returns the caller's own seat.
+/// Gives back the caller's own seat.
 pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     let id = call.number()?;
     call.no_body().await?;
@@ -59,7 +59,7 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     end(call, id, SeatCommand::Return { id, ending }, b"").await
 }
 
-/// The job's result is a header, because older nodes must ignore it.
+/// Returns how the job ended. This is a header, because older nodes must ignore it.
 fn reported_ending(head: &Head) -> Result<Option<Ending>> {
     match head.header("quartermaster-job") {
         None => Ok(None),
@@ -72,7 +72,8 @@ fn reported_ending(head: &Head) -> Result<Option<Ending>> {
     }
 }
 
-/// This has a header of its own, because older nodes reject a result that they do not know.
+/// Returns true if the client never used the seat. This has a header of its own, because older nodes reject a job
+/// result that they do not know.
 fn says_unused(head: &Head) -> Result<bool> {
     match head.header("quartermaster-seat") {
         None => Ok(false),
@@ -148,6 +149,7 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
     }
 }
 
+/// Returns the source of a bound type if it has no current reading.
 fn stale_source(state: &State, seat_type: &Name) -> Option<String> {
     let bound = state.seats.bindings.types.get(seat_type)?;
     if bound.current(state.now).is_some() {
@@ -156,6 +158,7 @@ fn stale_source(state: &State, seat_type: &Name) -> Option<String> {
     Some(bound.binding.source.to_string())
 }
 
+/// Returns the number of held seats beyond the licensed count, if there are any.
 fn unlicensed(state: &State, seat_type: &Name) -> Option<u64> {
     if state.seats.bindings.is_external(seat_type) {
         return None;
@@ -193,31 +196,32 @@ pub(in crate::native) fn list(call: &Call) -> Result {
     let total = if is_unfiltered { Some(seats.sessions.len() + seats.queue_entries.len()) } else { None };
 
     list::response(call, total, move |view, after, limit| {
-        let frozen = &view.state;
+        let snapshot = &view.state;
         let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
         let matches =
             |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
-        let row = |found: Listed<'_>| {
+        let row = |found: SeatSummary<'_>| {
             let is_match = matches(&seat_type, found.seat_type)
                 && matches(&state, found.state.as_str())
                 && matches(&address, found.address)
                 && [found.user, found.seat_type, found.address, found.client].iter().any(|text| search.is_in(text));
-            let seat = if is_match { find_seat(frozen, found.id).ok() } else { None };
+            let seat = if is_match { find_seat(snapshot, found.id).ok() } else { None };
             (found.id, seat)
         };
 
-        let sessions = &frozen.seats.sessions;
-        let entries = &frozen.seats.queue_entries;
+        let sessions = &snapshot.seats.sessions;
+        let entries = &snapshot.seats.queue_entries;
         match &user {
             Some(user) => {
-                let ids = frozen.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
-                let listed =
-                    |id: &u64| sessions.get(id).map(Listed::held).or_else(|| entries.get(id).map(Listed::waiting));
-                Rows::collect(ids.filter_map(|(_, id)| listed(id)).map(row), limit)
+                let ids = snapshot.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
+                let summary_of = |id: &u64| {
+                    sessions.get(id).map(SeatSummary::held).or_else(|| entries.get(id).map(SeatSummary::waiting))
+                };
+                Rows::collect(ids.filter_map(|(_, id)| summary_of(id)).map(row), limit)
             }
             None => {
-                let held = sessions.range(after..).map(|(_, session)| Listed::held(session));
-                let waiting = entries.range(after..).map(|(_, entry)| Listed::waiting(entry));
+                let held = sessions.range(after..).map(|(_, session)| SeatSummary::held(session));
+                let waiting = entries.range(after..).map(|(_, entry)| SeatSummary::waiting(entry));
                 Rows::collect(merge(held, waiting).map(row), limit)
             }
         }
@@ -225,7 +229,7 @@ pub(in crate::native) fn list(call: &Call) -> Result {
 }
 
 /// The fields of a session or queue entry that filters need. A full row costs more, because of its queue position.
-struct Listed<'a> {
+struct SeatSummary<'a> {
     id: u64,
     state: SeatState,
     seat_type: &'a str,
@@ -234,23 +238,23 @@ struct Listed<'a> {
     client: &'a str,
 }
 
-impl<'a> Listed<'a> {
-    fn held(session: &'a Arc<Session>) -> Listed<'a> {
+impl<'a> SeatSummary<'a> {
+    fn held(session: &'a Arc<Session>) -> SeatSummary<'a> {
         let Session { id, seat_type, user, address, client, .. } = &**session;
-        Listed { id: *id, state: state_of(session), seat_type, user, address, client }
+        SeatSummary { id: *id, state: state_of(session), seat_type, user, address, client }
     }
 
-    fn waiting(entry: &'a Arc<QueueEntry>) -> Listed<'a> {
+    fn waiting(entry: &'a Arc<QueueEntry>) -> SeatSummary<'a> {
         let QueueEntry { id, seat_type, user, address, client, .. } = &**entry;
-        Listed { id: *id, state: SeatState::Waiting, seat_type, user, address, client }
+        SeatSummary { id: *id, state: SeatState::Waiting, seat_type, user, address, client }
     }
 }
 
 /// Merges two iterators that are sorted by id into one.
 fn merge<'a>(
-    left: impl Iterator<Item = Listed<'a>>,
-    right: impl Iterator<Item = Listed<'a>>,
-) -> impl Iterator<Item = Listed<'a>> {
+    left: impl Iterator<Item = SeatSummary<'a>>,
+    right: impl Iterator<Item = SeatSummary<'a>>,
+) -> impl Iterator<Item = SeatSummary<'a>> {
     let mut left = left.peekable();
     let mut right = right.peekable();
     std::iter::from_fn(move || match (left.peek(), right.peek()) {
@@ -325,7 +329,8 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     set_token(call, id, token, hash).await
 }
 
-/// The wish is a header, because nodes and rules that cannot grant it must ignore it.
+/// Returns true if the client asks for a short lease. This is a header, because nodes and rules that cannot grant it
+/// must ignore it.
 fn wants_short_lease(head: &Head) -> Result<bool> {
     match head.header("quartermaster-lease") {
         None => Ok(false),

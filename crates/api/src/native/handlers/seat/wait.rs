@@ -1,8 +1,12 @@
 //! Long polls for a seat.
 //!
-//! If the node cannot spare the connection, it alternates between two responses. It renews the entry and responds at
-//! once. A client that expects a long poll then asks again immediately, and is told when to return. Early successes
-//! alone would make such a client spin, and errors alone would make version 0.2 give up.
+//! A client in a seat queue renews its entry, and the node normally holds the request until the seat is granted. If the
+//! node cannot spare the connection, it alternates between two responses:
+//!
+//! 1. [`wait()`] returns at once after the renewal. A client that expects a long poll then asks again immediately.
+//! 2. [`admit`] sees that the entry was just renewed, and rejects the request with a time at which to retry.
+//!
+//! Early successes alone would make such a client spin, and errors alone would make version 0.2 give up.
 
 use std::time::Duration;
 
@@ -55,7 +59,8 @@ pub(in crate::native) async fn wait(call: &Call, view: View, id: u64, wait: Dura
 
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
     match check_caller_again(call, &view).await {
-        // Not every login is kept for its seats, and the job's ID token may be too old to sign in again.
+        // A job's login may expire while it waits. That is tolerated, because its ID token may be too old to sign in
+        // again.
         Err(AuthError::Expired { .. }) if is_job => {}
         result => result?,
     }

@@ -32,8 +32,10 @@ pub(in crate::native) const ORDERS: [(&str, SlaveOrder); 4] = [
 ];
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    let (state, id) = (&call.view().state, call.path_param(0));
+    let state = &call.view().state;
+    let id = call.path_param(0);
     let Some(pools) = owned::pools(call) else { return one(state, id) };
+
     // The error must not reveal whether a slave exists in another pool.
     let found = SlaveFilter { within: Some(pools), ..SlaveFilter::default() }.one(state, &known_as(state, id));
     Ok(respond(state, found.ok_or(AuthError::Forbidden { needs: Right::View })?))
@@ -67,7 +69,7 @@ fn respond(state: &State, view: SlaveView<'_>) -> Response {
     write::slave_reply(&slave(view)).with_etag(etag.as_ref())
 }
 
-/// A slave's label, unless that is its GUID.
+/// Returns a slave's label, unless that is its GUID.
 pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
     Some(slaves::label(state, id)).filter(|label| *label != id).map(str::to_owned)
 }
@@ -75,11 +77,16 @@ pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
 pub(in crate::native) fn list(call: &Call) -> Result {
     let param = |name| call.head.param(name).map(Name::from);
     let state = &call.view().state;
+    // Each name matches both as it was typed, and in the spelling that the cluster knows.
     let names = call.head.query.iter().filter(|(param, _)| param == "name");
     let names = names.flat_map(|(_, name)| [name.into(), known_as(state, name)]).collect();
-    let (pool, within) = (param("pool"), owned::pools(call));
-    pool.iter().try_for_each(|pool| owned::check(call, pool))?;
+    let pool = param("pool");
+    let within = owned::pools(call);
+    if let Some(pool) = &pool {
+        owned::check(call, pool)?;
+    }
     let filter = SlaveFilter { pool, status: param("state"), search: list::search(call), names, within };
+
     if let Some(sort) = call.head.param("sort").filter(|sort| !sort.is_empty()) {
         let (name, descending) = sort.strip_prefix('-').map_or((sort, false), |name| (name, true));
         let (_, order) = ORDERS.into_iter().find(|(known, _)| *known == name).ok_or_else(|| BadRequest::BadQuery {
@@ -92,8 +99,10 @@ pub(in crate::native) fn list(call: &Call) -> Result {
         let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
         return Ok(list::top(first.into_iter().map(slave), total));
     }
-    let all = filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
-    let total = (all && filter.within.is_none()).then(|| state.slaves.len());
+
+    let is_unfiltered =
+        filter.pool.is_none() && filter.status.is_none() && filter.search.is_empty() && filter.names.is_empty();
+    let total = (is_unfiltered && filter.within.is_none()).then(|| state.slaves.len());
     list::response(call, total, move |view, after, limit| {
         Rows::collect(filter.slaves(&view.state, after).map(|found| (&found.slave.id, Some(slave(found)))), limit)
     })
@@ -122,10 +131,12 @@ fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
 }
 
 pub(in crate::native) fn list_messages(call: &Call) -> Result {
-    let is = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
-    let matches = |category: &Category| is("category", category.name()) && is("severity", category.severity());
+    let accepts = |name, found: &str| call.head.param(name).is_none_or(|expected| expected == found);
+    let matches =
+        |category: &Category| accepts("category", category.name()) && accepts("severity", category.severity());
     let categories: Vec<Category> = Category::ALL.into_iter().filter(matches).collect();
     let is_plain = call.head.flag(PLAIN)?;
+
     if let Some(limit) = list::sorted(call, "severity")? {
         let (worst, total) = messages::worst(&call.view().state, &categories, limit);
         return Ok(list::top(worst.iter().map(|found| message(found, is_plain)), total));
@@ -137,16 +148,16 @@ pub(in crate::native) fn list_messages(call: &Call) -> Result {
 }
 
 fn message(view: &MessageView, is_plain: bool) -> schema::Message {
-    let named = |name: &Name| (!name.is_empty()).then(|| name.to_string());
+    let non_empty = |name: &Name| (!name.is_empty()).then(|| name.to_string());
     schema::Message {
         id: view.id.clone(),
         category: view.category.name().into(),
         severity: view.category.severity().into(),
         text: if is_plain { &view.plain } else { &view.description }.clone(),
         created: view.created.into(),
-        pool: named(&view.pool),
-        slave: named(&view.slave),
-        stack: named(&view.stack),
+        pool: non_empty(&view.pool),
+        slave: non_empty(&view.slave),
+        stack: non_empty(&view.stack),
         license: view.license.as_ref().map(|id| hex(id)),
     }
 }

@@ -19,7 +19,7 @@ use crate::response::Response;
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let (report, body) = call.json::<NoticeReport>().await?;
-    let request = dated(&call.view().state, report)?;
+    let request = to_command(&call.view().state, report)?;
     // This keeps oversized requests out of the log.
     request.check()?;
 
@@ -33,14 +33,14 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 }
 
 /// Converts a report to a command, with the license days of its times.
-fn dated(state: &State, report: NoticeReport) -> Result<ReportNotices> {
+fn to_command(state: &State, report: NoticeReport) -> Result<ReportNotices> {
     let zone = Zone::named(&state.settings.zone);
     let latest = state.calendar.ends;
     let day = |at: Timestamp| day_of(Date(zone.local(Moment(at.millis()).min(latest).into()).date()));
 
     let mut request = ReportNotices::default();
-    for sent in report.notices {
-        let kind = match sent.kind {
+    for notice in report.notices {
+        let kind = match notice.kind {
             schema::NoticeKind::Unreadable => NoticeKind::Unreadable,
             schema::NoticeKind::Gap => NoticeKind::Gap,
             schema::NoticeKind::ExistingContent => NoticeKind::ExistingContent,
@@ -53,18 +53,21 @@ fn dated(state: &State, report: NoticeReport) -> Result<ReportNotices> {
             }
         };
 
-        let key =
-            NoticeKey { slave: sent.slave.into(), since: Moment(sent.from.millis()), subject: sent.subject.into() };
-        if sent.withdrawn {
+        let key = NoticeKey {
+            slave: notice.slave.into(),
+            since: Moment(notice.from.millis()),
+            subject: notice.subject.into(),
+        };
+        if notice.withdrawn {
             request.withdrawn.push(key);
         } else {
-            let detail = sent.detail.into();
+            let detail = notice.detail.into();
             request.current.push(Notice {
                 key,
                 kind,
-                from: day(sent.from),
-                to: day(sent.to),
-                bytes: sent.bytes,
+                from: day(notice.from),
+                to: day(notice.to),
+                bytes: notice.bytes,
                 detail,
             });
         }
@@ -72,6 +75,7 @@ fn dated(state: &State, report: NoticeReport) -> Result<ReportNotices> {
     Ok(request)
 }
 
+/// Tells an agent how long ago a slave last reported, and whether its host name would be a better id.
 pub(in crate::native) fn identity(call: &Call) -> Result {
     let state = &*call.view().state;
     let user = &call.caller().actor.user;

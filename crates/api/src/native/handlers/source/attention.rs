@@ -20,35 +20,53 @@ const UNREAD_MS: u64 = 3 * 60_000;
 /// Returns at most `per_kind` items of each kind, plus one that summarizes the rest. Without a leader no readings arrive,
 /// so unread sources are not listed then.
 pub(in crate::native) fn items(state: &State, has_leader: bool, per_kind: usize) -> Vec<AttentionItem> {
-    let sharing = Sharing::new(state);
-    let due = all_expiries(state).into_iter().filter(|expiry| !expiry.is_repeat && is_due(expiry.license, state.now));
-    let mut all: Vec<Ranked> =
-        due.map(|expiry| of_license(expiry.source, &expiry.label, expiry.license, state.now)).collect();
-    all.extend(sharing.licenses.iter().filter_map(of_shared));
-    for (name, source) in &state.sources {
-        let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
-        all.extend(meters.filter_map(|(meter, _)| of_meter(name, source, meter, state.now)));
-        all.extend(of_verdict(name, source, state.now));
-        all.extend(fallen(name, source, state.now).map(|one| (0, one)));
-        all.extend(unread(name, source, state.now).filter(|_| has_leader));
-    }
-    all.sort_by(|(rank, one), (other_rank, other)| (&one.kind, rank).cmp(&(&other.kind, other_rank)));
+    let mut all = all_items(state, has_leader);
+    all.sort_by(|one, other| (&one.item.kind, one.rank).cmp(&(&other.item.kind, other.rank)));
+
     let mut items = Vec::new();
-    for alike in all.chunk_by(|(_, one), (_, other)| one.kind == other.kind) {
-        items.extend(alike.iter().take(per_kind).map(|(_, one)| one.clone()));
-        items.extend(alike.get(per_kind).map(|(_, next)| {
-            let count = alike.len() - per_kind;
-            let summary = item(next.severity, Topic::Source, &next.kind, format!("{count} more items like this"));
-            AttentionItem { due_at: next.due_at, ..summary.next("see all sources", "source list").summarizes(count) }
-        }));
+    for same_kind in all.chunk_by(|one, other| one.item.kind == other.item.kind) {
+        items.extend(same_kind.iter().take(per_kind).map(|ranked| ranked.item.clone()));
+        if let Some(worst_omitted) = same_kind.get(per_kind) {
+            items.push(summary(&worst_omitted.item, same_kind.len() - per_kind));
+        }
     }
     items
 }
 
-/// An item with its sort key within its kind. A smaller key is more urgent.
-type Ranked = (u64, AttentionItem);
+/// An item with its position among the items of its kind.
+struct RankedItem {
+    /// A smaller rank is more urgent.
+    rank: u64,
+    item: AttentionItem,
+}
 
-fn about(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
+fn all_items(state: &State, has_leader: bool) -> Vec<RankedItem> {
+    let sharing = Sharing::new(state);
+    let due = all_expiries(state).into_iter().filter(|expiry| !expiry.is_repeat && is_due(expiry.license, state.now));
+    let mut all: Vec<RankedItem> =
+        due.map(|expiry| of_license(expiry.source, &expiry.label, expiry.license, state.now)).collect();
+    all.extend(sharing.licenses.iter().filter_map(of_shared));
+
+    for (name, source) in &state.sources {
+        // A meter that a shared license covers is part of that license's item.
+        let meters = sharing.meters(state, name, source).into_iter().filter(|(_, is_covered)| !is_covered);
+        all.extend(meters.filter_map(|(meter, _)| of_meter(name, source, meter, state.now)));
+        all.extend(of_verdict(name, source, state.now));
+        all.extend(fallen(name, source, state.now).map(|item| RankedItem { rank: 0, item }));
+        if has_leader {
+            all.extend(unread(name, source, state.now));
+        }
+    }
+    all
+}
+
+/// Summarizes `count` items that are not listed. The summary ranks like the worst of them.
+fn summary(worst: &AttentionItem, count: usize) -> AttentionItem {
+    let summary = item(worst.severity, Topic::Source, &worst.kind, format!("{count} more items like this"));
+    AttentionItem { due_at: worst.due_at, ..summary.next("see all sources", "source list").summarizes(count) }
+}
+
+fn source_item(name: &str, severity: Severity, kind: &str, text: &str, step: &str) -> AttentionItem {
     let command = with_name("source show", name, "");
     item(severity, Topic::Source, kind, format!("source {name}: {}", one_line(text))).next(step, &command).about(name)
 }
@@ -57,56 +75,68 @@ fn span(from: Moment, to: Moment) -> String {
     rough(from.seconds().abs_diff(to.seconds()))
 }
 
-fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> Ranked {
+fn of_license(name: &str, label: &str, license: &SourceLicense, now: Moment) -> RankedItem {
     let span = span(now, license.expires);
     let (severity, kind, text) = if license.expires <= now {
         (Severity::Error, "source_license_expired", format!("license {label} expired {span} ago"))
     } else {
         (Severity::Warn, "source_license_expiring", format!("license {label} expires in {span}"))
     };
-    let found = about(name, severity, kind, &text, "install a renewal on that server");
-    (license.expires.0, if license.expires > now { found.due(license.expires.into()) } else { found })
+    let item = source_item(name, severity, kind, &text, "install a renewal on that server");
+    let item = if license.expires > now { item.due(license.expires.into()) } else { item };
+    RankedItem { rank: license.expires.0, item }
 }
 
-fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<Ranked> {
+/// Returns the items for what the server says about itself. A missing license or a violation hides lesser problems.
+fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<RankedItem> {
     let verdict = &source.verdict;
     if is_unlicensed(source, now) {
         // An expired license has its own item.
-        let is_explained = expiries(source, now).any(|license| license.expires <= now);
-        let (text, step) = ("the server has no valid license", "install a license on that server");
-        return Vec::from_iter(
-            (!is_explained).then(|| (0, about(name, Severity::Error, "source_unlicensed", text, step))),
-        );
+        if expiries(source, now).any(|license| license.expires <= now) {
+            return Vec::new();
+        }
+        let text = "the server has no valid license";
+        let item = source_item(name, Severity::Error, "source_unlicensed", text, "install a license on that server");
+        return vec![RankedItem { rank: 0, item }];
     }
-    let counted = |one: &Warnings| format!("{} has {}", one.meter, views::source::warnings(one));
+
     if verdict.violation {
         let cause = verdict.warnings.iter().find(|one| one.limit.is_some_and(|limit| one.count >= limit));
-        let cause = cause.map(|one| format!(": {}", counted(one))).unwrap_or_default();
+        let cause = cause.map(|warnings| format!(": {}", warnings_text(warnings))).unwrap_or_default();
         let text = format!("the server is in violation of its license{cause}");
-        return vec![(
-            0,
-            about(name, Severity::Error, "source_violation", &text, "ask the vendor to reset the warnings"),
-        )];
+        let item =
+            source_item(name, Severity::Error, "source_violation", &text, "ask the vendor to reset the warnings");
+        return vec![RankedItem { rank: 0, item }];
     }
-    let warned = verdict.warnings.iter().filter(|one| one.count > 0).map(|one| {
-        let step = "keep usage on that server within its quota";
-        let left = one.limit.map_or(u64::MAX, |limit| limit.saturating_sub(one.count));
-        if left <= 1 {
-            let text = format!("{}; one more will cause a violation", counted(one));
-            (left, about(name, Severity::Warn, "source_last_warning", &text, step))
-        } else {
-            (left, about(name, Severity::Info, "source_warnings", &counted(one), step))
-        }
-    });
-    let message = verdict.messages.iter().find(|message| message.needs_attention);
-    let message =
-        message.map(|one| about(name, Severity::Warn, "source_message", &one.text, "see the source's messages"));
-    warned.chain(message.map(|one| (0, one))).collect()
+
+    let warned = verdict.warnings.iter().filter(|warnings| warnings.count > 0);
+    let mut items: Vec<RankedItem> = warned.map(|warnings| of_warnings(name, warnings)).collect();
+    if let Some(message) = verdict.messages.iter().find(|message| message.needs_attention) {
+        let item = source_item(name, Severity::Warn, "source_message", &message.text, "see the source's messages");
+        items.push(RankedItem { rank: 0, item });
+    }
+    items
+}
+
+fn of_warnings(name: &str, warnings: &Warnings) -> RankedItem {
+    let step = "keep usage on that server within its quota";
+    let remaining = warnings.limit.map_or(u64::MAX, |limit| limit.saturating_sub(warnings.count));
+    let item = if remaining <= 1 {
+        let text = format!("{}; one more will cause a violation", warnings_text(warnings));
+        source_item(name, Severity::Warn, "source_last_warning", &text, step)
+    } else {
+        source_item(name, Severity::Info, "source_warnings", &warnings_text(warnings), step)
+    };
+    RankedItem { rank: remaining, item }
+}
+
+fn warnings_text(warnings: &Warnings) -> String {
+    format!("{} has {}", warnings.meter, views::source::warnings(warnings))
 }
 
 /// A quantity that is compared with a limit.
 struct Usage<'a> {
-    what: &'a str,
+    label: &'a str,
     unit: &'a str,
     used: u64,
     limit: u64,
@@ -114,23 +144,23 @@ struct Usage<'a> {
     estimated: bool,
 }
 
-fn of_meter(name: &str, source: &Source, meter: &Meter, now: Moment) -> Option<Ranked> {
+fn of_meter(name: &str, source: &Source, meter: &Meter, now: Moment) -> Option<RankedItem> {
     let (used, limit) = current(source, meter, now).zip(meter.limit)?;
     let estimated = source.verdict.estimated.contains(&meter.name);
-    let usage = Usage { what: &meter.name, unit: &meter.unit, used, limit, daily: meter.daily, estimated };
+    let usage = Usage { label: &meter.name, unit: &meter.unit, used, limit, daily: meter.daily, estimated };
     of_usage(name, &usage, "reduce usage on that server, or raise the limit")
 }
 
-fn of_shared(shared: &SharedUsage<'_>) -> Option<Ranked> {
+fn of_shared(shared: &SharedUsage<'_>) -> Option<RankedItem> {
     let SharedUsage { license, ref sources, used, limit, estimated } = *shared;
-    let what = format!("license {}, which {} sources share,", license.label, sources.len());
-    let usage = Usage { what: &what, unit: &license.unit, used, limit, daily: false, estimated };
-    let (rank, mut found) = of_usage(sources.first()?, &usage, "reduce usage on those servers, or raise the limit")?;
-    found.command = Some("quartermaster source licenses".to_owned());
-    Some((rank, found))
+    let label = format!("license {}, which {} sources share,", license.label, sources.len());
+    let usage = Usage { label: &label, unit: &license.unit, used, limit, daily: false, estimated };
+    let mut ranked = of_usage(sources.first()?, &usage, "reduce usage on those servers, or raise the limit")?;
+    ranked.item.command = Some("quartermaster source licenses".to_owned());
+    Some(ranked)
 }
 
-fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<Ranked> {
+fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<RankedItem> {
     let percent = u128::from(usage.used) * 100 / u128::from(usage.limit.max(1));
     let (severity, kind) = match percent {
         _ if usage.used > usage.limit => (Severity::Warn, "source_over_limit"),
@@ -139,10 +169,11 @@ fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<Ranked> {
         NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
         _ => return None,
     };
+
     let amounts = usage_text(usage.used, usage.limit, usage.unit);
-    let text = format!("{} is at {amounts}{}", usage.what, if usage.estimated { " (estimate)" } else { "" });
+    let text = format!("{} is at {amounts}{}", usage.label, if usage.estimated { " (estimate)" } else { "" });
     let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
-    Some((rank, about(name, severity, kind, &text, step)))
+    Some(RankedItem { rank, item: source_item(name, severity, kind, &text, step) })
 }
 
 /// Reports the first daily counter that went down within its day.
@@ -150,13 +181,14 @@ fn fallen(name: &str, source: &Source, now: Moment) -> Option<AttentionItem> {
     let mut meters = source.description.meters.iter();
     let (meter, peak) = meters.find_map(|meter| Some((meter, fell_from(source, meter, now)?)))?;
     let text = format!("{} fell from {} before the end of its day", meter.name, amount_text(peak, &meter.unit));
-    Some(about(name, Severity::Info, "source_counter_fell", &text, "check the source's `zone` in the agent's settings"))
+    let step = "check the source's `zone` in the agent's settings";
+    Some(source_item(name, Severity::Info, "source_counter_fell", &text, step))
 }
 
-fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
-    let found = if is_silent(source, now) {
+fn unread(name: &str, source: &Source, now: Moment) -> Option<RankedItem> {
+    let item = if is_silent(source, now) {
         let text = format!("no agent has sent a reading for {}", span(source.tried, now));
-        about(name, Severity::Warn, "source_silent", &text, "start its agent, or remove the source")
+        source_item(name, Severity::Warn, "source_silent", &text, "start its agent, or remove the source")
     } else if !source.problem.is_empty() && source.read.is_none_or(|read| read.plus_ms(UNREAD_MS) < now) {
         let text = match SourceProblem::from(source.problem.as_str()) {
             SourceProblem::NotManager => "the server is a license peer, not the license manager".to_owned(),
@@ -164,9 +196,9 @@ fn unread(name: &str, source: &Source, now: Moment) -> Option<Ranked> {
             SourceProblem::Unlicensed => "the server has no valid license".to_owned(),
             _ => format!("the agent cannot read it ({})", source.problem.replace('_', " ")),
         };
-        about(name, Severity::Warn, "source_failing", &text, "run `source check` on the agent's machine")
+        source_item(name, Severity::Warn, "source_failing", &text, "run `source check` on the agent's machine")
     } else {
         return None;
     };
-    Some((source.read.map_or(0, |read| read.0), found))
+    Some(RankedItem { rank: source.read.map_or(0, |read| read.0), item })
 }

@@ -15,6 +15,7 @@ use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, list, missing};
 use crate::native::schema;
 
+/// A feature of another license server, and the seat type that is bound to it.
 struct Feature<'a> {
     source_name: &'a Name,
     source: &'a Source,
@@ -46,8 +47,11 @@ fn selected<'a>(call: &Call, state: &'a State) -> Result<Vec<Feature<'a>>> {
     }
 
     let Some(name) = only_feature else { return Ok(all) };
-    let is_feature = all.iter().any(|one| one.meter.name == name);
-    all.retain(|one| if is_feature { one.meter.name == name } else { one.seat_type.is_some_and(|its| its == name) });
+    // The name means a seat type only if no feature has it.
+    let is_feature = all.iter().any(|feature| feature.meter.name == name);
+    all.retain(|feature| {
+        if is_feature { feature.meter.name == name } else { feature.seat_type.is_some_and(|bound| bound == name) }
+    });
     if all.is_empty() { Err(missing("feature", name)) } else { Ok(all) }
 }
 
@@ -55,7 +59,10 @@ fn selected<'a>(call: &Call, state: &'a State) -> Result<Vec<Feature<'a>>> {
 fn page<T: serde::Serialize + Clone + Send + Sync + 'static>(call: &Call, rows: Vec<T>) -> Result {
     list::response(call, Some(rows.len()), move |_, after, limit| {
         let skipped = after.and_then(|after| after.parse().ok()).unwrap_or(0);
-        Rows::collect(rows.iter().enumerate().skip(skipped).map(|(at, row)| (at as u64 + 1, Some(row.clone()))), limit)
+        Rows::collect(
+            rows.iter().enumerate().skip(skipped).map(|(index, row)| (index as u64 + 1, Some(row.clone()))),
+            limit,
+        )
     })
 }
 
@@ -68,22 +75,24 @@ pub(in crate::native) fn features(call: &Call) -> Result {
         if ![&meter.name, source_name].into_iter().chain(seat_type).any(|text| search.is_in(text)) {
             continue;
         }
+
         // A feature that the last reading lacks may be on a server that is down.
         let read_at = source.series.get(&meter.name).map(|series| series.at);
-        let used = current(source, meter, state.now).filter(|_| read_at == source.read);
-        let sum = |holding| {
+        let used = if read_at == source.read { current(source, meter, state.now) } else { None };
+        let seats_in = |holding| {
             let holders =
                 holders_of(&source.survey.holders, &meter.name).filter(|(holder, _)| holder.holding == holding);
             let is_known = used.is_some() && source.survey.values.contains_key(&meter.name);
             is_known.then(|| holders.map(|(_, seats)| seats).fold(0, u64::saturating_add))
         };
+
         rows.push(schema::SourceFeature {
             source: source_name.to_string(),
             feature: meter.name.to_string(),
             issued: meter.limit,
             used,
-            reserved: sum(Holding::Reserved),
-            queued: sum(Holding::Queued),
+            reserved: seats_in(Holding::Reserved),
+            queued: seats_in(Holding::Queued),
             seat_type: seat_type.map(ToString::to_string),
             read_at: read_at.map(Into::into),
         });

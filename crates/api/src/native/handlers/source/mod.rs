@@ -42,16 +42,20 @@ const DEFAULT_DAYS: u32 = 30;
 /// Maximum size of a reading. It must fit 5,000 features with their renewals and holders.
 const MAX_READING_BYTES: usize = 16 << 20;
 
+/// Stores an agent's reading of a source. Parts that the cluster's rules version cannot store are dropped.
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, MAX_READING_BYTES).await?;
     let mut report: schema::SourceReading = schema::read(&body)?;
     if report.survey.is_some() && report.holders.is_none() {
         return Err(bad_body("a reading with `survey` must also contain `holders`"));
     }
+
+    // A survey is a successful reading that also lists who holds each feature.
     let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
     if !is_survey {
         report = report.without_survey();
     }
+
     if report.kind == SourceKind::Other {
         return Err(bad_body(format!("kind must be one of {}", SourceKind::WORDS.join(", "))));
     }
@@ -64,11 +68,14 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     if !has_verdicts {
         report = report.without_verdict();
     }
+
     if let Some(refusal) = refuse_other_source(call).await? {
         return Ok(refusal);
     }
-    let (source, state) = (Name::from(call.path_param(0)), &call.view().state);
-    let known = state.sources.get(&source);
+
+    let source = Name::from(call.path_param(0));
+    let state = &call.view().state;
+    let stored = state.sources.get(&source);
     let values = report.meters.iter().flatten().filter_map(|meter| Some((meter.name.as_str().into(), meter.used?)));
     let reading = Reading {
         kind: report.kind.as_str().into(),
@@ -80,11 +87,13 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         return survey::submit(call, report, &description.unwrap_or_default(), reading, &body).await;
     }
 
-    let description = description.filter(|new| known.is_none_or(|known| *known.description != *new)).map(Arc::new);
+    // The description and the verdict enter the log only if they have changed.
+    let description = description.filter(|new| stored.is_none_or(|stored| *stored.description != *new)).map(Arc::new);
     // A failed read says nothing about the server, so it keeps the previous verdict.
     let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
-    let previous = known.map(|known| Arc::clone(&known.verdict)).unwrap_or_default();
+    let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
+
     let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
     let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
     call.submit(Command::Source(command), &body).await.map(|_| done())
@@ -93,22 +102,27 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 /// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
 /// journal record every minute.
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
-    let (user, asked) = (call.caller().actor.user.clone(), Name::from(call.path_param(0)));
-    let other = |state: &State| own_source(state, &user).filter(|own| **own != asked).map(|own| pattern::written(own));
-    if other(&call.view().state).is_none() {
+    let user = call.caller().actor.user.clone();
+    let requested = Name::from(call.path_param(0));
+    let other_scope = |state: &State| {
+        own_source(state, &user).filter(|scope| **scope != requested).map(|scope| pattern::written(scope))
+    };
+    if other_scope(&call.view().state).is_none() {
         return Ok(None);
     }
+
     // The binding may just have been corrected on another node.
-    let fresh = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
-    let Some(own) = other(&fresh.state) else { return Ok(None) };
+    let latest = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
+    let Some(scope) = other_scope(&latest.state) else { return Ok(None) };
+
     // Released agents expect the same code as for the corresponding refusal.
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
         message: format!(
             "this user is restricted to {} and cannot report on source {}",
-            truncate(&own),
-            truncate(&asked)
+            truncate(&scope),
+            truncate(&requested)
         ),
         numbers: numbers.numbers(),
         hint: "restrict the user to this source: `quartermaster user edit USER --source NAME`".to_owned(),
@@ -140,6 +154,7 @@ fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter
         daily: one.daily,
         limit: one.limit,
     };
+
     let mut all =
         Description { licenses: licenses.iter().map(license).collect(), meters: meters.iter().map(meter).collect() };
     // Sort, so that a different order does not count as a change.
@@ -161,10 +176,10 @@ pub(in crate::native) fn list(call: &Call) -> Result {
 }
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    Ok(Response::ok(&source(call.path_param(0), named(call)?, call.view().state.now)))
+    Ok(Response::ok(&source(call.path_param(0), source_in_path(call)?, call.view().state.now)))
 }
 
-fn named(call: &Call) -> Result<&Source> {
+fn source_in_path(call: &Call) -> Result<&Source> {
     call.view()
         .state
         .sources
@@ -174,7 +189,7 @@ fn named(call: &Call) -> Result<&Source> {
 }
 
 pub(in crate::native) fn days(call: &Call) -> Result {
-    let source = named(call)?;
+    let source = source_in_path(call)?;
     let state = &call.view().state;
     let (from, to) = period::bounds(call)?;
     let from = from.unwrap_or(state.calendar.today.back(DEFAULT_DAYS - 1));
@@ -224,29 +239,36 @@ pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
     all
 }
 
+/// Sums the use of a license over its sources. The sum is unknown if the use on any of them is.
 fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
-    let mut one = schema::WatchedLicense {
+    let mut total = schema::WatchedLicense {
         license: license(copies[0].2),
         sources: Vec::new(),
         used: Some(0),
         limit: None,
         estimated: false,
     };
-    for (name, source, own) in copies {
-        let meter = meter_named(source, &own.meter).filter(|_| (own.starts..own.expires).contains(&now));
+
+    for (name, source, copy) in copies {
+        let is_valid = (copy.starts..copy.expires).contains(&now);
+        let meter = if is_valid { meter_named(source, &copy.meter) } else { None };
         let used = meter.and_then(|meter| current(source, meter, now));
-        one.sources.push(name.to_string());
-        one.used = one.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
-        one.estimated |= source.verdict.estimated.contains(&own.meter);
-        one.limit = one.limit.max(meter.and_then(|meter| meter.limit));
+        total.sources.push(name.to_string());
+        total.used = total.used.zip(used).map(|(sum, used)| sum.saturating_add(used));
+        total.estimated |= source.verdict.estimated.contains(&copy.meter);
+        total.limit = total.limit.max(meter.and_then(|meter| meter.limit));
     }
-    one
+    total
 }
 
 fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
     let with_value = |one: &Meter| {
         let series = source.series.get(&one.name);
-        schema::SourceMeter { used: series.map(|it| it.latest), read_at: series.map(|it| it.at.into()), ..meter(one) }
+        schema::SourceMeter {
+            used: series.map(|series| series.latest),
+            read_at: series.map(|series| series.at.into()),
+            ..meter(one)
+        }
     };
     schema::Source {
         name: name.to_owned(),

@@ -1,4 +1,5 @@
-//! Stores a successful run of a source's status program.
+//! Stores a successful run of a source's status program. Such a run is called a survey, and lists the features of a
+//! license server with their holders.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,18 +29,21 @@ pub(in crate::native) async fn submit(
 ) -> Result {
     let source = Name::from(call.path_param(0));
     let state = Arc::clone(&call.view().state);
-    let known = state.sources.get(&source).cloned().unwrap_or_default();
+    let stored = state.sources.get(&source).cloned().unwrap_or_default();
     let hosts = report.holders.ok_or_else(|| bad_body("`holders` is missing"))?;
     let interval_ms = hosts.interval_ms;
     let details = report.survey.unwrap_or_else(|| of_older_agent(hosts));
 
+    // A run may have seen only some features, so it is merged with the stored description instead of replacing it.
     let observed = Observed {
         description,
         counted: reading.values.iter().map(|(name, _)| name).collect(),
         bound: state.seats.bindings.of_source(&source).map(|(_, bound)| &bound.binding.feature).collect(),
         has_all_dates: !details.partial && !details.lacks_dates,
     };
-    let (merged, omitted) = observed.merged_with(&known, state.now);
+    let (merged, omitted) = observed.merged_with(&stored, state.now);
+
+    // The survey has its own copy of the bound features' limits, so that they do not depend on the description.
     let bound = description.meters.iter().filter(|meter| meter.unit == UNIT && observed.bound.contains(&meter.name));
     let issued = bound.map(|meter| (meter.name.clone(), meter.limit.unwrap_or(u64::MAX))).collect();
     let survey = Survey { interval_ms, age_ms: details.age_ms, issued, holders: holders(&details, &observed.bound)? };
@@ -54,9 +58,11 @@ pub(in crate::native) async fn submit(
         verdict.messages.truncate(MAX_VERDICT_ITEMS - 1);
         verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
     }
-    let verdict = Some(verdict::stored(verdict)).filter(|new| *new != *known.verdict).map(Arc::new);
-    let must_amend = merged != *known.description && !survey.is_outdated(&state, &source);
-    drop((state, known));
+    let verdict = Some(verdict::stored(verdict)).filter(|new| *new != *stored.verdict).map(Arc::new);
+
+    let must_amend = merged != *stored.description && !survey.is_outdated(&state, &source);
+    // Holding the state during a write would force the state machine to copy whatever it modifies.
+    drop((state, stored));
 
     let mut amended = Ok(());
     if must_amend {
@@ -109,15 +115,17 @@ fn holders(survey: &SourceSurvey, bound: &BTreeSet<&Name>) -> Result<Holders> {
             ));
         }
     }
+
+    // Bound features come first, and checkouts come last among both the bound features and the others.
     all.sort_by_key(|(feature, holder, _)| (!bound.contains(feature), holder.holding == Holding::CheckedOut));
 
-    let mut kept = Holders::new();
+    let mut limited = Holders::new();
     for (feature, holder, seats) in all {
-        let sum = kept.entry((feature, holder)).or_default();
+        let sum = limited.entry((feature, holder)).or_default();
         *sum = sum.saturating_add(seats);
-        if kept.len() == MAX_HOLDERS_PER_SOURCE {
+        if limited.len() == MAX_HOLDERS_PER_SOURCE {
             break;
         }
     }
-    Ok(kept)
+    Ok(limited)
 }

@@ -11,18 +11,22 @@ use crate::native::schema::ForecastKind;
 use crate::response::Response;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
-    let (state, usage) = (&call.view().state, &call.view().usage);
-    let items = forecast(state, usage).into_iter().map(|found| item(found, state.now)).collect();
+    let state = &call.view().state;
+    let usage = &call.view().usage;
+    let items = forecast(state, usage).into_iter().map(|prediction| item(prediction, state.now)).collect();
     Ok(Response::ok(&schema::Forecast { day_ends_at: state.calendar.ends.into(), items }))
 }
 
 pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -> schema::ForecastItem {
-    let left = span(at.0.saturating_sub(now.0));
-    let used_up = |what: &str, quota: Quota| {
+    let time_left = rough_duration(at.0.saturating_sub(now.0));
+    let used_up = |noun: &str, quota: Quota| {
         let usage = used_of(quota.used_bytes, quota.quota_bytes);
         let pace = human(quota.bytes_per_hour);
-        format!("{what} {name} has used {usage} today, and at {pace} per hour the remaining quota will last {left}.")
+        format!(
+            "{noun} {name} has used {usage} today, and at {pace} per hour the remaining quota will last {time_left}."
+        )
     };
+
     let (kind, text) = match basis {
         Basis::Stack(quota) => (ForecastKind::Stack, used_up("Stack", quota)),
         Basis::Pool(quota) => (ForecastKind::Pool, used_up("Pool", quota)),
@@ -33,8 +37,9 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
                     format!(" if it keeps exceeding its quota on {days_over} of every 7 days")
                 }
             };
-            let text =
-                format!("Pool {name} has {count} of {limit} warnings, and will be in violation in {left}{assumption}.");
+            let text = format!(
+                "Pool {name} has {count} of {limit} warnings, and will be in violation in {time_left}{assumption}."
+            );
             (ForecastKind::Warnings, text)
         }
         Basis::NoSeats { count, waiting, idle: 0 } => {
@@ -51,17 +56,20 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
             ForecastKind::Seats,
             format!(
                 "The weekly peak of {name} rose from {peak_before} to {peak} of {count} seats. At that rate, seats \
-                 will run out in {left}."
+                 will run out in {time_left}."
             ),
         ),
-        Basis::License(id) => (ForecastKind::License, format!("License {name} ({}) expires in {left}.", hex(&id[..4]))),
+        Basis::License(id) => {
+            (ForecastKind::License, format!("License {name} ({}) expires in {time_left}.", hex(&id[..4])))
+        }
     };
+
     let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
     schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
 }
 
 /// Formats a duration in the largest unit that it has at least two of.
-fn span(ms: u64) -> String {
+fn rough_duration(ms: u64) -> String {
     let mut units = [(86_400_000, "days"), (3_600_000, "hours"), (60_000, "minutes")].into_iter();
     let unit = units.find(|(unit, _)| ms / unit >= 2);
     unit.map_or_else(|| "less than 2 minutes".to_owned(), |(unit, name)| format!("{} {name}", ms / unit))

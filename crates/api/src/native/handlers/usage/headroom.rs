@@ -24,7 +24,9 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
     if slaves.len() > MAX_HEADROOM_SLAVES {
         return Err(bad_body(format!("a request can name at most {MAX_HEADROOM_SLAVES} slaves")));
     }
-    slaves.iter().try_for_each(|slave| check_name("slave", slave))?;
+    for slave in &slaves {
+        check_name("slave", slave)?;
+    }
 
     let state = Arc::clone(&call.view().state);
     let user = call.caller().actor.user.clone();
@@ -49,6 +51,7 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
         )
     });
     let slaves = headroom.slaves.into_iter().map(|(slave, pool)| (slave, pool.map(|pool| pool.name.to_string())));
+
     Response::ok(&schema::Headroom {
         now: now.into(),
         day: state.calendar.today.into(),

@@ -34,7 +34,7 @@ const MAX_NAMES: u64 = 10_000;
 /// The default number of listed changes or top users.
 const DEFAULT_ROWS: u64 = 10;
 
-/// Usage by day.
+/// Returns the usage by day.
 pub(in crate::native) fn days(call: &Call) -> Result {
     let Period { from, to } = period(call)?;
     let pools = pools(call)?;
@@ -48,8 +48,9 @@ pub(in crate::native) fn days(call: &Call) -> Result {
 
     let kept_from = breakdown.kept_from();
     let state_of = |day| if day < kept_from { DayState::Unknown } else { day_state::of_volume(breakdown.state, day) };
-    let days =
-        (from.0..=to.0).map(Day).filter_map(|day| one(call, breakdown, (day, state_of(day)), name.as_deref(), limit));
+    let days = (from.0..=to.0)
+        .map(Day)
+        .filter_map(|day| usage_day(call, breakdown, day, state_of(day), name.as_deref(), limit));
     Ok(Response::ok(&schema::UsageHistory {
         from: from.into(),
         to: to.into(),
@@ -61,19 +62,21 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     }))
 }
 
-/// The largest users of a period.
+/// Returns the largest users of a period.
 pub(in crate::native) fn totals(call: &Call) -> Result {
     let Period { from, to } = period(call)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     let from = from.max(breakdown.kept_from());
+
     let (bytes, largest) = totals::largest(breakdown, Period { from, to }, limit(call, DEFAULT_ROWS)?);
     let rows = largest.into_iter().map(|(name, used_bytes)| schema::UsageTotal {
         label: label(breakdown, &name),
         name,
         used_bytes,
-        share_permille: u64::try_from(u128::from(used_bytes) * 1_000 / u128::from(bytes.max(1))).unwrap_or_default(),
+        share_permille: permille(used_bytes, bytes),
     });
+
     let by = breakdown.by.name().into();
     Ok(Response::ok(&schema::UsageTotals {
         from: from.into(),
@@ -97,7 +100,7 @@ fn period(call: &Call) -> Result<Period> {
     Ok(Period { from, to })
 }
 
-/// Usage by hour.
+/// Returns the usage by hour.
 pub(in crate::native) fn hours(call: &Call) -> Result {
     let view = call.view();
     let hours = view.usage.hours.last(HOURS, &view.state).into_iter().map(|(start, volume)| schema::UsageHour {
@@ -108,11 +111,15 @@ pub(in crate::native) fn hours(call: &Call) -> Result {
     Ok(Response::ok(&schema::UsageHours { hours: hours.collect() }))
 }
 
-/// The largest changes of a day against the same weekday a week before.
+/// Returns the largest changes of a day against the same weekday a week before.
 pub(in crate::native) fn changes(call: &Call) -> Result {
-    let (day, pools) = (day(call, 1)?, pools(call)?);
-    let (breakdown, limit) = (breakdown(call, pools.as_deref())?, limit(call, DEFAULT_ROWS)?);
-    let (against, kept_from) = (day.back(WEEK), breakdown.kept_from());
+    let day = day(call, 1)?;
+    let pools = pools(call)?;
+    let breakdown = breakdown(call, pools.as_deref())?;
+    let limit = limit(call, DEFAULT_ROWS)?;
+
+    let against = day.back(WEEK);
+    let kept_from = breakdown.kept_from();
     let largest = if against < kept_from { Vec::new() } else { breakdown.largest_changes([day, against], limit) };
     let rows = largest.into_iter().map(|(name, [used_bytes, before_bytes])| schema::UsageChange {
         label: label(breakdown, &name),
@@ -120,29 +127,34 @@ pub(in crate::native) fn changes(call: &Call) -> Result {
         used_bytes,
         before_bytes,
     });
+
     let unadjusted_days = unadjusted(breakdown, [against.0, day.0]);
     let [day, against, kept_from] = [day, against, kept_from].map(Into::into);
     Ok(Response::ok(&schema::UsageChanges { day, against, kept_from, rows: rows.collect(), unadjusted_days }))
 }
 
-/// The largest users of a day.
+/// Returns the largest users of a day.
 pub(in crate::native) fn top(call: &Call) -> Result {
-    let (day, pools) = (day(call, 0)?, pools(call)?);
+    let day = day(call, 0)?;
+    let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
+
     let totals = breakdown.totals(day).unwrap_or_default();
-    let (bytes, (quota_bytes, over)) = (breakdown.bytes(&totals), quota(call, breakdown, &totals).unzip());
+    let bytes = breakdown.bytes(&totals);
+    let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
     let rows = top::top(breakdown, day, limit(call, DEFAULT_ROWS)?).into_iter().map(|row| schema::UsageTopRow {
         label: label(breakdown, &row.name),
         used_bytes: row.used_bytes,
-        share_permille: u64::try_from(u128::from(row.used_bytes) * 1_000 / u128::from(bytes.max(1)))
-            .unwrap_or_default(),
+        share_permille: permille(row.used_bytes, bytes),
         average_bytes: row.average_bytes(),
         peak_bytes: row.peak().map(|(_, bytes)| bytes),
         peak_day: row.peak().map(|(day, _)| day.into()),
         before_bytes: row.week_before(day),
         name: row.name,
     });
-    let (by, kept_from) = (breakdown.by.name().into(), breakdown.kept_from().into());
+
+    let by = breakdown.by.name().into();
+    let kept_from = breakdown.kept_from().into();
     Ok(Response::ok(&schema::UsageTop {
         day: day.into(),
         by,
@@ -155,6 +167,10 @@ pub(in crate::native) fn top(call: &Call) -> Result {
     }))
 }
 
+fn permille(part: u64, total: u64) -> u64 {
+    u64::try_from(u128::from(part) * 1_000 / u128::from(total.max(1))).unwrap_or_default()
+}
+
 /// Returns those of the days whose adjustments or late usage the breakdown leaves out.
 fn unadjusted(breakdown: Breakdown<'_>, days: impl IntoIterator<Item = u32>) -> Vec<schema::Date> {
     days.into_iter().map(Day).filter(|day| breakdown.omits_adjustments(*day)).map(Into::into).collect()
@@ -163,8 +179,11 @@ fn unadjusted(breakdown: Breakdown<'_>, days: impl IntoIterator<Item = u32>) -> 
 /// Parses the `day` parameter, which defaults to `ago` days before today.
 fn day(call: &Call, ago: u32) -> Result<Day> {
     let today = call.view().state.calendar.today;
-    let day = Some(date(call, "day")?.unwrap_or(today.back(ago))).filter(|day| *day <= today);
-    day.ok_or_else(|| bad("day", &format!("must not be later than today, {today}")))
+    let day = date(call, "day")?.unwrap_or(today.back(ago));
+    if day > today {
+        return Err(bad("day", &format!("must not be later than today, {today}")));
+    }
+    Ok(day)
 }
 
 fn pool_param(call: &Call) -> Option<&str> {
@@ -179,27 +198,32 @@ fn quota(call: &Call, breakdown: Breakdown<'_>, totals: &DayTotals) -> Option<(u
 /// Returns the ids of all current and former pools with the name in the `pool` parameter. An owner is limited to their
 /// current pools, because an earlier pool of the same name may have belonged to somebody else.
 fn pools(call: &Call) -> Result<Option<Vec<PoolUid>>> {
-    let (state, name) = (&call.view().state, pool_param(call));
+    let state = &call.view().state;
+    let name = pool_param(call);
     if let Some(owned) = owned::pools(call) {
-        name.iter().try_for_each(|name| owned::check(call, name))?;
-        let asked = owned.iter().filter(|pool| name.is_none_or(|name| *pool == name));
-        let mut numbers: Vec<PoolUid> = asked.filter_map(|pool| Some(state.pools.by_name.get(pool)?.uid)).collect();
-        numbers.sort_unstable();
-        return Ok(Some(numbers));
+        if let Some(name) = name {
+            owned::check(call, name)?;
+        }
+        let requested = owned.iter().filter(|pool| name.is_none_or(|name| *pool == name));
+        let mut uids: Vec<PoolUid> = requested.filter_map(|pool| Some(state.pools.by_name.get(pool)?.uid)).collect();
+        uids.sort_unstable();
+        return Ok(Some(uids));
     }
+
     let Some(name) = name else { return Ok(None) };
     if !state.rules.counts_usage_by_pool() {
         return Err(needs_upgrade("usage within a pool").into());
     }
     let named = state.pools.histories.iter().filter(|(_, pool)| pool.name == name);
-    let numbers: Vec<PoolUid> = named.map(|(uid, _)| *uid).collect();
-    if numbers.is_empty() { Err(missing("pool", name)) } else { Ok(Some(numbers)) }
+    let uids: Vec<PoolUid> = named.map(|(uid, _)| *uid).collect();
+    if uids.is_empty() { Err(missing("pool", name)) } else { Ok(Some(uids)) }
 }
 
 fn label(breakdown: Breakdown<'_>, name: &str) -> Option<String> {
     if breakdown.by == By::Slave { slave::own_label(breakdown.state, name) } else { None }
 }
 
+/// Parses the `by` parameter. An owner of pools may only choose a grouping that can be limited to those pools.
 fn breakdown<'a>(call: &'a Call, pools: Option<&'a [PoolUid]>) -> Result<Breakdown<'a>> {
     let names_pool = pool_param(call).is_some();
     let by = By::parse(call.head.param("by").unwrap_or(if names_pool { "slave" } else { "pool" }))
@@ -225,16 +249,18 @@ fn bad(name: &'static str, what: &str) -> ApiError {
     BadRequest::BadQuery { name, what: what.to_owned() }.into()
 }
 
-fn one(
+fn usage_day(
     call: &Call,
     breakdown: Breakdown<'_>,
-    (day, state): (Day, DayState),
+    day: Day,
+    state: DayState,
     name: Option<&str>,
     limit: usize,
 ) -> Option<schema::UsageDay> {
     let totals = breakdown.totals(day)?;
     let rows = breakdown.rows(day, &totals).filter(|row| name.is_none_or(|name| row.name == name));
     let (quota_bytes, over) = quota(call, breakdown, &totals).unzip();
+
     let mut usage = schema::UsageDay {
         state: Some(state),
         reported_bytes: None,
@@ -253,16 +279,23 @@ fn one(
     Some(usage)
 }
 
-/// Adds the reported bytes where they differ. Whether a quota was exceeded still depends on them.
+/// Adds the originally reported bytes where adjustments changed them. They decide whether a quota was exceeded.
 fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay) {
     let totals = breakdown.reported_totals(day).unwrap_or_default();
     usage.reported_bytes = Some(breakdown.bytes(&totals)).filter(|bytes| *bytes != usage.bytes);
 
-    // Two pools of a day can have the same name, so rows are paired by their position.
+    // Two pools of a day can have the same name, so rows are paired by their position. For that, the reported
+    // totals need an empty entry for each pool and stack that has nothing but adjustments.
     let adjusted = breakdown.totals(day).unwrap_or_default();
     let mut padded = totals.clone();
-    adjusted.pools.keys().for_each(|pool| _ = padded.pools.entry(*pool).or_default());
-    adjusted.stacks.keys().for_each(|stack| _ = padded.stacks.entry(stack.clone()).or_default());
+    for pool in adjusted.pools.keys() {
+        padded.pools.entry(*pool).or_default();
+    }
+    for stack in adjusted.stacks.keys() {
+        padded.stacks.entry(stack.clone()).or_default();
+    }
+
+    // `usage.rows` has been sorted and shortened, so its rows are looked up by name and adjusted bytes.
     let keys = breakdown.rows(day, &adjusted).map(|row| (row.name.into_owned(), row.used_bytes.0));
     let reported: BTreeMap<_, u64> = keys.zip(breakdown.rows(day, &padded).map(|row| row.used_bytes.0)).collect();
 

@@ -35,7 +35,7 @@ const COMPARED_DAYS: u32 = 31;
 
 pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::Backlog>().await?;
-    let reports = dated(&call.view().state, request)?;
+    let reports = with_license_days(&call.view().state, request)?;
     let response = {
         let reply = call.submit(Command::ReportLateUsage { reports }, &body).await?;
         respond(call, &reply)
@@ -48,7 +48,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     with_agent_headers(call, response, &nodes, Consistency::Stale).await
 }
 
-fn dated(state: &State, request: schema::Backlog) -> Result<Vec<BacklogReport>> {
+fn with_license_days(state: &State, request: schema::Backlog) -> Result<Vec<BacklogReport>> {
     if !(1..=MAX_REPORTS_PER_INTENT).contains(&request.reports.len()) {
         return Err(bad_body(format!("a request must have between 1 and {MAX_REPORTS_PER_INTENT} reports")));
     }
@@ -96,15 +96,15 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
     let mut items = Vec::new();
 
     let counted = significant_changes(state);
-    if let Some((days, command)) = recent(state, counted.iter().map(|late| (late.target.day, late.at))) {
-        let bytes = human(total(&counted));
+    if let Some((days, command)) = recent_days(state, counted.iter().map(|late| (late.target.day, late.at))) {
+        let bytes = human(total_bytes(&counted));
         let text = format!("late usage of {bytes} has changed days that were final: {days}");
         let step = "correct any bill that you have already sent for these days";
         items.push(item(Severity::Info, Topic::Stack, "late_usage", text).next(step, &command));
     }
 
     let refused = late_usage::refused(state, Day(0), today).map(|late| (late.day, late.at));
-    if let Some((days, command)) = recent(state, refused) {
+    if let Some((days, command)) = recent_days(state, refused) {
         let text = format!("late usage was refused, and may be missing from {days}");
         let step = "see the statement for the slaves and the reasons, and fix the cause or adjust the usage";
         items.push(item(Severity::Warn, Topic::Stack, "late_usage_refused", text).next(step, &command));
@@ -130,19 +130,19 @@ fn significant_changes(state: &State) -> Vec<&Counted> {
             let volume = volumes.entry(day).or_insert_with(|| volume::on(state, day).unwrap_or_default());
             reported = reported.saturating_add(volume.bytes_of(pool));
         }
-        if total(&changes).saturating_mul(NEGLIGIBLE_RATIO) > reported {
+        if total_bytes(&changes).saturating_mul(NEGLIGIBLE_RATIO) > reported {
             significant.extend(changes);
         }
     }
     significant
 }
 
-fn total(changes: &[&Counted]) -> u64 {
+fn total_bytes(changes: &[&Counted]) -> u64 {
     changes.iter().map(|late| late.bytes.unsigned_abs()).fold(0, u64::saturating_add)
 }
 
 /// Lists the days that have changed within [`LISTED_MS`], and returns the command that shows their statement.
-fn recent(state: &State, changes: impl Iterator<Item = (Day, Moment)>) -> Option<(String, String)> {
+fn recent_days(state: &State, changes: impl Iterator<Item = (Day, Moment)>) -> Option<(String, String)> {
     let listed = state.now.minus_ms(LISTED_MS)..=state.now;
     let days: BTreeSet<Day> = changes.filter(|(_, at)| listed.contains(at)).map(|(day, _)| day).collect();
     let command = format!("statement --from {} --to {}", days.first()?, days.last()?);

@@ -245,8 +245,8 @@ fn result<'a>(
 /// Returns the features that a violation disables. Every response lists them until the violation ends.
 fn disabled_features(state: &State) -> BTreeMap<String, bool> {
     let features = Features::when(state, true);
-    let off = features.iter().filter(|(_, status)| *status == FeatureStatus::DisabledDueToViolation);
-    off.map(|(name, _)| (name.to_string(), false)).collect()
+    let disabled = features.iter().filter(|(_, status)| *status == FeatureStatus::DisabledDueToViolation);
+    disabled.map(|(name, _)| (name.to_string(), false)).collect()
 }
 
 /// Updates the metrics for consecutive reports with the same status and pool.
@@ -264,6 +264,9 @@ fn record_metrics(group: &[CountedReport<'_>], pool: Option<&Name>, metrics: &Re
 
 /// Returns the delay until the next report, which is at least half an interval. Each slave has a fixed offset within
 /// the interval, so that they do not all report at once after a restart. For several slaves, the earliest time is used.
+///
+/// For example, with an interval of 60 s, the soonest time after second 10 is second 40. A slave with the offset 50
+/// then waits 40 s, and one with the offset 20 waits 70 s.
 fn next_report<'a>(slaves: impl Iterator<Item = &'a str>, state: &State) -> Option<u64> {
     let interval = state.settings.report_interval_ms.max(1);
     let soonest = (state.now.0 + interval / 2) % interval;
@@ -324,10 +327,10 @@ mod tests {
         "index",
     ];
 
-    fn object(most: usize, first: &'static str) -> impl Strategy<Value = String> {
+    fn object(max_fields: usize, first: &'static str) -> impl Strategy<Value = String> {
         let field = (select(&FIELDS[..]), select(&VALUES[..])).prop_map(|(name, value)| format!("\"{name}\":{value}"));
         let blank = select(&["", " ", "\n\t", "\u{b}"][..]);
-        (proptest::collection::vec(field, 0..most), blank).prop_map(move |(fields, blank)| {
+        (proptest::collection::vec(field, 0..max_fields), blank).prop_map(move |(fields, blank)| {
             format!("{{{first}{}{blank}}}", fields.iter().map(|field| format!(",{blank}{field}")).collect::<String>())
         })
     }

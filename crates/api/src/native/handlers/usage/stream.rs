@@ -26,10 +26,11 @@ const MAX_BUFFERED_RESULTS: usize = 256;
 pub(in crate::native) fn start(call: &mut Call) -> Result {
     check_encoding(&call.head)?;
     let body = call.body.take();
+
     let mut head = Head::clone(&call.head);
     // A stream becomes many intents, so one key cannot cover it. Reports are deduplicated individually instead.
     head.headers.remove("idempotency-key");
-    let own = Call {
+    let task_call = Call {
         cx: call.cx.clone(),
         head: Arc::new(head),
         route: call.route,
@@ -39,74 +40,89 @@ pub(in crate::native) fn start(call: &mut Call) -> Result {
         credentials: call.credentials.clone(),
         view: None,
     };
+
     let next_ms = call.view().state.settings.report_interval_ms;
-    let (results, waiting) = mpsc::channel::<std::io::Result<Bytes>>(MAX_BUFFERED_RESULTS);
+    let (results, receiver) = mpsc::channel::<std::io::Result<Bytes>>(MAX_BUFFERED_RESULTS);
     tokio::spawn(async move {
-        let mut lines = Lines { call: own, results, number: 0, chunk: Vec::new(), next_ms };
-        let end = tokio::time::timeout(lines.call.cx.limits.stream, lines.run(body)).await;
-        lines.finish(end.unwrap_or(Err(BadRequest::TooSlow.into()))).await;
+        let mut reports = ReportStream { call: task_call, results, line_number: 0, chunk: Vec::new(), next_ms };
+        let end = tokio::time::timeout(reports.call.cx.limits.stream, reports.run(body)).await;
+        reports.finish(end.unwrap_or(Err(BadRequest::TooSlow.into()))).await;
     });
+
     let chunks =
-        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+        stream::unfold(receiver, |mut receiver| async move { receiver.recv().await.map(|chunk| (chunk, receiver)) });
     Ok(Response::stream("application/x-ndjson", Box::pin(chunks)))
 }
 
 /// A line of a stream: either a report or a parse error.
 enum Line {
     Report(Box<Report>),
-    Bad { number: u64, what: String },
+    Malformed(LineError),
 }
 
-struct Lines {
+struct LineError {
+    line_number: u64,
+    message: String,
+}
+
+/// The state of the task that reads a stream.
+struct ReportStream {
     call: Call,
     results: mpsc::Sender<std::io::Result<Bytes>>,
-    number: u64,
+    line_number: u64,
+    /// The lines that have been parsed, but not yet submitted.
     chunk: Vec<Line>,
     /// The delay until the next report is due, at most one interval.
     next_ms: u64,
 }
 
-impl Lines {
+impl ReportStream {
     async fn run(&mut self, mut body: Body) -> Result<()> {
-        let mut rest = BytesMut::new();
-        let mut total = 0;
+        let mut buffer = BytesMut::new();
+        let mut total_bytes = 0;
         loop {
             body.set_deadline(Instant::now() + self.call.cx.limits.chunk);
             let Some(chunk) = body.next().await? else { break };
-            if total == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
+            if total_bytes == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
                 return Err(bad_body("the stream must be UTF-8, not UTF-16"));
             }
-            total += chunk.len();
-            if total > self.call.cx.limits.stream_bytes {
+            total_bytes += chunk.len();
+            if total_bytes > self.call.cx.limits.stream_bytes {
                 return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.stream_bytes }.into());
             }
-            rest.extend_from_slice(&chunk);
-            if rest.len() >= CHUNK_BYTES || rest.contains(&b'\n') {
-                self.split(&mut rest).await?;
+
+            buffer.extend_from_slice(&chunk);
+            if buffer.len() >= CHUNK_BYTES || buffer.contains(&b'\n') {
+                self.split(&mut buffer).await?;
             }
-            if rest.len() > self.call.cx.limits.body_bytes {
+            if buffer.len() > self.call.cx.limits.body_bytes {
                 return Err(BadRequest::TooLarge { limit_bytes: self.call.cx.limits.body_bytes }.into());
             }
         }
-        rest.extend_from_slice(b"\n");
-        self.split(&mut rest).await?;
+
+        // The last line need not end with a newline.
+        buffer.extend_from_slice(b"\n");
+        self.split(&mut buffer).await?;
         self.flush().await
     }
 
-    /// Removes all complete lines from `rest` and parses them.
-    async fn split(&mut self, rest: &mut BytesMut) -> Result<()> {
-        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
-            let line = rest.split_to(end + 1);
+    /// Removes all complete lines from `buffer` and parses them.
+    async fn split(&mut self, buffer: &mut BytesMut) -> Result<()> {
+        while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
+            let line = buffer.split_to(end + 1);
             let line = line.trim_ascii();
-            self.number += 1;
+            self.line_number += 1;
             if line.is_empty() {
                 continue;
             }
-            let number = self.number;
+
+            let line_number = self.line_number;
             let parsed = schema::read::<schema::Report>(line).map_err(ApiError::from);
             self.chunk.push(match parsed.and_then(translate) {
                 Ok(report) => Line::Report(Box::new(report)),
-                Err(error) => Line::Bad { number, what: errors::message(&self.call.head, &error) },
+                Err(error) => {
+                    Line::Malformed(LineError { line_number, message: errors::message(&self.call.head, &error) })
+                }
             });
             if self.chunk.len() >= MAX_CHUNK_REPORTS {
                 self.flush().await?;
@@ -118,24 +134,27 @@ impl Lines {
     /// Submits the parsed lines and sends their results.
     async fn flush(&mut self) -> Result<()> {
         let chunk = std::mem::take(&mut self.chunk);
-        let mut bad = Vec::new();
+        // This has an entry for every line, so that errors and results can be merged in their original order.
+        let mut line_errors = Vec::new();
         let mut reports = Vec::new();
         for line in chunk {
             match line {
                 Line::Report(report) => {
                     reports.push(*report);
-                    bad.push(None);
+                    line_errors.push(None);
                 }
-                Line::Bad { number, what } => bad.push(Some((number, what))),
+                Line::Malformed(error) => line_errors.push(Some(error)),
             }
         }
+
         Arc::make_mut(&mut self.call.head).deadline = Instant::now() + self.call.cx.limits.chunk;
-        let body = format!("line {}", self.number);
+        let body = format!("line {}", self.line_number);
         let head = Arc::clone(&self.call.head);
         let submitted = submit(&mut self.call, reports.into(), body.as_bytes(), |results, next_ms| {
-            (result_lines(bad, results, head.record.get()), next_ms)
+            (result_lines(line_errors, results, head.record.get()), next_ms)
         });
         let (text, next_ms) = submitted.await?;
+
         self.next_ms = self.next_ms.min(next_ms.unwrap_or(u64::MAX));
         self.send(text).await;
         Ok(())
@@ -156,7 +175,7 @@ impl Lines {
                 let unknown = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
                 let message = errors::message(&self.call.head, &error);
                 serde_json::json!({"error": {
-                    "code": "stream_ended", "message": message, "numbers": {"line": self.number},
+                    "code": "stream_ended", "message": message, "numbers": {"line": self.line_number},
                     "hint": "resend the reports that have no result line; none will be counted twice",
                     "done": if unknown { "unknown" } else { "no" },
                 }})
@@ -167,17 +186,13 @@ impl Lines {
 }
 
 /// Formats one result line for each input line: the report's result, or its parse error.
-fn result_lines(
-    lines: Vec<Option<(u64, String)>>,
-    results: Vec<schema::ReportResult<'_>>,
-    record: Option<u64>,
-) -> Vec<u8> {
+fn result_lines(lines: Vec<Option<LineError>>, results: Vec<schema::ReportResult<'_>>, record: Option<u64>) -> Vec<u8> {
     let mut results = results.into_iter().map(|result| schema::ReportResult { record, ..result });
     let mut text = Vec::new();
     for line in lines {
         let line = match line {
-            Some((line, what)) => serde_json::to_string(&serde_json::json!({
-                "line": line, "status": "refused", "pool": null, "reason": "malformed", "message": what,
+            Some(LineError { line_number: line, message }) => serde_json::to_string(&serde_json::json!({
+                "line": line, "status": "refused", "pool": null, "reason": "malformed", "message": message,
                 "sequence": null, "report_id": null,
             })),
             None => serde_json::to_string(&results.next()),

@@ -47,10 +47,20 @@ const COLUMNS: &[&str] = &[
 pub(super) fn response(renewals: &Renewals) -> Response {
     let Renewals { from, to, .. } = renewals;
     let mut sheet = Sheet::new(COLUMNS, vec![value("from", from), value("to", to)]);
-    renewals.licenses.iter().for_each(|license| license_rows(&mut sheet, license));
-    let head = |coverage: &Option<PeriodCoverage>, kind: &str, name: &str| {
-        [sheet::coverage(coverage.as_ref()), vec![text("kind", kind), text("name", name)]].concat()
-    };
+    for license in &renewals.licenses {
+        license_rows(&mut sheet, license);
+    }
+    stack_rows(&mut sheet, renewals);
+    seat_rows(&mut sheet, renewals);
+    sheet.into_response(&format!("renewals-{from}-to-{to}"))
+}
+
+/// Returns the cells that identify a row, and say how complete its data is.
+fn row_head(coverage: Option<&PeriodCoverage>, kind: &str, name: &str) -> Vec<Cell> {
+    [sheet::coverage(coverage), vec![text("kind", kind), text("name", name)]].concat()
+}
+
+fn stack_rows(sheet: &mut Sheet, renewals: &Renewals) {
     for stack in &renewals.stacks {
         let cells = vec![
             text("unit", "bytes"),
@@ -60,11 +70,15 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             value("idle_days", stack.idle_days),
             missing_data::cell(&renewals.missing_data),
         ];
-        let head = head(&renewals.volume_coverage, "stack", &stack.stack);
+        let head = row_head(renewals.volume_coverage.as_ref(), "stack", &stack.stack);
         sheet.row(&[head, cells, percentiles(stack.percentiles.as_ref()), verdict(stack.verdict.as_ref())].concat());
     }
+}
+
+/// Writes a row for each seat type, followed by one for each number of seats that were in use at once.
+fn seat_rows(sheet: &mut Sheet, renewals: &Renewals) {
     for seats in &renewals.seat_types {
-        let head = |kind| head(&renewals.seat_coverage, kind, &seats.product);
+        let head = |kind| row_head(renewals.seat_coverage.as_ref(), kind, &seats.product);
         let cells = vec![
             value("licensed", seats.count),
             value("peak", seats.peak_used),
@@ -78,6 +92,7 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             &[head("seat_type"), cells, percentiles(seats.percentiles.as_ref()), verdict(seats.verdict.as_ref())]
                 .concat(),
         );
+
         for level in &seats.levels {
             let cells = vec![
                 value("seats", level.seats),
@@ -87,7 +102,6 @@ pub(super) fn response(renewals: &Renewals) -> Response {
             sheet.row(&[head("seat_level"), cells].concat());
         }
     }
-    sheet.into_response(&format!("renewals-{from}-to-{to}"))
 }
 
 /// Writes a row for each loss, or a single row if nothing is lost.
@@ -101,6 +115,7 @@ fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
             value("expires", license.expires),
         ]
     };
+
     if license.losses.is_empty() {
         sheet.row(&head(&license.sources.join(", ")));
     }
@@ -127,9 +142,8 @@ fn license_rows(sheet: &mut Sheet, license: &ExpiringLicense) {
 }
 
 fn percentiles(percentiles: Option<&Percentiles>) -> Vec<Cell> {
-    percentiles.map_or_else(Vec::new, |it| {
-        vec![value("p50", it.p50), value("p90", it.p90), value("p95", it.p95), value("p99", it.p99)]
-    })
+    let Some(Percentiles { p50, p90, p95, p99 }) = percentiles else { return Vec::new() };
+    vec![value("p50", p50), value("p90", p90), value("p95", p95), value("p99", p99)]
 }
 
 fn verdict(verdict: Option<&Verdict>) -> Vec<Cell> {

@@ -1,4 +1,7 @@
 //! The expiring licenses of the cluster and of its sources, with what is lost and how much of it was used.
+//!
+//! A source is another license server that the cluster monitors. A loss is a limit that drops when a license expires.
+//! For example, if 10 seats drop to 6 and the daily peaks were 5, 7 and 9, the loss has a peak of 9 and 2 days above.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +23,7 @@ use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Suffi
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
 /// that it granted is still missing.
 pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
-    let mut all = own(past, horizon);
+    let mut all = of_cluster(past, horizon);
     all.extend(of_sources(past, horizon));
     all.sort_by(|one, other| (one.expires, &one.label).cmp(&(other.expires, &other.label)));
     all
@@ -44,9 +47,12 @@ pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<Ex
         let new =
             || ExpiringContract { source: source.clone(), expires: license.expires, ..ExpiringContract::default() };
         let contract = all.entry((license.expires, source)).or_insert_with(new);
-        let named =
-            license.verdict.clone().map(|it| Verdict { reason: format!("{}: {}", license.label, it.reason), ..it });
-        contract.verdict = worst(contract.verdict.iter().chain(&named));
+
+        let labeled_verdict = license
+            .verdict
+            .clone()
+            .map(|verdict| Verdict { reason: format!("{}: {}", license.label, verdict.reason), ..verdict });
+        contract.verdict = worst(contract.verdict.iter().chain(&labeled_verdict));
         contract.features += 1;
         contract.reduced += u64::from(!license.losses.is_empty());
         contract.unobserved += u64::from(license.losses.iter().any(|loss| loss.peak.is_none()));
@@ -57,28 +63,34 @@ pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<Ex
     }
 
     for contract in all.values_mut() {
+        // The largest shortfall comes first.
         contract.short.sort_by_key(|loss| std::cmp::Reverse(loss.peak.unwrap_or(0) - loss.after));
     }
     all.into_values().collect()
 }
 
+/// Returns the worst verdict: "short" comes first, and "enough" last.
 fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
-    verdicts.min_by_key(|it| (it.result != Sufficiency::Short, it.result == Sufficiency::Enough)).cloned()
+    verdicts
+        .min_by_key(|verdict| (verdict.result != Sufficiency::Short, verdict.result == Sufficiency::Enough))
+        .cloned()
 }
 
-fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+/// Returns the expiring licenses that are installed in this cluster.
+fn of_cluster(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     let coverage = Coverage::new(state);
     let levels = LazyCell::new(|| usage::levels(state));
     let level =
         |name: &str| if name == "shards" { usage::shards(&levels) } else { levels.get(name).copied().unwrap_or(0) };
+
     let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
     let listed = due.filter_map(|license| {
-        let judged = |loss| {
+        let with_verdict = |loss| {
             let shown = own_loss(past, loss, &level);
             ExpiryLoss { verdict: Some(verdict::of_loss(past, &coverage, license, loss, shown.current)), ..shown }
         };
-        let losses: Vec<_> = coverage.losses(license).into_iter().map(judged).collect();
+        let losses: Vec<_> = coverage.losses(license).into_iter().map(with_verdict).collect();
         (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: hex(&license.id),
             label: license.label.to_string(),
@@ -91,10 +103,12 @@ fn own(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     listed.collect()
 }
 
-fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
-    let [kind, name] = of.labels();
-    let mut loss = new_loss([kind, name], of.to_string(), before, after);
-    match of {
+fn own_loss(past: &Past<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
+    let Loss { of: allowance, before, after } = loss;
+    let [kind, name] = allowance.labels();
+    let mut loss = new_loss(kind, name, allowance.to_string(), before, after);
+
+    match allowance {
         Allowance::Quota(stack) => {
             let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
             loss.unit = "bytes".to_owned();
@@ -110,22 +124,25 @@ fn own_loss(past: &Past<'_>, Loss { of, before, after }: Loss<'_>, level: &dyn F
     loss
 }
 
+/// Returns the expiring licenses of sources. A license that several sources have is listed once, with a loss for each.
 fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
-    let lowering: BTreeMap<&Name, BTreeSet<&Name>> = state
+    // Only the licenses whose expiry lowers a limit cause a loss.
+    let lowering_ids: BTreeMap<&Name, BTreeSet<&Name>> = state
         .sources
         .iter()
         .map(|(name, source)| (name, expiries(source, state.now).map(|license| &license.id).collect()))
         .collect();
     let by_meter: BTreeMap<_, _> =
         state.sources.iter().map(|(name, source)| (name, source.description.licenses_by_meter())).collect();
+
     let due = watched(state).into_values().filter(|copies| copies[0].2.expires <= horizon);
     let listed = due.filter_map(|copies| {
         let license = copies[0].2;
-        let lost = copies.iter().filter(|(name, _, own)| lowering[name].contains(&own.id));
-        let losses = lost.map(|&(name, source, own)| {
-            let loss = source_loss(past, name, source, own, &by_meter[name][&own.meter]);
-            let verdict = verdict::of_meter(past, (name, source, own), loss.after, copies.len() > 1);
+        let lost = copies.iter().filter(|(name, _, copy)| lowering_ids[name].contains(&copy.id));
+        let losses = lost.map(|&(name, source, copy)| {
+            let loss = source_loss(past, name, source, copy, &by_meter[name][&copy.meter]);
+            let verdict = verdict::of_meter(past, (name, source, copy), loss.after, copies.len() > 1);
             ExpiryLoss { verdict: Some(verdict), ..loss }
         });
         let losses: Vec<_> = losses.collect();
@@ -141,6 +158,7 @@ fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     listed.collect()
 }
 
+/// Returns the loss on the source `name`. `of_meter` holds all of the source's licenses for the same meter.
 fn source_loss(
     past: &Past<'_>,
     name: &str,
@@ -153,22 +171,25 @@ fn source_loss(
         valid.map(|other| other.amount.unwrap_or(u64::MAX)).fold(0, u64::saturating_add)
     };
     let before = limit_at(license.expires.minus_ms(1));
+    // A license that starts shortly afterwards counts as a renewal.
     let after = limit_at(license.expires.plus_ms(RENEWAL_MS).max(past.state.now));
+
     // A day on which the meter was not read is unknown rather than idle, so it is left out.
-    let read = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
-    let kept = past.period.from.max(past.state.calendar.today.back(MAX_METER_DAYS - 1))..=past.period.to;
-    let days: Vec<u64> = read.filter(|one| kept.contains(&one.day)).map(|one| one.used).collect();
+    let readings = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
+    let retained_days = past.period.from.max(past.state.calendar.today.back(MAX_METER_DAYS - 1))..=past.period.to;
+    let days: Vec<u64> = readings.filter(|one| retained_days.contains(&one.day)).map(|one| one.used).collect();
+
     let mut loss = ExpiryLoss {
         source: Some(name.to_owned()),
         unit: license.unit.to_string(),
         daily: daily_percentiles(&days),
-        ..new_loss(["meter", &license.meter], format!("{} on {name}", license.meter), before, after)
+        ..new_loss("meter", &license.meter, format!("{} on {name}", license.meter), before, after)
     };
     compare(&mut loss, &days);
     loss
 }
 
-fn new_loss([kind, name]: [&str; 2], what: String, before: u64, after: u64) -> ExpiryLoss {
+fn new_loss(kind: &str, name: &str, what: String, before: u64, after: u64) -> ExpiryLoss {
     ExpiryLoss {
         kind: kind.to_owned(),
         name: name.to_owned(),

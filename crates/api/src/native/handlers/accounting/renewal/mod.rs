@@ -14,7 +14,7 @@ use quartermaster_core::projection::demand::{Past, StackDay, percentile};
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::{self, has_unmet_demand};
 
-use super::period::{self, Gaps, bad, count};
+use super::period::{self, CoverageNotes, bad, count};
 use super::{missing_data, sheet};
 use crate::native::handlers::{Call, Result};
 use crate::native::schema::{
@@ -37,7 +37,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 
     let past = Past::new(state, period);
     let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
-    let mut gaps = Gaps::new(state, period);
+    let mut gaps = CoverageNotes::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
     let mut renewals = Renewals {
         within_days,
@@ -74,6 +74,7 @@ fn observed_period_note(state: &State, period: Period) -> Option<String> {
     })
 }
 
+/// Returns the percentiles of sorted pairs of a value and its weight, or `None` if there is no data.
 fn percentiles(weighted: &[(u64, u64)]) -> Option<Percentiles> {
     let at = |percent| percentile(weighted, percent);
     Some(Percentiles { p50: at(50)?, p90: at(90)?, p95: at(95)?, p99: at(99)? })
@@ -85,6 +86,7 @@ fn daily_percentiles(values: &[u64]) -> Option<Percentiles> {
     percentiles(&weighted)
 }
 
+/// Returns the volume of each day on which the stack existed and its usage is known.
 fn known_bytes(days: &[StackDay]) -> Vec<u64> {
     days.iter().filter(|day| day.is_known && !day.predates_stack).map(|day| day.bytes).collect()
 }
@@ -103,24 +105,35 @@ fn volume_demand(past: &Past<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand 
     }
 }
 
+/// Takes the time for which each number of seats was in use, in ascending order of seats, and adds the share of the
+/// time for which that number was enough. If 1 seat was in use for 3 hours and 2 seats for 1 hour, then 1 seat covers
+/// 75% and 2 seats cover 100%.
+fn cumulative_levels(levels: &[(u64, u64)]) -> Vec<SeatLevel> {
+    let total_ms: u128 = levels.iter().map(|(_, ms)| u128::from(*ms)).sum();
+    let mut covered_ms = 0;
+    let mut cumulative = Vec::with_capacity(levels.len());
+    for &(seats, ms) in levels {
+        covered_ms += u128::from(ms);
+        let covered_ppm = u64::try_from(covered_ms * u128::from(WHOLE_PPM) / total_ms).unwrap_or(WHOLE_PPM);
+        cumulative.push(SeatLevel { seats, ms, covered_ppm });
+    }
+    cumulative
+}
+
 fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
     let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
-    let sum = |of: fn(&SeatDay) -> u64| days.iter().map(|day| of(day)).fold(0, u64::saturating_add);
-    let (count, workers) = past.state.seats.types.get(name).map_or((0, 0), |it| (it.count, it.workers));
+    let sum = |field: fn(&SeatDay) -> u64| days.iter().map(|day| field(day)).fold(0, u64::saturating_add);
+    let (count, workers) =
+        past.state.seats.types.get(name).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let verdict = verdict::of_seats(past, name, count, workers);
+
+    // A type that is bound to another license server counts that server's tokens as workers.
     let is_bound = past.state.seats.bindings.is_external(name);
     let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
     let peak_used = peak.unwrap_or(0);
     let never_used = count.saturating_sub(peak_used);
     let percentiles = percentiles(levels);
 
-    let total: u128 = levels.iter().map(|(_, ms)| u128::from(*ms)).sum();
-    let mut covered = 0;
-    let levels = levels.iter().map(|&(seats, ms)| {
-        covered += u128::from(ms);
-        let covered_ppm = u64::try_from(covered * u128::from(WHOLE_PPM) / total).unwrap_or(WHOLE_PPM);
-        SeatLevel { seats, ms, covered_ppm }
-    });
     let spare = match never_used {
         0 => format!("the peak was {peak_used}, and {count} {} licensed", if count == 1 { "is" } else { "are" }),
         1 => format!("1 of {count} was never used"),
@@ -142,13 +155,14 @@ fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDeman
         Some(1) => format!("1 seat covers 99% of the time; {spare}."),
         Some(seats) => format!("{seats} seats cover 99% of the time; {spare}."),
     };
+
     SeatDemand {
         product: name.to_string(),
         count,
         peak_used,
         never_used: (peak.is_some() && !is_bound).then_some(never_used),
         percentiles,
-        levels: levels.collect(),
+        levels: cumulative_levels(levels),
         true_denials: sum(SeatDay::true_denials),
         served: sum(|day| day.served),
         waited_ms: sum(|day| day.waited_ms),

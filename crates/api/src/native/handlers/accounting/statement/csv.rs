@@ -65,7 +65,7 @@ struct Caveats<'a> {
 }
 
 impl<'a> Caveats<'a> {
-    fn of(statement: &'a Statement) -> Caveats<'a> {
+    fn new(statement: &'a Statement) -> Caveats<'a> {
         let rows: BTreeSet<Option<&str>> = statement.pools.iter().map(|pool| pool.name.as_deref()).collect();
         let mut missing_by_pool: BTreeMap<_, Vec<_>> = BTreeMap::new();
         let mut unassigned = Vec::new();
@@ -100,7 +100,7 @@ fn volume_rows(sheet: &mut Sheet, statement: &Statement) {
         [value("used_bytes", used), value("reported_bytes", reported.unwrap_or(used))]
     };
 
-    let caveats = Caveats::of(statement);
+    let caveats = Caveats::new(statement);
     for pool in &statement.pools {
         let charge =
             charge("pool", pool.name.as_deref().unwrap_or(Statement::NO_POOL), pool.share_ppm, pool.cost_cents);

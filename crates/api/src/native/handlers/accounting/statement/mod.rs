@@ -10,7 +10,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::projection::statement::{Period, split};
 
-use super::period::{self, Gaps, bad};
+use super::period::{self, CoverageNotes, bad};
 use super::sheet;
 use crate::native::handlers::{Call, Result};
 use crate::native::schema::{Cents, PeriodPreset, Statement, WHOLE_PPM};
@@ -19,12 +19,13 @@ use crate::response::Response;
 /// The parameters of a request.
 struct Query<'a> {
     period: Period,
+    /// The amount to split, in cents.
     cost: Option<u64>,
     stack: Option<&'a str>,
     seat_type: Option<&'a str>,
     /// `index` or `workers`.
     by: Option<&'a str>,
-    paying: BTreeSet<Name>,
+    paying_groups: BTreeSet<Name>,
 }
 
 impl Query<'_> {
@@ -37,11 +38,11 @@ impl Query<'_> {
             stack: call.head.param("stack"),
             seat_type: call.head.param("type"),
             by: call.head.param("by"),
-            paying: groups.map(|(_, group)| group.into()).collect(),
+            paying_groups: groups.map(|(_, group)| group.into()).collect(),
         };
 
         // An owner of pools sees nothing but those pools.
-        if query.seat_type.is_some() || query.by.is_some() || !query.paying.is_empty() {
+        if query.seat_type.is_some() || query.by.is_some() || !query.paying_groups.is_empty() {
             call.caller().must(Right::View)?;
         }
 
@@ -52,7 +53,7 @@ impl Query<'_> {
             (Some("workers"), ..) => return Err(bad("by", "a split by workers requires a seat type")),
             (Some(_), ..) => return Err(bad("by", "expected index or workers")),
         }
-        if !query.paying.is_empty() && !query.has_seats() {
+        if !query.paying_groups.is_empty() && !query.has_seats() {
             return Err(bad("group", "groups pay only for seats"));
         }
         Ok(query)
@@ -77,7 +78,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         pools: Vec::new(),
         seat_types: Vec::new(),
         by: query.by.map(str::to_owned),
-        paying_groups: query.paying.iter().map(Name::to_string).collect(),
+        paying_groups: query.paying_groups.iter().map(Name::to_string).collect(),
         indexes: Vec::new(),
         adjustments: Vec::new(),
         excluded_adjustments: Vec::new(),
@@ -85,7 +86,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         possible_overlaps: Vec::new(),
     };
 
-    let mut gaps = Gaps::new(&call.view().state, query.period);
+    let mut gaps = CoverageNotes::new(&call.view().state, query.period);
     if query.has_seats() && call.caller().may(Right::View) {
         seats::add(&mut statement, &call.view().state, &query, &mut gaps)?;
     }
@@ -98,7 +99,11 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 }
 
 /// Returns the share and the part of the cost for each weight. A cost cannot be split if all weights are 0.
+///
+/// Shares are in parts per million. Weights of 1 and 3 split 100 cents into `(250_000, 25)` and `(750_000, 75)`.
 fn shares(weights: &[u64], cost: Option<u64>) -> impl Iterator<Item = (u64, Option<u64>)> + use<> {
-    let costs = cost.filter(|_| weights.iter().any(|weight| *weight > 0)).map(|cost| split(cost, weights));
-    split(WHOLE_PPM, weights).into_iter().enumerate().map(move |(at, ppm)| (ppm, costs.as_ref().map(|all| all[at])))
+    let has_weight = weights.iter().any(|weight| *weight > 0);
+    let costs = if has_weight { cost.map(|cost| split(cost, weights)) } else { None };
+    let shares = split(WHOLE_PPM, weights).into_iter().enumerate();
+    shares.map(move |(index, ppm)| (ppm, costs.as_ref().map(|costs| costs[index])))
 }

@@ -9,13 +9,26 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::statement::SeatDays;
 use quartermaster_types::quantity::counted;
 
-use super::{Gaps, Query, Result, shares};
+use super::{CoverageNotes, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::schema::{Statement, StatementHolder, StatementSeatType};
 
-type Times = Vec<(Option<Name>, u64)>;
+/// The milliseconds of each user or group. `None` stands for all other users, or for those without a group.
+type HolderTimes = Vec<(Option<Name>, u64)>;
 
-pub(super) fn add(statement: &mut Statement, state: &State, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
+/// The seat time and the worker time of one user or group.
+#[derive(Default)]
+struct HeldTime {
+    seat_ms: u64,
+    worker_ms: u64,
+}
+
+pub(super) fn add(
+    statement: &mut Statement,
+    state: &State,
+    query: &Query<'_>,
+    gaps: &mut CoverageNotes<'_>,
+) -> Result<()> {
     let seat_time = SeatDays::new(state, query.period, Unit::Seats);
     check_groups(state, query, &seat_time)?;
 
@@ -29,10 +42,11 @@ pub(super) fn add(statement: &mut Statement, state: &State, query: &Query<'_>, g
     let worker_time = (unit == Unit::Workers).then(|| SeatDays::new(state, query.period, unit));
     statement.seat_coverage = Some(gaps.of_seats(worker_time.as_ref().unwrap_or(&seat_time), unit));
 
+    // Unless a seat type is selected, the cost is split by volume instead.
     let cost = query.seat_type.and(query.cost);
     for name in &types {
-        let seats = seat_time.holders(name, &query.paying);
-        let workers = worker_time.as_ref().map(|time| time.holders(name, &query.paying));
+        let seats = seat_time.holders(name, &query.paying_groups);
+        let workers = worker_time.as_ref().map(|time| time.holders(name, &query.paying_groups));
         let (users, groups) = workers.map(|workers| (workers.users, workers.groups)).unzip();
         statement.seat_types.push(StatementSeatType {
             product: name.to_string(),
@@ -56,45 +70,51 @@ pub(super) fn add(statement: &mut Statement, state: &State, query: &Query<'_>, g
         ));
     }
     if cost.is_some() && statement.seat_types[0].users.iter().all(|user| user.cost_cents.is_none()) {
-        let what = if unit == Unit::Workers { "worker" } else { "seat" };
-        statement.notes.push(format!("The cost was not split, because no {what} of this type was held."));
+        let noun = if unit == Unit::Workers { "worker" } else { "seat" };
+        statement.notes.push(format!("The cost was not split, because no {noun} of this type was held."));
     }
     Ok(())
 }
 
 /// Rejects a misspelled group, whose share would otherwise go to `(no group)`.
 fn check_groups(state: &State, query: &Query<'_>, seat_time: &SeatDays) -> Result<()> {
-    if query.paying.is_empty() {
+    if query.paying_groups.is_empty() {
         return Ok(());
     }
 
     let former = seat_time.groups();
-    match query.paying.iter().find(|name| !former.contains(name) && state.accounts.user_groups.get(name).is_none()) {
+    match query
+        .paying_groups
+        .iter()
+        .find(|name| !former.contains(name) && state.accounts.user_groups.get(name).is_none())
+    {
         Some(name) => Err(missing("user group", name)),
         None => Ok(()),
     }
 }
 
 /// Splits the cost by worker time if that is given, and by seat time otherwise.
-fn rows(seats: Times, workers: Option<Times>, cost: Option<u64>) -> Vec<StatementHolder> {
+fn rows(seats: HolderTimes, workers: Option<HolderTimes>, cost: Option<u64>) -> Vec<StatementHolder> {
     let is_by_workers = workers.is_some();
-    let mut times: BTreeMap<Option<Name>, [u64; 2]> = seats.into_iter().map(|(name, ms)| (name, [ms, 0])).collect();
+    let mut times: BTreeMap<Option<Name>, HeldTime> = BTreeMap::new();
+    for (name, ms) in seats {
+        times.entry(name).or_default().seat_ms = ms;
+    }
     for (name, ms) in workers.into_iter().flatten() {
-        times.entry(name).or_default()[1] = ms;
+        times.entry(name).or_default().worker_ms = ms;
     }
 
-    let weight = |(_, times): &(Option<Name>, [u64; 2])| times[usize::from(is_by_workers)];
+    let weight = |(_, time): &(Option<Name>, HeldTime)| if is_by_workers { time.worker_ms } else { time.seat_ms };
     let mut times: Vec<_> = times.into_iter().collect();
     times.sort_by_key(|row| Reverse(weight(row)));
 
     let shares = shares(&times.iter().map(weight).collect::<Vec<_>>(), cost);
-    let rows =
-        times.into_iter().zip(shares).map(|((name, [held_ms, worker_ms]), (share_ppm, cost_cents))| StatementHolder {
-            name: name.map(Into::into),
-            held_ms,
-            share_ppm,
-            cost_cents,
-            worker_ms: is_by_workers.then_some(worker_ms),
-        });
+    let rows = times.into_iter().zip(shares).map(|((name, time), (share_ppm, cost_cents))| StatementHolder {
+        name: name.map(Into::into),
+        held_ms: time.seat_ms,
+        share_ppm,
+        cost_cents,
+        worker_ms: is_by_workers.then_some(time.worker_ms),
+    });
     rows.collect()
 }

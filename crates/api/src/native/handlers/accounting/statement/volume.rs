@@ -15,7 +15,7 @@ use quartermaster_types::quantity::human;
 
 use super::super::missing_data;
 use super::super::period::late_reports_note;
-use super::{Call, Gaps, Query, Result, shares};
+use super::{Call, CoverageNotes, Query, Result, shares};
 use crate::native::handlers::missing;
 use crate::native::handlers::pool::owned;
 use crate::native::schema::{PossibleOverlap, Statement, StatementIndex, StatementPool};
@@ -38,7 +38,13 @@ impl PoolFilter<'_> {
     }
 }
 
-pub(super) fn add(statement: &mut Statement, call: &Call, query: &Query<'_>, gaps: &mut Gaps<'_>) -> Result<()> {
+/// Adds the rows of the pools or indexes, and everything that qualifies their figures. The seats must be added first.
+pub(super) fn add(
+    statement: &mut Statement,
+    call: &Call,
+    query: &Query<'_>,
+    gaps: &mut CoverageNotes<'_>,
+) -> Result<()> {
     let state = &*call.view().state;
     let owned = owned::pools(call);
     let by = if query.by == Some("index") { By::Dimension(Dimension::Index) } else { By::Pool };
@@ -96,6 +102,7 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
         }
     }
 
+    // Shares are computed over all pools, including those that the caller may not see.
     let shares = shares(&sums.iter().map(|sum| sum.bytes).collect::<Vec<_>>(), query.cost);
     let mut rows = Vec::new();
     for (sum, (share_ppm, cost_cents)) in sums.into_iter().zip(shares) {
