@@ -38,7 +38,7 @@ pub mod version;
 
 use cluster::node::{NodeCommand, TicketCommand};
 use command::{Command, CommandKind, Intent};
-use engine::record::Decided;
+use engine::record::Decision;
 use event::Event;
 use refusal::Refusal;
 use state::State;
@@ -56,7 +56,7 @@ pub fn pass_time(state: &State, stamp: &Stamp, budget: usize) -> Option<(Command
 ///
 /// # Errors
 /// Returns an error if a rule refuses the intent.
-pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<Decided<'a>, Refusal> {
+pub fn decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Result<Decision<'a>, Refusal> {
     decide_command(state, stamp, intent, &intent.command)
 }
 
@@ -65,7 +65,7 @@ fn decide_command<'a>(
     stamp: &Stamp,
     intent: &Intent,
     command: &'a Command,
-) -> Result<Decided<'a>, Refusal> {
+) -> Result<Decision<'a>, Refusal> {
     let actor = &intent.actor;
     let events = match command {
         Command::InitCluster(init) => cluster::init(state, stamp, init),
@@ -113,7 +113,7 @@ fn decide_command<'a>(
         Command::Source(command) => source::decide(state, actor, command),
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
-    events.map(Decided::from)
+    events.map(Decision::from)
 }
 
 /// Applies one event to the state, whose time must already be that of the event's record. This cannot fail, because the
@@ -134,8 +134,8 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::WarningsReset { stack, through } => license::stack::warnings_reset(state, stack, *through),
         Event::GroupActivated { group } => license::stack::activated(state, group),
         Event::PoolCreated { uid, name, stack, quota, members, description, fixed } => {
-            let fresh = pool::NewPool { uid: *uid, name, stack, quota: *quota, members, description, fixed: *fixed };
-            pool::created(state, &fresh);
+            let new_pool = pool::NewPool { uid: *uid, name, stack, quota: *quota, members, description, fixed: *fixed };
+            pool::created(state, &new_pool);
         }
         Event::PoolEdited { name, quota, members, description } => {
             pool::edited(state, name, *quota, members, description)

@@ -24,10 +24,12 @@ pub const MAX_NAME_CHARS: usize = 100;
 /// whitespace.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
+    // Most names are ASCII, and can be checked without decoding them.
     let plain = |byte: u8| byte.is_ascii_graphic() && byte != b'/';
     if (1..=MAX_NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
         return true;
     }
+
     let length = name.chars().count();
     (1..=MAX_NAME_CHARS).contains(&length)
         && !name.trim().is_empty()
@@ -53,7 +55,9 @@ pub fn check_new_name(rules: u32, what: &str, name: &str) -> Result<(), Refusal>
     if rules.refuses_invisible_names() && what == "user" && has_invisible_characters(name) {
         return Err(Refusal::BadName { what: what.into(), name: shortened(&name.escape_default().to_string()) });
     }
-    if !rules.has_strict_names() || (is_tidy(name) && !(what == "user" && name.contains(':'))) {
+
+    let is_user_with_colon = what == "user" && name.contains(':');
+    if !rules.has_strict_names() || (is_tidy(name) && !is_user_with_colon) {
         return Ok(());
     }
     Err(Refusal::BadName { what: what.into(), name: shortened(name) })
@@ -81,8 +85,8 @@ fn is_tidy(name: &str) -> bool {
 ///
 /// # Errors
 /// Returns [`Refusal::BadName`] with `what`, the kind of text.
-pub fn check_text(what: &str, text: &str, most: usize) -> Result<(), Refusal> {
-    let is_valid = text.chars().count() <= most && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
+pub fn check_text(what: &str, text: &str, max_chars: usize) -> Result<(), Refusal> {
+    let is_valid = text.chars().count() <= max_chars && !text.chars().any(|c| c.is_control() && c != '\n' && c != '\t');
     if is_valid { Ok(()) } else { Err(Refusal::BadName { what: what.into(), name: shortened(text) }) }
 }
 
@@ -95,15 +99,18 @@ pub(super) fn shortened(text: &str) -> Name {
 ///
 /// # Errors
 /// Returns [`Refusal::OutOfRange`] with the limits.
-pub fn check_range(what: &str, asked: u64, least: u64, most: u64) -> Result<(), Refusal> {
-    let is_valid = (least..=most).contains(&asked);
-    if is_valid { Ok(()) } else { Err(Refusal::OutOfRange { what: what.into(), asked, least, most }) }
+pub fn check_range(what: &str, value: u64, min: u64, max: u64) -> Result<(), Refusal> {
+    if (min..=max).contains(&value) {
+        return Ok(());
+    }
+    Err(Refusal::OutOfRange { what: what.into(), asked: value, least: min, most: max })
 }
 
 /// Returns the bytes of a hexadecimal text in any case, or `None` unless it has exactly `N` bytes.
 #[must_use]
 pub fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     let digit = |letter: u8| char::from(letter).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
+
     let mut bytes = [0; N];
     if text.len() != 2 * N {
         return None;

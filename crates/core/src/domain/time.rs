@@ -70,11 +70,12 @@ impl fmt::Display for Moment {
         let hour = ms / 3_600_000 % 24;
         let minute = ms / 60_000 % 60;
         let second = ms / 1_000 % 60;
+
+        // Each read request writes two moments, so this avoids the formatting machinery. It writes each number
+        // backward into a template, from the offset at which its field ends.
         let mut text = *b"0000-00-00T00:00:00.000Z";
-        // Optimized for this one format, because each read request writes two moments.
-        for (end, mut number) in
-            [(4, year), (7, month), (10, day), (13, hour), (16, minute), (19, second), (23, ms % 1_000)]
-        {
+        let fields = [(4, year), (7, month), (10, day), (13, hour), (16, minute), (19, second), (23, ms % 1_000)];
+        for (end, mut number) in fields {
             for digit in text[..end].iter_mut().rev() {
                 if number == 0 {
                     break;
@@ -124,16 +125,19 @@ impl fmt::Display for Day {
     }
 }
 
-/// Year, month and day, this many days after 1970-01-01 (civil-from-days).
+/// Returns the year, month and day that are this many days after 1970-01-01.
+///
+/// This is the `civil_from_days` algorithm. It counts from 0000-03-01, so that a leap day is the last day of its year,
+/// and in *eras* of 400 years, each of which has 146,097 days.
 const fn date(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
     let era = days / 146_097;
     let day_of_era = days % 146_097;
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
+    let months_since_march = (5 * day_of_year + 2) / 153;
+    let day = day_of_year - (153 * months_since_march + 2) / 5 + 1;
+    let month = if months_since_march < 10 { months_since_march + 3 } else { months_since_march - 9 };
     let year = year_of_era + era * 400 + if month <= 2 { 1 } else { 0 };
     (year, month, day)
 }
@@ -168,9 +172,12 @@ impl Calendar {
         if at < self.ends || next.today <= self.today {
             return *self;
         }
+
+        // `starts[back]` is the start of the day that is `back` days before the new one. It belongs to a day that this
+        // calendar has, to the day that follows it, or to a later one.
         let passed = (next.today.0 - self.today.0) as usize;
         let starts = std::array::from_fn(|back| match back.checked_sub(passed) {
-            Some(known) => self.starts[known],
+            Some(old_index) => self.starts[old_index],
             None if back + 1 == passed => self.ends,
             None => next.starts[back].max(self.ends),
         });

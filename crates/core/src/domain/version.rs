@@ -1,6 +1,9 @@
 //! Versions of editable objects, and commands that are conditional on a version (`If-Match`), since rules version 7.
 //!
 //! A version is a hash of the object's editable fields, so it needs no state of its own and usage never changes it.
+//!
+//! A field that was added in a later release is hashed only if it is set, so an upgrade keeps the versions of the
+//! objects that do not use it.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,7 +30,7 @@ pub type Version = [u8; 8];
 
 /// Something that can be edited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Object<'a> {
+pub enum VersionedObject<'a> {
     Pool(&'a str),
     /// A slave's label.
     Slave(&'a str),
@@ -60,18 +63,18 @@ pub struct Conditional {
     pub command: Command,
 }
 
-impl<'a> Object<'a> {
+impl<'a> VersionedObject<'a> {
     /// Returns the object that a command changes, if that object has a version.
     #[must_use]
-    pub fn of(command: &'a Command) -> Option<Object<'a>> {
+    pub fn of(command: &'a Command) -> Option<VersionedObject<'a>> {
         match command {
-            Command::EditPool(edit) => Some(Object::Pool(&edit.pool)),
-            Command::DeletePool { pool } => Some(Object::Pool(pool)),
-            Command::EditSlave(edit) => Some(Object::Slave(&edit.slave)),
-            Command::ForgetSlave { slave } => Some(Object::Slave(slave)),
-            Command::User(command) => Object::of_user_command(command),
-            Command::Seat(command) => Object::of_seat_command(command),
-            Command::ChangeSettings { .. } | Command::SetPolicy { .. } => Some(Object::Settings),
+            Command::EditPool(edit) => Some(Self::Pool(&edit.pool)),
+            Command::DeletePool { pool } => Some(Self::Pool(pool)),
+            Command::EditSlave(edit) => Some(Self::Slave(&edit.slave)),
+            Command::ForgetSlave { slave } => Some(Self::Slave(slave)),
+            Command::User(command) => Self::of_user_command(command),
+            Command::Seat(command) => Self::of_seat_command(command),
+            Command::ChangeSettings { .. } | Command::SetPolicy { .. } => Some(Self::Settings),
             Command::InitCluster(_)
             | Command::AdoptRules { .. }
             | Command::TrustKey(_)
@@ -103,16 +106,16 @@ impl<'a> Object<'a> {
         }
     }
 
-    fn of_user_command(command: &'a UserCommand) -> Option<Object<'a>> {
+    fn of_user_command(command: &'a UserCommand) -> Option<Self> {
         match command {
             UserCommand::EditUser { name, .. }
             | UserCommand::Oidc(OidcCommand::SetTrust { user: name, .. })
-            | UserCommand::DeleteUser { name } => Some(Object::User(name)),
-            UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name } => Some(Object::Role(name)),
+            | UserCommand::DeleteUser { name } => Some(Self::User(name)),
+            UserCommand::PutRole { name, .. } | UserCommand::DeleteRole { name } => Some(Self::Role(name)),
             UserCommand::PutUserGroup { name, .. }
             | UserCommand::EditUserGroup { name, .. }
             | UserCommand::Oidc(OidcCommand::SetLinks { group: name, .. })
-            | UserCommand::DeleteUserGroup { name } => Some(Object::UserGroup(name)),
+            | UserCommand::DeleteUserGroup { name } => Some(Self::UserGroup(name)),
             UserCommand::CreateUser { .. }
             | UserCommand::ChangePassword { .. }
             | UserCommand::CreateToken { .. }
@@ -127,13 +130,13 @@ impl<'a> Object<'a> {
         }
     }
 
-    fn of_seat_command(command: &'a SeatCommand) -> Option<Object<'a>> {
+    fn of_seat_command(command: &'a SeatCommand) -> Option<Self> {
         match command {
             SeatCommand::SetRules { seat_type, .. }
             | SeatCommand::Reserve { seat_type, .. }
             | SeatCommand::Limit { seat_type, .. }
             | SeatCommand::Bind { seat_type, .. }
-            | SeatCommand::Unbind { seat_type } => Some(Object::SeatType(seat_type)),
+            | SeatCommand::Unbind { seat_type } => Some(Self::SeatType(seat_type)),
             SeatCommand::Checkout { .. }
             | SeatCommand::Heartbeat { .. }
             | SeatCommand::Claim { .. }
@@ -150,69 +153,93 @@ impl<'a> Object<'a> {
         if !state.rules.has_etags() {
             return None;
         }
+
         let accounts = &state.accounts;
-        Some(match self {
-            Object::Pool(name) => {
-                let pool = state.pools.by_name.get(name)?;
-                let fields = (pool.uid, pool.quota, &pool.members, &pool.description);
-                let version =
-                    state.pools.owners.get(name).map_or_else(|| hash(&fields), |owner| hash(&(fields, owner)));
-                state.gates.policies.get(name).map_or(version, |policy| hash(&(version, policy)))
-            }
-            Object::Slave(id) => return state.slaves.get(&known_as(state, id))?.version(state),
-            Object::User(name) => {
-                let user = accounts.users.get(name)?;
-                let fields = (user.created, &user.roles, user.disabled, &user.slave);
-                let version =
-                    accounts.sources.get(name).map_or_else(|| hash(&fields), |source| hash(&(fields, source)));
-                let version = accounts.oidc.trust.get(name).map_or(version, |rules| hash(&(version, rules)));
-                with_list(state, version, &Vec::from_iter(accounts.oidc.intended_of(name)))
-            }
-            Object::Role(name) => hash(&accounts.roles.get(name)?.rights),
-            Object::UserGroup(name) => {
+        match self {
+            Self::Pool(name) => pool_version(state, name),
+            Self::Slave(id) => state.slaves.get(&known_as(state, id))?.version(state),
+            Self::User(name) => user_version(state, name),
+            Self::Role(name) => Some(hash(&accounts.roles.get(name)?.rights)),
+            Self::UserGroup(name) => {
                 let version = hash(accounts.user_groups.get(name)?);
-                accounts.oidc.links.get(name).map_or(version, |links| hash(&(version, links)))
+                Some(with_optional(version, accounts.oidc.links.get(name)))
             }
-            Object::SeatType(name) => {
-                let seat_type = &state.seats.types.get(name)?.name;
-                let reserved: Vec<_> =
-                    state.seats.reservations_of(seat_type).map(|(of, kept)| (of, kept.seats)).collect();
-                let rules = state.seats.rules_of(seat_type);
-                let fields = (&*rules, reserved);
-                let bound = state.seats.bindings.types.get(name);
-                let version = bound.map_or_else(|| hash(&fields), |bound| hash(&(&fields, &bound.binding)));
-                let version = with_list(state, version, usable_reservations(state, name));
-                let version = with_list(state, version, &Vec::from_iter(state.seats.sharing.limits_of(seat_type)));
-                match state.seats.sharing.order_of(name) {
-                    Order::Arrival => version,
-                    order @ Order::Fair => hash(&(version, order)),
-                }
+            Self::SeatType(name) => seat_type_version(state, name),
+            Self::Settings => {
+                Some(hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)))
             }
-            Object::Settings => hash(&(&state.settings, state.backups.every_ms, state.backups.keep, &state.policies)),
-        })
+        }
     }
 
     /// Returns the object's kind and name, for messages.
-    fn words(self) -> (Name, Name) {
-        let (what, name) = match self {
-            Object::Pool(name) => ("pool", name),
-            Object::Slave(name) => ("slave", name),
-            Object::User(name) => ("user", name),
-            Object::Role(name) => ("role", name),
-            Object::UserGroup(name) => ("user group", name),
-            Object::SeatType(name) => ("seat type", name),
-            Object::Settings => ("settings", ""),
+    fn kind_and_name(self) -> (Name, Name) {
+        let (kind, name) = match self {
+            Self::Pool(name) => ("pool", name),
+            Self::Slave(name) => ("slave", name),
+            Self::User(name) => ("user", name),
+            Self::Role(name) => ("role", name),
+            Self::UserGroup(name) => ("user group", name),
+            Self::SeatType(name) => ("seat type", name),
+            Self::Settings => ("settings", ""),
         };
-        (what.into(), shortened(name))
+        (kind.into(), shortened(name))
     }
 }
 
 impl Slave {
-    /// Returns the version of [`Object::Slave`], for a caller that has found the slave already.
+    /// Returns the version of [`VersionedObject::Slave`], for a caller that has found the slave already.
     #[must_use]
     pub fn version(&self, state: &State) -> Option<Version> {
         state.rules.has_etags().then(|| hash(&self.label))
     }
+}
+
+fn pool_version(state: &State, name: &str) -> Option<Version> {
+    let pool = state.pools.by_name.get(name)?;
+    let fields = (pool.uid, pool.quota, &pool.members, &pool.description);
+    let version = match state.pools.owners.get(name) {
+        Some(owner) => hash(&(fields, owner)),
+        None => hash(&fields),
+    };
+    Some(with_optional(version, state.gates.policies.get(name)))
+}
+
+fn user_version(state: &State, name: &str) -> Option<Version> {
+    let accounts = &state.accounts;
+    let user = accounts.users.get(name)?;
+    let fields = (user.created, &user.roles, user.disabled, &user.slave);
+    let version = match accounts.sources.get(name) {
+        Some(source) => hash(&(fields, source)),
+        None => hash(&fields),
+    };
+
+    let version = with_optional(version, accounts.oidc.trust.get(name));
+    Some(with_list(state, version, &Vec::from_iter(accounts.oidc.intended_of(name))))
+}
+
+fn seat_type_version(state: &State, name: &str) -> Option<Version> {
+    let seats = &*state.seats;
+    let seat_type = &seats.types.get(name)?.name;
+    let reserved: Vec<_> =
+        seats.reservations_of(seat_type).map(|(owner, reservation)| (owner, reservation.seats)).collect();
+    let rules = seats.rules_of(seat_type);
+    let fields = (&*rules, reserved);
+    let version = match seats.bindings.types.get(name) {
+        Some(bound) => hash(&(&fields, &bound.binding)),
+        None => hash(&fields),
+    };
+
+    let version = with_list(state, version, usable_reservations(state, name));
+    let version = with_list(state, version, &Vec::from_iter(seats.sharing.limits_of(seat_type)));
+    match seats.sharing.order_of(name) {
+        Order::Arrival => Some(version),
+        order @ Order::Fair => Some(hash(&(version, order))),
+    }
+}
+
+/// Adds a field to a version, if it is set.
+fn with_optional(version: Version, field: Option<&impl Serialize>) -> Version {
+    field.map_or(version, |field| hash(&(version, field)))
 }
 
 /// Adds a list to a version. An object without the list keeps its version when the cluster is upgraded.
@@ -231,10 +258,11 @@ fn hash(fields: &impl Serialize) -> Version {
 impl Conditional {
     /// Returns `decided` if the condition holds, and a refusal otherwise. As in HTTP, "not found" takes precedence.
     pub(super) fn check<T>(&self, state: &State, decided: Result<T, Refusal>) -> Result<T, Refusal> {
-        let Some(object) = Object::of(&self.command) else {
+        let Some(object) = VersionedObject::of(&self.command) else {
             return Err(Refusal::RuleBroken { what: "this command takes no condition".into() });
         };
-        let (what, name) = object.words();
+
+        let (what, name) = object.kind_and_name();
         match (&self.condition, object.version(state)) {
             (Condition::Absent, None) | (Condition::Exists, Some(_)) => decided,
             (Condition::OneOf(versions), Some(version)) if versions.contains(&version) => decided,

@@ -26,6 +26,7 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
     if state.accounts.admin_resets.len() >= MAX_ADMIN_RESETS {
         return Err(Refusal::TooMany { what: "resets of administrators".into(), limit: MAX_ADMIN_RESETS as u64 });
     }
+
     let before = state.accounts.users.get(name);
     let roles = before.map_or_else(Set::new, |before| before.roles.clone()).update(ADMIN_ROLE.into());
     let user = User {
@@ -37,7 +38,9 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
         created: before.map_or(state.now, |before| before.created),
     };
     let mut events = vec![Event::AdminReset { request: *request }, Event::UserPut { name: name.clone(), user }];
-    // Otherwise the person could sign in as the new administrator.
+
+    // The account must stop belonging to a person from an identity provider, who could otherwise sign in as the new
+    // administrator. The same applies to the jobs that its trust rules admit.
     if state.accounts.oidc.person(name).is_some() {
         events.extend(people::keep_ban(state, name).unwrap_or_default());
         events.push(OidcEvent::PersonSet { user: name.clone(), identity: None }.into());
@@ -45,6 +48,7 @@ pub(super) fn reset(state: &State, request: &Hash, name: &Name, password: &Name)
     if state.accounts.oidc.trust.contains_key(name) {
         events.push(OidcEvent::TrustSet { user: name.clone(), rules: Vec::new() }.into());
     }
+
     let ids: Vec<u64> = state.accounts.tokens.of_user(name).map(|token| token.id).collect();
     if !ids.is_empty() {
         events.push(Event::TokensEnded { ids });

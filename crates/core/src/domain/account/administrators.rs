@@ -12,8 +12,8 @@ use crate::domain::state::State;
 
 /// Returns the enabled users who have all rights and are not people from a provider.
 fn local_administrators(state: &State) -> impl Iterator<Item = &Name> {
-    let is_full = |name: &&Name| Right::ALL.iter().rev().all(|right| has_right(state, name, *right));
-    state.accounts.users.keys().filter(|name| state.accounts.oidc.person(name).is_none()).filter(is_full)
+    let has_all_rights = |name: &&Name| Right::ALL.iter().rev().all(|right| has_right(state, name, *right));
+    state.accounts.users.keys().filter(|name| state.accounts.oidc.person(name).is_none()).filter(has_all_rights)
 }
 
 /// Returns true if an account has no password, or has trust rules, in which case probably nobody knows its password.
@@ -47,16 +47,19 @@ pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, event
     if is_harmless {
         return Ok(());
     }
+
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
 
-    // An account for machines does not replace another one, but is itself protected if there is no other.
+    // Find an administrator to protect. An account for machines is protected only if there is no other.
+    let human = local_administrators(state).find(|name| !is_for_machines(state, name));
+    let Some(protected) = human.or_else(|| local_administrators(state).next()) else { return Ok(()) };
+
+    // A human's account can only be replaced by one whose password somebody knows.
     let has_known_password =
-        |name: &&Name| !is_for_machines(&after, name) || (**name == intent.actor.user && used_password(state, intent));
-    let best = local_administrators(state).find(|name| !is_for_machines(state, name));
-    let Some(user) = best.or_else(|| local_administrators(state).next()) else { return Ok(()) };
-    if local_administrators(&after).any(|name| best.is_none() || has_known_password(&name)) {
+        |name: &Name| !is_for_machines(&after, name) || (*name == intent.actor.user && used_password(state, intent));
+    if local_administrators(&after).any(|name| human.is_none() || has_known_password(name)) {
         return Ok(());
     }
-    Err(OidcRefusal::LastFullAdministrator { user: user.clone() }.into())
+    Err(OidcRefusal::LastFullAdministrator { user: protected.clone() }.into())
 }

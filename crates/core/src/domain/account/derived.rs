@@ -53,6 +53,8 @@ impl JobLogin {
         self.demands.values().any(|demand| demand.current > 0)
     }
 
+    /// Returns true if a lapsed login may replace a seat. It never gets more seats at once than it had asked for
+    /// before.
     fn may_ask_again(&self, seat_type: Option<&Name>) -> bool {
         match seat_type {
             Some(name) => self.demands.get(name).is_some_and(|demand| demand.current < demand.peak),
@@ -61,8 +63,9 @@ impl JobLogin {
     }
 }
 
+/// The job logins, and the credentials that seats and seat tokens came from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Derived {
+pub struct DerivedCredentials {
     /// Job logins by the id of their token.
     logins: Map<u64, JobLogin>,
     /// The job login that asked for each seat or queue entry, and the seat's type.
@@ -73,7 +76,7 @@ pub struct Derived {
     api_sources: Map<u64, u64>,
 }
 
-/// A part of [`Derived`] in a checkpoint. New variants go at the end.
+/// A part of [`DerivedCredentials`] in a checkpoint. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
     Login(u64, JobLogin),
@@ -83,7 +86,7 @@ pub enum Entry {
     ApiSource(u64, u64),
 }
 
-impl Derived {
+impl DerivedCredentials {
     pub(in crate::domain) fn entries(&self) -> impl Iterator<Item = Entry> {
         let logins = self.logins.iter().map(|(token, login)| Entry::Login(*token, login.clone()));
         let askers = self.askers.iter().map(|(seat, asker)| Entry::Asker(*seat, asker.clone()));
@@ -219,14 +222,16 @@ pub(in crate::domain) fn is_foreign_seat(state: &State, credential: Credential, 
     token.kind == TokenKind::Job && is_lapsed(state, token) && state.accounts.derived.asker_of(seat) != Some(token.id)
 }
 
-/// Returns the events for tokens whose time has come.
+/// Returns the events for expired tokens. Each of them ends, unless it is a login that is kept for its seats.
 pub(in crate::domain) fn expire(state: &State, ids: Vec<u64>, at: Moment) -> Vec<Event> {
-    let (kept, ids): (Vec<u64>, Vec<u64>) = ids.into_iter().partition(|id| state.accounts.derived.survives_expiry(*id));
+    let (lapsing, ids): (Vec<u64>, Vec<u64>) =
+        ids.into_iter().partition(|id| state.accounts.derived.survives_expiry(*id));
+
     let mut events = Vec::new();
     if !ids.is_empty() {
         events.push(Event::TokensEnded { ids });
     }
-    for token in kept.into_iter().filter_map(|id| state.accounts.tokens.get(id)) {
+    for token in lapsing.into_iter().filter_map(|id| state.accounts.tokens.get(id)) {
         let until = at.plus_ms(LAPSED_PERIOD_MS);
         events.push(OidcEvent::LoginLapsed { user: token.user.clone(), token: token.id, until }.into());
     }
@@ -253,6 +258,7 @@ pub(in crate::domain) fn track(state: &mut State, record: &Record) {
     if !matches!(record.kind, CommandKind::TakeSeat | CommandKind::ClaimSeat) || !state.rules.tracks_access() {
         return;
     }
+
     let Outcome::Done(events) = &record.outcome else { return };
     let Some(Event::Seat(event)) = events.first() else { return };
     let (new_seat, seat_token) = match event {

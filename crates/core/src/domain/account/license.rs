@@ -98,7 +98,7 @@ impl AccountLicenses {
 
 /// The number of licensed accounts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Seats {
+pub struct AccountSeats {
     /// Seats of all valid licenses.
     pub hard: u64,
     /// `hard` plus all soft seats. This is the limit that is enforced.
@@ -115,6 +115,7 @@ pub(in crate::domain) fn check(state: &State, license: &License, grant: &Account
     }
     check_text("notice", &grant.notice, MAX_NOTICE_CHARS)?;
     check_text("notice", &grant.notice_on_expire, MAX_NOTICE_CHARS)?;
+
     match state.accounts.licenses.get(license.id) {
         Some(before) if before.removed && before.hard_delete => {
             Err(Refusal::LicenseRemovedForGood { license: license.id })
@@ -138,12 +139,13 @@ pub fn installed(state: &State) -> impl Iterator<Item = (AccountLicense, &Licens
 
 /// Returns the number of licensed accounts, or `None` if no account license is installed.
 #[must_use]
-pub fn seats(state: &State) -> Option<Seats> {
+pub fn seats(state: &State) -> Option<AccountSeats> {
     if state.accounts.licenses.installed().is_empty() {
         return None;
     }
+
     let valid = || installed(state).filter(|(_, license, _)| license.status(state, state.now) == LicenseStatus::Valid);
-    Some(Seats {
+    Some(AccountSeats {
         hard: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats))),
         total: sum_now(state, valid().map(|(_, license, grant)| license.grant(grant.seats + grant.soft_seats))),
     })
@@ -160,8 +162,8 @@ pub fn takes_seat(state: &State, name: &str, user: &User) -> bool {
 /// install licenses.
 #[must_use]
 pub fn is_licensed(state: &State, name: &str, user: &User) -> bool {
-    let runs_it = |right: &Right| matches!(right, Right::ManageUsers | Right::InstallLicenses);
-    user.slave.is_none() && !right::roles_of(state, name, user).any(|role| role.rights.iter().any(runs_it))
+    let is_administrative = |right: &Right| matches!(right, Right::ManageUsers | Right::InstallLicenses);
+    user.slave.is_none() && !right::roles_of(state, name, user).any(|role| role.rights.iter().any(is_administrative))
 }
 
 /// Counts the accounts that take a seat, in time linear in the number of accounts.
@@ -184,6 +186,7 @@ pub(in crate::domain) fn recount(state: &mut State, names: &[Name], change: impl
 /// accepted, so nobody loses an account when the licenses shrink.
 pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<(), Refusal> {
     let Some(seats) = seats(state) else { return Ok(()) };
+
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
     let taken = state.accounts.seats_taken;
@@ -201,15 +204,16 @@ pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
     if state.accounts.licenses.installed().is_empty() {
         return false;
     }
-    let mut ended = false;
+
+    let mut has_hard_expiry = false;
     for (_, license, grant) in installed(state) {
         match license.status(state, state.now) {
             LicenseStatus::Valid => return false,
-            LicenseStatus::Expired => ended |= grant.hard_expiration,
+            LicenseStatus::Expired => has_hard_expiry |= grant.hard_expiration,
             LicenseStatus::NotYetValid | LicenseStatus::Untrusted => {}
         }
     }
-    ended && is_licensed(state, name, user)
+    has_hard_expiry && is_licensed(state, name, user)
 }
 
 /// Returns the notices that are shown after a login.

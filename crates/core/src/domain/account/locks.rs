@@ -11,10 +11,10 @@ pub struct Locks {
     ends: Map<(Name, Name), Moment>,
     deadlines: Set<(Moment, Name, Name)>,
 
-    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules. When each
-    // lockout began.
+    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules.
+    /// The start of each lockout.
     #[serde(skip)]
-    begun: Map<(Name, Name), Begun>,
+    begun: Map<(Name, Name), LockOutStart>,
     /// The journal position at which each user was last unlocked. Earlier lockouts, and the failed logins that nodes
     /// have counted, no longer apply. This makes unlocking O(1) in the number of addresses.
     #[serde(skip)]
@@ -23,7 +23,7 @@ pub struct Locks {
 
 /// The start of a lockout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Begun {
+pub struct LockOutStart {
     /// Cluster time.
     pub at: Moment,
     /// Journal position just before the lockout was recorded.
@@ -59,20 +59,21 @@ impl Locks {
     pub fn get(&self, user: &Name, address: &Name) -> Option<Moment> {
         let lock = (user.clone(), address.clone());
         let ends = *self.ends.get(&lock)?;
-        self.holds(&lock).then_some(ends)
+        self.is_in_force(&lock).then_some(ends)
     }
 
     /// Returns true if the user has not been unlocked since the lockout began.
-    fn holds(&self, lock: &(Name, Name)) -> bool {
-        self.unlocked
-            .get(&lock.0)
-            .is_none_or(|unlocked| self.begun.get(lock).is_some_and(|begun| begun.after > *unlocked))
+    fn is_in_force(&self, lock: &(Name, Name)) -> bool {
+        let (user, _) = lock;
+        let Some(unlocked) = self.unlocked.get(user) else { return true };
+        self.begun.get(lock).is_some_and(|start| start.after > *unlocked)
     }
 
     /// Returns a user's active lockouts, ordered by address.
     pub fn of_user<'a>(&'a self, user: &'a Name, now: Moment) -> impl Iterator<Item = LockOut> + 'a {
         let locks = self.ends.range((user.clone(), Name::default())..).take_while(move |(lock, _)| lock.0 == *user);
-        locks.filter(move |(lock, until)| **until > now && self.holds(lock)).map(|(lock, until)| LockOut {
+        let active = locks.filter(move |(lock, until)| **until > now && self.is_in_force(lock));
+        active.map(|(lock, until)| LockOut {
             address: lock.1.clone(),
             since: self.begun.get(lock).map(|begun| begun.at),
             until: *until,
@@ -87,7 +88,7 @@ impl Locks {
 
     /// Returns when lockouts began.
     #[must_use]
-    pub fn begun(&self) -> &Map<(Name, Name), Begun> {
+    pub fn begun(&self) -> &Map<(Name, Name), LockOutStart> {
         &self.begun
     }
 
@@ -102,7 +103,7 @@ impl Locks {
     }
 
     /// Notes when a lockout began.
-    pub fn begin(&mut self, user: &Name, address: &Name, begun: Begun) {
+    pub fn begin(&mut self, user: &Name, address: &Name, begun: LockOutStart) {
         self.begun.insert((user.clone(), address.clone()), begun);
     }
 

@@ -17,7 +17,7 @@ pub mod tokens;
 pub mod user;
 pub mod user_group;
 
-use locks::Begun;
+use locks::LockOutStart;
 use right::{check_within_own, has_right, rights_of};
 use user::{Credential, Right, Role, Token, TokenKind, User, UserCommand};
 
@@ -177,9 +177,11 @@ fn create_user(
     if state.accounts.users.len() >= MAX_USERS {
         return Err(Refusal::TooMany { what: "users".into(), limit: MAX_USERS as u64 });
     }
+
     check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
     check_roles(state, intent, roles)?;
     let slave = slave.map(|slave| slave_scope(state, slave)).transpose()?;
+
     let user = User {
         password: password.clone(),
         password_version: 1,
@@ -231,9 +233,11 @@ fn edit_user(
     if user == *before {
         return Ok(vec![]);
     }
+
     if user.roles != before.roles || user.disabled != before.disabled {
         user.password_version += 1;
     }
+
     // Enabling a user also ends their logins, because they may have been disabled under older rules.
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
@@ -243,25 +247,26 @@ fn edit_user(
             events.extend(end_waiting(state, name, |_| true));
         }
     }
+
     check_managed_after(state, &events, name)?;
     Ok(events)
 }
 
 /// Refuses a change that leaves no enabled user who may manage users and does not depend on an identity provider.
-/// `culprit` names the last one for the refusal.
-pub(super) fn check_managed(after: &State, culprit: impl FnOnce() -> Name) -> Result<(), Refusal> {
+/// `last_manager` names the last one for the refusal.
+pub(super) fn check_managed(after: &State, last_manager: impl FnOnce() -> Name) -> Result<(), Refusal> {
     let mut managers = after.accounts.users.keys().filter(|name| has_right(after, name, Right::ManageUsers)).peekable();
     if managers.peek().is_none() {
-        return Err(Refusal::LastAdministrator { user: culprit() });
+        return Err(Refusal::LastAdministrator { user: last_manager() });
     }
     let has_password = managers.any(|name| after.accounts.oidc.person(name).is_none());
-    if has_password { Ok(()) } else { Err(oidc::OidcRefusal::LastPassword { user: culprit() }.into()) }
+    if has_password { Ok(()) } else { Err(oidc::OidcRefusal::LastPassword { user: last_manager() }.into()) }
 }
 
-fn check_managed_after(state: &State, events: &[Event], culprit: &Name) -> Result<(), Refusal> {
+fn check_managed_after(state: &State, events: &[Event], last_manager: &Name) -> Result<(), Refusal> {
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
-    check_managed(&after, || culprit.clone())
+    check_managed(&after, || last_manager.clone())
 }
 
 /// Changes a password, and ends what the old one may have obtained: the user's logins, except the one that sent the
@@ -319,6 +324,7 @@ fn end_waiting(state: &State, user: &Name, is_selected: impl Fn(u64) -> bool) ->
 
 fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
     find_user(state, name)?;
+
     let mut events = Vec::from_iter(oidc::people::keep_ban(state, name)?);
     let ids: Vec<u64> = state.accounts.tokens.of_user(name).map(|token| token.id).collect();
     if !ids.is_empty() {
@@ -330,8 +336,11 @@ fn delete_user(state: &State, name: &Name) -> Result<Vec<Event>, Refusal> {
 }
 
 fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) -> Result<Vec<Event>, Refusal> {
-    check_new_name(if state.accounts.roles.contains_key(name) { FIRST_RULES } else { state.rules }, "role", name)?;
+    // An existing role keeps its name, even if the current rules would refuse it.
+    let naming_rules = if state.accounts.roles.contains_key(name) { FIRST_RULES } else { state.rules };
+    check_new_name(naming_rules, "role", name)?;
     check_within_own(state, &intent.actor, rights)?;
+
     match state.accounts.roles.get(name) {
         Some(role) if role.builtin => return Err(Refusal::RoleIsBuiltin { role: name.clone() }),
         Some(role) if role.rights == *rights => return Ok(vec![]),
@@ -390,26 +399,20 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     if state.accounts.tokens.with_hash(&request.hash).is_some() {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
     }
+
+    // A retry with the same idempotency key gives the earlier token a new secret, and creates no second one.
     let expires = state.now.plus_ms(request.ttl_ms);
     let before = deduplication::token_of_key(state, intent).and_then(|id| state.accounts.tokens.get(id));
     if let Some(before) = before.filter(|before| before.user == *request.user && before.expires > state.now) {
         let token = Token { version: before.version + 1, hash: request.hash, expires, ..before.clone() };
         return Ok(vec![Event::TokenPut { token }]);
     }
+
     if state.accounts.tokens.len() >= MAX_TOKENS {
         return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS as u64 });
     }
-    let mut events = Vec::new();
-    // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
-    if state.accounts.tokens.count_of(request.user) >= MAX_TOKENS_PER_USER {
-        let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
-        let may_evict = request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens();
-        if may_evict && let Some(oldest) = oldest {
-            events.push(Event::TokensEnded { ids: vec![oldest.id] });
-        } else {
-            return Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 });
-        }
-    }
+    let mut events = Vec::from_iter(make_room_for_token(state, request)?);
+
     let token = Token {
         id: state.accounts.next_token,
         version: 1,
@@ -424,6 +427,21 @@ fn create_token(state: &State, intent: &Intent, request: &TokenRequest<'_>) -> R
     Ok(events)
 }
 
+/// Returns the event that evicts a user's oldest login, if the user has reached the limit on tokens.
+fn make_room_for_token(state: &State, request: &TokenRequest<'_>) -> Result<Option<Event>, Refusal> {
+    // Seat tokens are not counted here: they end with their seat, and seats have a limit of their own.
+    if state.accounts.tokens.count_of(request.user) < MAX_TOKENS_PER_USER {
+        return Ok(None);
+    }
+
+    let oldest = state.accounts.tokens.of_user(request.user).find(|token| token.kind == TokenKind::Session);
+    let may_evict = request.kind == TokenKind::Session || state.rules.evicts_logins_for_api_tokens();
+    if may_evict && let Some(oldest) = oldest {
+        return Ok(Some(Event::TokensEnded { ids: vec![oldest.id] }));
+    }
+    Err(Refusal::TooMany { what: "tokens of one user".into(), limit: MAX_TOKENS_PER_USER as u64 })
+}
+
 fn revoke_token(state: &State, id: u64) -> Result<Vec<Event>, Refusal> {
     if state.accounts.tokens.get(id).is_none() {
         return Err(Refusal::NoSuchToken { id });
@@ -435,14 +453,15 @@ fn lock_out(state: &State, user: &Name, address: &Name, for_ms: u64) -> Result<V
     check_text("user", user, MAX_NAME_CHARS)?;
     check_text("address", address, MAX_NAME_CHARS)?;
     check_range("for_ms", for_ms, 1, MAX_LOCKOUT_MS)?;
-    let known = state.accounts.locks.get(user, address).is_some();
+
+    let is_locked = state.accounts.locks.get(user, address).is_some();
     // Anybody can trigger lockouts for nonexistent users, so leave room for those that protect real accounts.
     let max = if state.accounts.users.contains_key(user) {
         MAX_LOCKOUTS
     } else {
         Limits::of(state.rules).lockouts_for_unknown_users
     };
-    if !known && state.accounts.locks.len() >= max {
+    if !is_locked && state.accounts.locks.len() >= max {
         return Err(Refusal::TooMany { what: "lock-outs".into(), limit: max as u64 });
     }
     Ok(vec![Event::LockedOut { user: user.clone(), address: address.clone(), until: state.now.plus_ms(for_ms) }])
@@ -488,9 +507,8 @@ pub(super) fn token_put(state: &mut State, token: Token) {
 pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     for id in ids {
         state.accounts.derived.token_ended(*id);
-        let token = state.accounts.tokens.remove(*id);
-        if let Some(token) = token.filter(|token| state.rules.remembers_expired_tokens() && token.expires <= state.now)
-        {
+        let Some(token) = state.accounts.tokens.remove(*id) else { continue };
+        if state.rules.remembers_expired_tokens() && token.expires <= state.now {
             state.accounts.remember_expired(&token);
         }
     }
@@ -506,10 +524,10 @@ pub(super) fn role_put(state: &mut State, name: &Name, rights: &Set<Right>, buil
 }
 
 pub(super) fn locked_out(state: &mut State, user: &Name, address: &Name, until: Moment) {
-    let holds = locked_until(state, user, address).is_some();
+    let was_locked = locked_until(state, user, address).is_some();
     state.accounts.locks.insert(user, address, until);
-    if state.rules.can_unlock_users() && !holds {
-        state.accounts.locks.begin(user, address, Begun { at: state.now, after: state.heads.seq });
+    if state.rules.can_unlock_users() && !was_locked {
+        state.accounts.locks.begin(user, address, LockOutStart { at: state.now, after: state.heads.seq });
     }
     debug_assert!(state.accounts.locks.is_consistent(), "each lock-out has one deadline");
 }

@@ -14,6 +14,8 @@ pub fn restricted_token(state: &State, credential: Credential) -> Option<&Token>
     state.accounts.tokens.get(id).filter(|token| token.kind.is_restricted())
 }
 
+/// Returns true if a command creates a credential.
+///
 /// Creating a user counts, because it sets a password. Taking a seat does not, because a seat token cannot create
 /// credentials either, and expires with the seat.
 fn creates_credential(state: &State, command: &Command) -> bool {

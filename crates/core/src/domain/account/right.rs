@@ -48,11 +48,13 @@ impl<'a> Owner<'a> {
 
 /// Checks that the credential that the accepting node verified is still valid at this position in the log.
 pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let init = matches!(intent.command, Command::InitCluster(_));
+    // A new cluster accepts only `InitCluster`, and an initialized one accepts everything else.
+    let is_init = matches!(intent.command, Command::InitCluster(_));
     let initialized = !state.cluster_id.is_empty();
-    if init == initialized {
+    if is_init == initialized {
         return Err(Refusal::ClusterState { initialized });
     }
+
     let good = match intent.actor.credential {
         Credential::System => true,
         Credential::IdToken => state.rules.has_oidc() && intent.command.kind() == CommandKind::SignIn,
@@ -76,21 +78,22 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
 /// Checks that the actor may send this command.
 pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let actor = &intent.actor;
-    let system = actor.credential == Credential::System;
+    let is_system = actor.credential == Credential::System;
     seat_token::check(state, intent)?;
     restricted::check(state, intent)?;
+
     let is_withheld =
         |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
     match intent.command.spec().needs {
-        Needs::System if system => Ok(()),
+        Needs::System if is_system => Ok(()),
         Needs::IdToken if actor.credential == Credential::IdToken => Ok(()),
         Needs::System | Needs::IdToken => Err(Refusal::NotAllowed { needs: Right::ManageCluster }),
-        Needs::SystemOr(_) if system => Ok(()),
-        Needs::FounderOr(_) if system && state.rules.founder_creates_tickets() => Ok(()),
-        Needs::OwnerOr(owner, _) if !system && owner.find(state) == Some(&actor.user) => Ok(()),
+        Needs::SystemOr(_) if is_system => Ok(()),
+        Needs::FounderOr(_) if is_system && state.rules.founder_creates_tickets() => Ok(()),
+        Needs::OwnerOr(owner, _) if !is_system && owner.find(state) == Some(&actor.user) => Ok(()),
         Needs::Right(right) | Needs::SystemOr(right) | Needs::FounderOr(right) | Needs::OwnerOr(_, right) => {
-            let has = !system && !is_withheld(right) && has_right(state, &actor.user, right);
-            if has { Ok(()) } else { Err(Refusal::NotAllowed { needs: right }) }
+            let is_allowed = !is_system && !is_withheld(right) && has_right(state, &actor.user, right);
+            if is_allowed { Ok(()) } else { Err(Refusal::NotAllowed { needs: right }) }
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::derived::Derived;
+use super::derived::DerivedCredentials;
 use super::expired::ExpiredTokens;
 use super::license::AccountLicenses;
 use super::locks::Locks;
@@ -50,7 +50,7 @@ pub struct Accounts {
     #[serde(skip)]
     pub oidc: Oidc,
     #[serde(skip)]
-    pub derived: Derived,
+    pub derived: DerivedCredentials,
 }
 
 impl Accounts {

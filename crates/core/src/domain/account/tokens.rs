@@ -81,17 +81,17 @@ impl Tokens {
     /// Returns when the next token expires.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Moment> {
-        self.deadlines.get_min().map(|due| due.0)
+        self.deadlines.get_min().map(|(expires, _)| *expires)
     }
 
     /// Returns the ids of the tokens that expire by `to`, earliest first.
     pub fn due(&self, to: Moment) -> impl Iterator<Item = u64> {
-        self.deadlines.iter().take_while(move |due| due.0 <= to).map(|due| due.1)
+        self.deadlines.iter().take_while(move |(expires, _)| *expires <= to).map(|(_, id)| *id)
     }
 
     /// Returns the long-lived API tokens that expire by `to`, earliest first.
     pub fn long_lived_due(&self, to: Moment) -> impl Iterator<Item = &Token> {
-        self.long_lived.iter().take_while(move |due| due.0 <= to).filter_map(|due| self.get(due.1))
+        self.long_lived.iter().take_while(move |(expires, _)| *expires <= to).filter_map(|(_, id)| self.get(*id))
     }
 
     /// Returns the last recorded use of each token that has one.
@@ -117,6 +117,7 @@ impl Tokens {
         } else {
             self.count(&token, true);
         }
+
         self.by_hash.insert(token.hash, token.id);
         self.by_owner.insert((token.user.clone(), token.id));
         self.deadlines.insert((token.expires, token.id));

@@ -118,31 +118,33 @@ pub(in crate::domain) fn put(
     roles: &Set<Name>,
     members: &Set<Name>,
 ) -> Result<Vec<Event>, Refusal> {
-    let known = state.accounts.user_groups.get(name);
-    check_new_name(if known.is_some() { FIRST_RULES } else { state.rules }, "user group", name)?;
+    let existing = state.accounts.user_groups.get(name);
+    // An existing group keeps its name, even if the current rules would refuse it.
+    let naming_rules = if existing.is_some() { FIRST_RULES } else { state.rules };
+    check_new_name(naming_rules, "user group", name)?;
     check_range("roles", roles.len() as u64, 0, MAX_ROLES_PER_USER as u64)?;
-    if known.is_none() && state.accounts.user_groups.by_name().len() >= MAX_USER_GROUPS {
+    if existing.is_none() && state.accounts.user_groups.by_name().len() >= MAX_USER_GROUPS {
         return Err(Refusal::TooMany { what: "user groups".into(), limit: MAX_USER_GROUPS as u64 });
     }
-    let before = known.cloned().unwrap_or_default();
+
+    let before = existing.cloned().unwrap_or_default();
     super::check_roles(state, intent, &before.roles)?;
     super::check_roles(state, intent, roles)?;
+
     let mut events = Vec::new();
-    if known.is_none() || before.roles != *roles {
+    if existing.is_none() || before.roles != *roles {
         events.push(Event::UserGroupPut { name: name.clone(), roles: roles.clone() });
     }
+
     let joined = members.iter().filter(|member| !before.members.contains(*member)).cloned().collect();
     let links = people::Links::new(&state.accounts.oidc.links_of(name));
     let is_linked = |member: &Name| state.rules.tracks_access() && links.admit(state, member) != Some(false);
     let left =
         before.members.iter().filter(|member| !members.contains(*member) && !is_linked(member)).cloned().collect();
-    events.extend(change_members(
-        state,
-        intent,
-        name,
-        MemberChange { joined, left, members_before: before.members.len() },
-    )?);
-    check_managed(state, name, Some((roles, &events)))?;
+    let change = MemberChange { joined, left, members_before: before.members.len() };
+    events.extend(change_members(state, intent, name, change)?);
+
+    check_managed(state, name, GroupChange::Update { roles, events: &events })?;
     Ok(events)
 }
 
@@ -156,13 +158,13 @@ pub(in crate::domain) fn edit(
 ) -> Result<Vec<Event>, Refusal> {
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;
+
     let joined = add.iter().filter(|user| !group.members.contains(*user) && !remove.contains(*user)).cloned().collect();
     let left = remove.iter().filter(|user| group.members.contains(*user)).cloned().collect();
-    let events: Vec<Event> =
-        change_members(state, intent, name, MemberChange { joined, left, members_before: group.members.len() })?
-            .into_iter()
-            .collect();
-    check_managed(state, name, Some((&group.roles, &events)))?;
+    let change = MemberChange { joined, left, members_before: group.members.len() };
+    let events = Vec::from_iter(change_members(state, intent, name, change)?);
+
+    check_managed(state, name, GroupChange::Update { roles: &group.roles, events: &events })?;
     Ok(events)
 }
 
@@ -170,7 +172,7 @@ pub(in crate::domain) fn edit(
 pub(in crate::domain) fn delete(state: &State, intent: &Intent, name: &Name) -> Result<Vec<Event>, Refusal> {
     let group = find_group(state, name)?;
     super::check_roles(state, intent, &group.roles)?;
-    check_managed(state, name, None)?;
+    check_managed(state, name, GroupChange::Deletion)?;
 
     let mut events = vec![Event::UserGroupDeleted { name: name.clone() }];
     events.extend(owner::disown(state, name));
@@ -195,6 +197,7 @@ fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberCha
     let MemberChange { joined, left, members_before } = change;
     check_range("changed members", (joined.len() + left.len()) as u64, 0, MAX_MEMBER_CHANGES as u64)?;
     check_range("members", (members_before + joined.len() - left.len()) as u64, 0, MAX_GROUP_MEMBERS as u64)?;
+
     for user in joined.iter().chain(&left) {
         let account = state.accounts.users.get(user).ok_or_else(|| Refusal::NoSuchUser { user: user.clone() })?;
         check_within_own(state, &intent.actor, &rights_of(state, user, account))?;
@@ -203,17 +206,24 @@ fn change_members(state: &State, intent: &Intent, name: &Name, change: MemberCha
         let groups = state.accounts.user_groups.of_user(user).count();
         check_range("groups of a user", groups as u64 + 1, 0, MAX_GROUPS_PER_USER as u64)?;
     }
-    let any = !joined.is_empty() || !left.is_empty();
-    Ok(any.then(|| Event::UserGroupMembers { name: name.clone(), joined, left }))
+
+    let has_changes = !joined.is_empty() || !left.is_empty();
+    Ok(has_changes.then(|| Event::UserGroupMembers { name: name.clone(), joined, left }))
 }
 
-/// Refuses a change of a group that leaves nobody who may manage users. `None` means that the group is deleted.
-fn check_managed(state: &State, name: &Name, change: Option<(&Set<Name>, &[Event])>) -> Result<(), Refusal> {
+/// What a command would do to a group.
+enum GroupChange<'a> {
+    Update { roles: &'a Set<Name>, events: &'a [Event] },
+    Deletion,
+}
+
+/// Refuses a change of a group that leaves nobody who may manage users.
+fn check_managed(state: &State, name: &Name, change: GroupChange<'_>) -> Result<(), Refusal> {
     let mut after = state.clone();
     match change {
         // A group without roles grants nothing, so clearing the roles simulates the deletion without visiting members.
-        None => after.accounts.user_groups.put_roles(name, &Set::new()),
-        Some((roles, events)) => {
+        GroupChange::Deletion => after.accounts.user_groups.put_roles(name, &Set::new()),
+        GroupChange::Update { roles, events } => {
             put_roles(&mut after, name, roles);
             events.iter().for_each(|event| crate::domain::evolve(&mut after, event));
         }

@@ -87,11 +87,11 @@ pub fn apply(state: &State, day: Day, volume: &mut Volume) {
     add_changes(state, changes(state, day, day).collect(), volume);
 }
 
-fn add_changes(state: &State, mut all: Vec<(&Target, i64)>, volume: &mut Volume) {
+fn add_changes(state: &State, mut changes: Vec<(&Target, i64)>, volume: &mut Volume) {
     // Additions go first, so that no intermediate result is negative.
-    all.sort_by_key(|(_, bytes)| *bytes < 0);
+    changes.sort_by_key(|(_, bytes)| *bytes < 0);
 
-    for (target, bytes) in all {
+    for (target, bytes) in changes {
         let add = |sum: &mut u64| *sum = sum.saturating_add_signed(bytes);
         let Some(pool) = target.pool else {
             add(&mut volume.unpooled_bytes);
@@ -129,8 +129,8 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
         reported.bytes_of(pool),
     )?;
 
-    let all = &state.accounting.adjustments;
-    if bytes != 0 && all.len() >= MAX_ADJUSTMENTS && !all.contains_key(&target) {
+    let adjustments = &state.accounting.adjustments;
+    if bytes != 0 && adjustments.len() >= MAX_ADJUSTMENTS && !adjustments.contains_key(&target) {
         return Err(Refusal::TooMany { what: "adjustments".into(), limit: MAX_ADJUSTMENTS as u64 });
     }
 
@@ -144,10 +144,11 @@ pub fn first_day(state: &State) -> Day {
     volume::first_day(state).max(state.calendar.today.back(MAX_DAYS))
 }
 
-/// Several pools may have had a name. Prefers the one that was adjusted before, and then the one with the most usage.
+/// Returns the pool that had this name on a day. If there were several, it prefers one that was adjusted before, and
+/// then the one with the most usage.
 fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<PoolUid, Refusal> {
-    let is_kept = |uid: &PoolUid| state.pools.deleted_on.get(uid).is_none_or(|deleted| *deleted >= day);
-    let named = state.pools.histories.iter().filter(|(uid, pool)| pool.name == *name && is_kept(uid));
+    let still_existed = |uid: &PoolUid| state.pools.deleted_on.get(uid).is_none_or(|deleted| *deleted >= day);
+    let named = state.pools.histories.iter().filter(|(uid, pool)| pool.name == *name && still_existed(uid));
     let rank = |uid: &PoolUid| (of_pool(state, day, Some(*uid)).next().is_some(), reported.bytes_of(Some(*uid)));
     named.map(|(uid, _)| *uid).max_by_key(rank).ok_or_else(|| Refusal::NoSuchPool { pool: shortened(name) })
 }
@@ -166,9 +167,9 @@ pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment
 /// Drops the adjustments of days that have left the archive.
 pub(in crate::domain) fn forget_old(state: &mut State) {
     let first = volume::first_day(state);
-    let all = &mut state.accounting.adjustments;
-    while let Some((target, _)) = all.get_min().filter(|(target, _)| target.day < first).cloned() {
-        all.remove(&target);
+    let adjustments = &mut state.accounting.adjustments;
+    while let Some((target, _)) = adjustments.get_min().filter(|(target, _)| target.day < first).cloned() {
+        adjustments.remove(&target);
     }
 }
 

@@ -1,8 +1,13 @@
 //! Remembers up to which time the cluster has discarded sequence numbers (since rules version 10). A report that was
 //! sent before that time may have been counted already, although it no longer looks like a duplicate.
 //!
-//! An ordinary report cannot be refused for that reason, so the numbers of a removed slave are kept until all of its days
-//! are final.
+//! A slave numbers its reports within an *epoch*, and the cluster recognizes a duplicate by those two values. It
+//! discards them when a slave is removed, or has had too many epochs. For example, a slave last reported on Monday and
+//! was then removed. `remembers` is false for a late report that was first sent on Sunday, and true for one from
+//! Tuesday.
+//!
+//! Only late usage can be refused because of such doubt. For ordinary reports, the numbers of a removed slave are
+//! therefore kept until all of its days are final.
 //!
 //! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
 
@@ -22,24 +27,25 @@ const MAX_REMOVED_SLAVES: usize = 10_000;
 
 /// The latest times at which discarded sequence numbers can have been counted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::domain) struct Forgotten {
+pub(in crate::domain) struct DiscardedSequences {
     /// The time that applies to all slaves, because older rules did not record which ones they removed.
     all: Moment,
     /// The times by a short hash of the slave or epoch, which bounds their number. A collision can cause a refusal, but
     /// cannot count a report twice.
     by_hash: Map<u16, Moment>,
     /// The recent removals, by the slave's canonical id and the time of its first report.
-    removed: Map<(String, Moment), Removed>,
+    removed: Map<(String, Moment), RemovedSlave>,
 }
 
+/// The sequence numbers of a removed slave.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Removed {
+struct RemovedSlave {
     /// The start of the day of the removal. The slave had no usage from then on.
     used_before: Moment,
     epochs: Epochs,
 }
 
-impl Forgotten {
+impl DiscardedSequences {
     fn get(&self, key: u16) -> Moment {
         self.by_hash.get(&key).copied().unwrap_or_default().max(self.all)
     }
@@ -53,7 +59,8 @@ fn epoch_key(slave: &str, hash: u64) -> u16 {
     slave_key(slave) ^ (hash as u16)
 }
 
-fn note(state: &mut State, key: u16, at: Moment) {
+/// Records that sequence numbers which were counted up to `at` have been discarded.
+fn note_discarded(state: &mut State, key: u16, at: Moment) {
     if state.rules.has_late_usage() {
         let latest = state.accounting.forgotten.by_hash.entry(key).or_default();
         *latest = at.max(*latest);
@@ -68,12 +75,12 @@ pub(in crate::domain) fn start(state: &mut State) {
 }
 
 pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
-    note(state, slave_key(&slave.id), slave.last_report);
+    note_discarded(state, slave_key(&slave.id), slave.last_report);
 
     let removed = &mut state.accounting.forgotten.removed;
     let has_open_days = slave.last_report >= state.calendar.starts[MAX_LATE_DAYS];
     if state.rules.has_late_usage() && has_open_days && removed.len() < MAX_REMOVED_SLAVES {
-        let entry = Removed { used_before: state.calendar.starts[0], epochs: slave.epochs.clone() };
+        let entry = RemovedSlave { used_before: state.calendar.starts[0], epochs: slave.epochs.clone() };
         removed.insert((canonical(&slave.id), slave.first_report), entry);
     }
 }
@@ -108,7 +115,7 @@ pub(in crate::domain) fn epoch_closing(state: &mut State, id: &str) {
     if slave.closed_epochs.len() >= MAX_CLOSED_EPOCHS {
         let key = epoch_key(id, slave.closed_epochs[0]);
         let now = state.now;
-        note(state, key, now);
+        note_discarded(state, key, now);
     }
 }
 
@@ -128,6 +135,10 @@ pub(in crate::domain) fn remembers(state: &State, id: &str, epoch: &str, since: 
 
     // An earlier report of the same intent can displace a closed epoch that the state still has.
     let hash = epoch_hash(epoch);
-    let has_epoch = slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;
-    has_epoch && !slave.closed_epochs.contains(&hash) && (was_never_removed || slave.first_report < since)
+    let was_never_displaced =
+        slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;
+    let remembers_epoch = was_never_displaced && !slave.closed_epochs.contains(&hash);
+
+    let remembers_slave = was_never_removed || slave.first_report < since;
+    remembers_epoch && remembers_slave
 }

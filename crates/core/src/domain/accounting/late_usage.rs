@@ -28,7 +28,7 @@ const OTHER_REFUSALS: u64 = 0;
 
 /// The late usage of a pool and an index on one day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counted {
+pub struct CountedUsage {
     /// The target always has an index, which is empty for rows that named none.
     pub target: Target,
     pub bytes: i64,
@@ -38,7 +38,7 @@ pub struct Counted {
     account: Name,
 }
 
-impl Counted {
+impl CountedUsage {
     fn size(&self) -> usize {
         ENTRY_BYTES + self.target.index.as_deref().map_or(0, str::len)
     }
@@ -46,7 +46,7 @@ impl Counted {
 
 /// A report for a final day that was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Refused {
+pub struct RefusedUsage {
     pub day: Day,
     /// The pool in which the report would have been counted.
     pub pool: Option<PoolUid>,
@@ -62,7 +62,7 @@ pub struct Refused {
     account: Name,
 }
 
-impl Refused {
+impl RefusedUsage {
     fn size(&self) -> usize {
         ENTRY_BYTES + self.slave.len() + self.epoch.len()
     }
@@ -71,16 +71,16 @@ impl Refused {
 /// A part of [`LateUsage`] in a checkpoint. New variants go at the end.
 #[derive(Debug, Serialize, Deserialize)]
 pub(in crate::domain) enum Entry {
-    Counted(Counted),
-    Refused(Refused),
+    Counted(CountedUsage),
+    Refused(RefusedUsage),
 }
 
 /// The late usage of the days that are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::domain) struct LateUsage {
-    counted: Map<Target, Counted>,
+    counted: Map<Target, CountedUsage>,
     /// Refusals by day and fingerprint, so that a repeated report has only one entry.
-    refused: Map<(Day, u64), Refused>,
+    refused: Map<(Day, u64), RefusedUsage>,
     /// The size of each account's entries.
     stored_bytes: Map<Name, usize>,
 }
@@ -114,10 +114,10 @@ impl LateUsage {
         self.stored_bytes.get(account).copied().unwrap_or(0)
     }
 
-    fn add(&mut self, counted: Counted) {
-        if let Some(known) = self.counted.get_mut(&counted.target) {
-            known.bytes = known.bytes.saturating_add(counted.bytes);
-            known.at = counted.at;
+    fn add(&mut self, counted: CountedUsage) {
+        if let Some(existing) = self.counted.get_mut(&counted.target) {
+            existing.bytes = existing.bytes.saturating_add(counted.bytes);
+            existing.at = counted.at;
             return;
         }
 
@@ -125,7 +125,7 @@ impl LateUsage {
         self.counted.insert(counted.target.clone(), counted);
     }
 
-    fn add_refusal(&mut self, refused: Refused) {
+    fn add_refusal(&mut self, refused: RefusedUsage) {
         let key = (refused.day, refused.fingerprint);
         if self.refused.contains_key(&key) {
             return;
@@ -165,7 +165,7 @@ impl LateUsage {
                 target.index = Some(OTHER_INDEX.into());
             }
             let bytes = i64::try_from(row.bytes).unwrap_or(i64::MAX);
-            self.add(Counted { target, bytes, at, account: event.account.clone() });
+            self.add(CountedUsage { target, bytes, at, account: event.account.clone() });
         }
     }
 
@@ -175,7 +175,7 @@ impl LateUsage {
         }
 
         let has_room = self.stored_by(&event.account) < MAX_STORED_BYTES_FOR_REFUSALS;
-        self.add_refusal(Refused {
+        self.add_refusal(RefusedUsage {
             day: event.day,
             pool: event.pool,
             slave: event.report.slave.clone(),
@@ -191,13 +191,13 @@ impl LateUsage {
 }
 
 /// Returns the late usage of a range of days, in order.
-pub fn counted(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Counted> {
+pub fn counted(state: &State, from: Day, to: Day) -> impl Iterator<Item = &CountedUsage> {
     let later = state.accounting.late_usage.counted.range(Target { day: from, pool: None, index: None }..);
     later.map(|(_, counted)| counted).take_while(move |counted| counted.target.day <= to)
 }
 
 /// Returns the refused reports of a range of days, in the order of the days.
-pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &Refused> {
+pub fn refused(state: &State, from: Day, to: Day) -> impl Iterator<Item = &RefusedUsage> {
     let later = state.accounting.late_usage.refused.range((from, 0_u64)..);
     later.map(|(_, refused)| refused).take_while(move |refused| refused.day <= to)
 }

@@ -37,8 +37,11 @@ pub(in crate::domain) fn close_day(state: &mut State, next: &Calendar) {
         mark(state, today);
     }
 
-    if state.accounting.restored_at.take() >= Some(state.calendar.ends) {
-        for day in today.max(next.today.back(MAX_DAYS)).0..=next.today.0 {
+    // If the restore happened after the day of its backup, all days since then are incomplete.
+    let restored_at = state.accounting.restored_at.take();
+    if restored_at.is_some_and(|at| at >= state.calendar.ends) {
+        let first = today.max(next.today.back(MAX_DAYS));
+        for day in first.0..=next.today.0 {
             mark(state, Day(day));
         }
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use adjustment::{Adjustment, Target};
 use demand::{DayDemand, OpenDemand};
-use forgotten::Forgotten;
+use forgotten::DiscardedSequences;
 use late_usage::LateUsage;
 use notice::Notices;
 use seats::{OpenDay, SeatTime, Unit};
@@ -51,7 +51,7 @@ pub struct Accounting {
 
     // These are empty before rules version 10.
     pub(super) late_usage: LateUsage,
-    forgotten: Forgotten,
+    forgotten: DiscardedSequences,
 
     // This is empty before rules version 11.
     pub(super) notices: Notices,
@@ -70,13 +70,14 @@ pub(super) enum Part {
     Lost(Day),
     RestoredAt(Moment),
     Adjustment(Arc<Adjustment>),
-    Forgotten(Forgotten),
+    Forgotten(DiscardedSequences),
 }
 
 impl Accounting {
     pub(super) fn parts(&self) -> impl Iterator<Item = Part> + '_ {
         let [open_seats, open_workers] = self.open.clone();
-        let forgotten = (self.forgotten != Forgotten::default()).then(|| Part::Forgotten(self.forgotten.clone()));
+        let forgotten =
+            (self.forgotten != DiscardedSequences::default()).then(|| Part::Forgotten(self.forgotten.clone()));
         self.volume
             .parts(Part::Volume)
             .chain(self.seats.parts(Part::Seats))
@@ -150,13 +151,19 @@ impl<T> Archive<T> {
     /// dates, so that a clock that jumps ahead cannot empty the archive.
     fn push(&mut self, day: Day, entry: T, rows_of: fn(&T) -> usize) {
         self.insert(day, Arc::new(entry));
+
         let mut rows = 0;
-        let newest = self.0.chunk_by(|one, other| one.0 == other.0).rev().take(MAX_DAYS as usize);
-        let fitting = newest.take_while(|entries| {
+        let mut kept = 0;
+        let days = self.0.chunk_by(|(one, _), (other, _)| one == other);
+        for entries in days.rev().take(MAX_DAYS as usize) {
             rows += entries.iter().map(|(_, entry)| rows_of(entry)).sum::<usize>();
-            rows <= MAX_ROWS
-        });
-        let dropped = self.0.len() - fitting.map(<[_]>::len).sum::<usize>();
+            if rows > MAX_ROWS {
+                break;
+            }
+            kept += entries.len();
+        }
+
+        let dropped = self.0.len() - kept;
         Arc::make_mut(&mut self.0).drain(..dropped);
     }
 

@@ -270,8 +270,10 @@ pub(super) fn settle(state: &mut State, day: Day, pool: Option<PoolUid>) {
 pub(in crate::domain) fn forget_old(state: &mut State) {
     let first_day = adjustment::first_day(state);
     let first_host_day = state.calendar.today.back(HOST_NAME_DAYS);
-    let is_old =
-        |notice: &&Notice| notice.to < if notice.kind == NoticeKind::HostName { first_host_day } else { first_day };
+    let is_old = |notice: &&Notice| {
+        let first_kept = if notice.kind == NoticeKind::HostName { first_host_day } else { first_day };
+        notice.to < first_kept
+    };
     let old = all(state).map(|stored| &stored.notice).filter(is_old);
     let keys: Vec<NoticeKey> = old.map(|notice| notice.key.clone()).collect();
 

@@ -2,6 +2,9 @@
 //!
 //! A checkout updates two counters and a release three. The time of sessions that are still open is added when the day
 //! is closed or read.
+//!
+//! For example, Ann holds a seat from 9:00 to 12:00, and Bob from 11:00 to 13:00. By user, that is 3 hours and 2 hours.
+//! By *level*, one seat was held for 3 hours, and two seats for 1 hour.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,6 +33,7 @@ pub enum Unit {
 impl Unit {
     const ALL: [Unit; 2] = [Unit::Seats, Unit::Workers];
 
+    /// Returns how many units an existing session counts as.
     fn of(self, state: &State, session: &Session) -> u64 {
         match self {
             Unit::Seats => state.seats.evidence.weight_of(session.id).seats(),
@@ -37,6 +41,7 @@ impl Unit {
         }
     }
 
+    /// Returns how many units a session will count as, before it is in the state.
     fn of_new(self, state: &State, session: &Session) -> u64 {
         match self {
             Unit::Seats => state.seats.evidence.weight_of_new(session).seats(),
@@ -110,24 +115,27 @@ impl OpenDay {
     fn change(&mut self, seat_type: &Name, at: Moment, by: i64) -> Moment {
         let (held, since) = self.held.entry(seat_type.clone()).or_insert((0, self.since));
         if *held > 0 && at > *since {
-            add(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at, 1);
+            add_time(self.levels.entry((seat_type.clone(), *held)).or_default(), *since, at, 1);
         }
         *held = held.saturating_add_signed(by);
         *since = at.max(*since);
         *since
     }
 
+    /// Stops measuring a session at `at`, and adds its time to its user.
     fn stop(&mut self, state: &State, unit: Unit, session: &Session, at: Moment) {
         if self.expired.contains(&session.id) {
             return;
         }
+
         let weight = unit.of(state, session);
         let at = self.change(&session.seat_type, at, -signed(weight));
+
         let mut key = (session.seat_type.clone(), session.user.clone());
         if self.users.len() >= MAX_HOLDERS_PER_DAY && !self.users.contains_key(&key) {
             key.1 = Name::default();
         }
-        add(self.users.entry(key).or_default(), session.since.max(self.since), at, weight);
+        add_time(self.users.entry(key).or_default(), session.since.max(self.since), at, weight);
     }
 
     /// Returns the day's seat time up to `end`.
@@ -137,27 +145,33 @@ impl OpenDay {
             self.stop(state, unit, session, session.ends);
             self.expired.insert(session.id);
         }
+
+        // A change by 0 adds the time since the last change to the current level.
         for seat_type in self.held.clone().keys() {
             self.change(seat_type, end, 0);
         }
+
         let mut users: BTreeMap<(&Name, &Name), u64> =
-            self.users.iter().map(|(key, ms)| ((&key.0, &key.1), *ms)).collect();
+            self.users.iter().map(|((seat_type, user), ms)| ((seat_type, user), *ms)).collect();
         for session in state.seats.sessions.values().filter(|session| !self.expired.contains(&session.id)) {
             let weight = unit.of(state, session);
-            add(
-                users.entry((&session.seat_type, &session.user)).or_default(),
-                session.since.max(self.since),
-                end,
-                weight,
-            );
+            let sum = users.entry((&session.seat_type, &session.user)).or_default();
+            add_time(sum, session.since.max(self.since), end, weight);
         }
 
+        let types = self.by_type(state, users);
+        SeatTime { ms: end.0.saturating_sub(self.since.0), is_partial: self.is_partial, types }
+    }
+
+    /// Arranges the measurements by seat type. `users` has the time of each pair of a type and a user.
+    fn by_type(&self, state: &State, users: BTreeMap<(&Name, &Name), u64>) -> BTreeMap<Name, TypeTime> {
         let licensed = Entitlement::today(state).seats().into_iter().filter(|(_, seats)| *seats > 0);
         let mut types: BTreeMap<Name, TypeTime> =
             licensed.map(|(seat_type, licensed)| (seat_type, TypeTime { licensed, ..TypeTime::default() })).collect();
         for ((seat_type, held), ms) in &self.levels {
             types.entry(seat_type.clone()).or_default().levels.push((*held, *ms));
         }
+
         let mut groups: BTreeMap<(&Name, Vec<Name>), u64> = BTreeMap::new();
         for ((seat_type, user), ms) in users.into_iter().filter(|(_, ms)| *ms > 0) {
             types.entry(seat_type.clone()).or_default().users.push((user.clone(), ms));
@@ -170,11 +184,11 @@ impl OpenDay {
         for ((seat_type, names), ms) in groups {
             types.entry(seat_type.clone()).or_default().groups.push((names, ms));
         }
-        SeatTime { ms: end.0.saturating_sub(self.since.0), is_partial: self.is_partial, types }
+        types
     }
 }
 
-fn add(sum: &mut u64, from: Moment, to: Moment, weight: u64) {
+fn add_time(sum: &mut u64, from: Moment, to: Moment, weight: u64) {
     *sum = sum.saturating_add(to.0.saturating_sub(from.0).saturating_mul(weight));
 }
 

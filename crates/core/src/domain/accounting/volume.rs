@@ -60,7 +60,7 @@ impl Volume {
         &mut self.pools[at]
     }
 
-    /// `quota_bytes` is used only if the stack has no entry yet.
+    /// Returns the entry of a stack, which is created with `quota_bytes` if there is none yet.
     pub(super) fn stack_mut(&mut self, stack: &Name, quota_bytes: u64) -> &mut DayUse {
         let at = self.stacks.partition_point(|(id, _)| id < stack);
         if self.stacks.get(at).is_none_or(|(id, _)| id != stack) {

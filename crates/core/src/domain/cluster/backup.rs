@@ -176,6 +176,7 @@ pub fn change(state: &State, change: &ChangeSettings, schedule: ChangeSchedule) 
         check_range("backup_every_ms", new_every, MIN_INTERVAL_MS, MAX_INTERVAL_MS)?;
     }
     check_range("backup_keep", u64::from(new_keep), 1, MAX_KEEP)?;
+
     if (new_every, new_keep) != (every_ms, keep) {
         events.push(Event::Backup(BackupEvent::Scheduled { every_ms: new_every, keep: new_keep }));
     }
@@ -191,20 +192,24 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &BackupEvent) {
             backups.keep = *keep;
         }
         BackupEvent::Began { node } => backups.running = Some((*node, now)),
-        BackupEvent::Ended(backup) => {
-            if backup.scheduled {
-                backups.running = backups.running.filter(|(node, _)| *node != backup.node);
-                backups.last_scheduled = Some((**backup).clone());
-                if backup.error.is_empty() {
-                    backups.kept.push((backup.seq, backup.ended));
-                    let most = backups.keep.min(MAX_REMEMBERED) as usize;
-                    backups.kept.drain(..backups.kept.len().saturating_sub(most));
-                }
-            }
-            if backup.error.is_empty() && backups.good.as_ref().is_none_or(|good| good.seq <= backup.seq) {
-                backups.good = Some((**backup).clone());
-            }
-            backups.last = Some((**backup).clone());
+        BackupEvent::Ended(backup) => record_end(backups, backup),
+    }
+}
+
+fn record_end(backups: &mut Backups, backup: &Backup) {
+    let has_succeeded = backup.error.is_empty();
+    if backup.scheduled {
+        backups.running = backups.running.filter(|(node, _)| *node != backup.node);
+        backups.last_scheduled = Some(backup.clone());
+        if has_succeeded {
+            backups.kept.push((backup.seq, backup.ended));
+            let limit = backups.keep.min(MAX_REMEMBERED) as usize;
+            backups.kept.drain(..backups.kept.len().saturating_sub(limit));
         }
     }
+
+    if has_succeeded && backups.good.as_ref().is_none_or(|good| good.seq <= backup.seq) {
+        backups.good = Some(backup.clone());
+    }
+    backups.last = Some(backup.clone());
 }

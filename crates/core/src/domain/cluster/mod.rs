@@ -76,6 +76,7 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
     check_name("cluster", &init.name)?;
     check_name("user", &init.admin)?;
     check_password(&init.password)?;
+
     let mut events = vec![Event::ClusterInitialized {
         cluster_id: init.cluster_id.clone(),
         name: init.name.clone(),
@@ -87,6 +88,7 @@ pub(super) fn init(state: &State, stamp: &Stamp, init: &InitCluster) -> Result<V
     for (name, rights) in builtin_roles() {
         events.push(Event::RolePut { name: name.into(), rights: rights.into_iter().collect(), builtin: true });
     }
+
     let user = User {
         password: init.password.clone(),
         password_version: 1,

@@ -139,48 +139,53 @@ pub(in crate::domain) fn join(state: &State, join: &JoinNode) -> Result<Vec<Even
     check_name("node", &join.address.name)?;
     check_text("address", &join.address.peer, 2 * MAX_NAME_CHARS)?;
     check_text("address", &join.address.api, 2 * MAX_NAME_CHARS)?;
-    let known = state.nodes.by_id.get(&node);
-    if known.is_some_and(|known| known.removed.is_some()) {
+
+    let member = state.nodes.by_id.get(&node);
+    if member.is_some_and(|member| member.removed.is_some()) {
         return Err(Refusal::NodeWasRemoved { node });
     }
+
     let ticket = state.nodes.tickets.get(&node).filter(|ticket| ticket.hash == join.hash);
     let ticket = ticket.ok_or(Refusal::NoSuchTicket { node })?;
     if ticket.expires <= state.now {
         return Err(Refusal::TicketExpired { node, expired: ticket.expires });
     }
-    match known {
+
+    match member {
         // This is a retry after a lost response. A later call would come from a node that has lost its disk, which must
         // not reuse its id.
-        Some(known) if known.address == join.address && state.now < known.joined.plus_ms(JOIN_AGAIN_MS) => Ok(vec![]),
+        Some(member) if member.address == join.address && state.now < member.joined.plus_ms(JOIN_AGAIN_MS) => {
+            Ok(vec![])
+        }
         Some(_) => Err(Refusal::NoSuchTicket { node }),
         None => Ok(vec![Event::NodeJoined { node, address: join.address.clone() }]),
     }
 }
 
 pub(in crate::domain) fn joined(state: &mut State, node: u64, address: &NodeAddress) {
-    let joined = state.nodes.by_id.get(&node).map_or(state.now, |known| known.joined);
+    let joined = state.nodes.by_id.get(&node).map_or(state.now, |member| member.joined);
     state.nodes.by_id.insert(node, Node { address: address.clone(), joined, removed: None });
     state.nodes.next = state.nodes.next.max(node + 1);
 }
 
 /// Records a member's new addresses.
 pub(in crate::domain) fn update(state: &State, node: u64, address: &NodeAddress) -> Result<Vec<Event>, Refusal> {
-    let known = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
-    if known.removed.is_some() {
+    let member = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
+    if member.removed.is_some() {
         return Err(Refusal::NodeWasRemoved { node });
     }
-    Ok(if known.address == *address { vec![] } else { vec![Event::NodeJoined { node, address: address.clone() }] })
+    Ok(if member.address == *address { vec![] } else { vec![Event::NodeJoined { node, address: address.clone() }] })
 }
 
 /// Removes a node permanently.
 pub(in crate::domain) fn remove(state: &State, node: u64) -> Result<Vec<Event>, Refusal> {
-    let known = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
-    Ok(if known.removed.is_some() { vec![] } else { vec![Event::NodeRemoved { node }] })
+    let member = state.nodes.by_id.get(&node).ok_or(Refusal::NoSuchNode { node })?;
+    Ok(if member.removed.is_some() { vec![] } else { vec![Event::NodeRemoved { node }] })
 }
 
 pub(in crate::domain) fn removed(state: &mut State, node: u64) {
     let now = state.now;
     state.nodes.tickets.remove(&node);
-    let known = state.nodes.by_id.get_mut(&node).expect("a removed node joined before");
-    known.removed = Some(now);
+    let member = state.nodes.by_id.get_mut(&node).expect("a removed node joined before");
+    member.removed = Some(now);
 }

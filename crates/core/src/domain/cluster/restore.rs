@@ -67,25 +67,30 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
 
     let tickets: Vec<u64> = state.nodes.tickets.keys().copied().collect();
     node::tickets_ended(state, &tickets);
-    let others = state.nodes.by_id.iter().filter(|(id, known)| *id != node && known.removed.is_none());
+    let others = state.nodes.by_id.iter().filter(|(id, member)| *id != node && member.removed.is_none());
     for other in others.map(|(id, _)| *id).collect::<Vec<_>>() {
         node::removed(state, other);
     }
     node::joined(state, *node, address);
 
-    // Clients could not send heartbeats while the cluster was down, so each gets one more full lease.
+    renew_leases(state, *now);
+    if *end_tokens {
+        // The holder of a seat can claim a new token for it.
+        let tokens: Vec<u64> = state.accounts.tokens.by_id().keys().copied().collect();
+        account::tokens_ended(state, &tokens);
+    }
+}
+
+/// Gives each client one more full lease, because none could send heartbeats while the cluster was down.
+fn renew_leases(state: &mut State, now: Moment) {
     let seats = Arc::clone(&state.seats);
     let held = seats.sessions.iter().filter(|(_, session)| !session.borrowed);
     let held = held.map(|(id, session)| (*id, session.ends, seats.lease_ms(session)));
     let waiting =
         seats.queue_entries.iter().map(|(id, entry)| (*id, entry.ends, seats.rules_of(&entry.seat_type).place_ms));
+
     for (id, ends, lease_ms) in held.chain(waiting) {
         let until = ends.max(now.plus_ms(lease_ms));
         seat::evolve(state, &seat::event::SeatEvent::Kept { id, until });
-    }
-    if *end_tokens {
-        // The holder of a seat can claim a new token for it.
-        let tokens: Vec<u64> = state.accounts.tokens.by_id().keys().copied().collect();
-        account::tokens_ended(state, &tokens);
     }
 }

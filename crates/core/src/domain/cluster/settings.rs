@@ -84,20 +84,21 @@ const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Changes the given settings. Produces no event if nothing changes.
 pub(in crate::domain) fn change(state: &State, change: &ChangeSettings) -> Result<Vec<Event>, Refusal> {
-    let now = &state.settings;
+    let current = &state.settings;
     let settings = Settings {
-        zone: change.zone.clone().unwrap_or_else(|| now.zone.clone()),
-        retention_days: change.retention_days.unwrap_or(now.retention_days),
-        retention_bytes: change.retention_bytes.unwrap_or(now.retention_bytes),
-        report_interval_ms: change.report_interval_ms.unwrap_or(now.report_interval_ms),
-        silent_after_ms: change.silent_after_ms.unwrap_or(now.silent_after_ms),
-        squash_threshold: change.squash_threshold.unwrap_or(now.squash_threshold),
-        lockout_failures: change.lockout_failures.unwrap_or(now.lockout_failures),
-        lockout_ms: change.lockout_ms.unwrap_or(now.lockout_ms),
-        session_ms: change.session_ms.unwrap_or(now.session_ms),
+        zone: change.zone.clone().unwrap_or_else(|| current.zone.clone()),
+        retention_days: change.retention_days.unwrap_or(current.retention_days),
+        retention_bytes: change.retention_bytes.unwrap_or(current.retention_bytes),
+        report_interval_ms: change.report_interval_ms.unwrap_or(current.report_interval_ms),
+        silent_after_ms: change.silent_after_ms.unwrap_or(current.silent_after_ms),
+        squash_threshold: change.squash_threshold.unwrap_or(current.squash_threshold),
+        lockout_failures: change.lockout_failures.unwrap_or(current.lockout_failures),
+        lockout_ms: change.lockout_ms.unwrap_or(current.lockout_ms),
+        session_ms: change.session_ms.unwrap_or(current.session_ms),
     };
+
     check(&settings)?;
-    Ok(if settings == *now { vec![] } else { vec![Event::SettingsChanged { settings }] })
+    Ok(if settings == *current { vec![] } else { vec![Event::SettingsChanged { settings }] })
 }
 
 fn check(settings: &Settings) -> Result<(), Refusal> {

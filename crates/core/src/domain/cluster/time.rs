@@ -4,6 +4,9 @@
 //! timestamps that were set while the time was wrong are shifted by the same amount. Objects therefore keep their
 //! remaining lifetime, and expired ones stay expired. Licenses are the exception: their dates are fixed, so an expired
 //! license can become valid again.
+//!
+//! For example, time is set back from 15:00 to 10:00. A token that was created at 14:30 for an hour now counts as
+//! created at 9:30, and expires at 10:30. A token that was created at 9:00 is not changed.
 
 use std::sync::Arc;
 
@@ -37,23 +40,25 @@ pub struct SetTime {
 pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>, Refusal> {
     let SetTime { to, calendar } = *set;
     check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
+
     let by = state.calendar.today.0.saturating_sub(calendar.today.0);
     if to >= state.now || by == 0 {
         let set = Event::TimeSet { to, calendar: state.calendar, wrong: None };
         return Ok(std::iter::once(set).chain(outage::end(state, to).map(Event::Seat)).collect());
     }
+
     let wrong = Some(WrongDays { from: calendar.today, by });
     Ok(vec![day::close(state, &calendar), Event::TimeSet { to, calendar, wrong }])
 }
 
 /// A backward correction: the new time and the size of the shift.
 #[derive(Debug, Clone, Copy)]
-struct Back {
+struct Rewind {
     to: Moment,
     ms: u64,
 }
 
-impl Back {
+impl Rewind {
     /// Returns the corrected time of a past event.
     fn moment(self, at: Moment) -> Moment {
         if at > self.to { at.minus_ms(self.ms) } else { at }
@@ -65,37 +70,41 @@ impl Back {
     }
 }
 
+/// Applies [`Event::TimeSet`].
 pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calendar, wrong: Option<WrongDays>) {
-    let now = state.now;
+    let before = state.now;
     // If the date was wrong, the day has just been closed, which archived its seat time.
-    if to < now && wrong.is_none() {
+    if to < before && wrong.is_none() {
         accounting::seats::archive(state);
     }
+
     state.now = to;
     state.calendar = *calendar;
     state.times_set += 1;
-    if to >= now {
+    if to >= before {
         return;
     }
-    let back = Back { to, ms: now.0 - to.0 };
+
+    let rewind = Rewind { to, ms: before.0 - to.0 };
     if let Some(wrong) = wrong {
-        days_back(state, wrong);
+        rewind_days(state, wrong);
     }
-    credentials_back(state, back);
+    rewind_credentials(state, rewind);
     if state.rules.redates_backups() {
-        Arc::make_mut(&mut state.backups).redate(|at| back.moment(at));
+        Arc::make_mut(&mut state.backups).redate(|at| rewind.moment(at));
     }
-    seats_back(state, back);
-    binding::time_back(state, |at| back.moment(at));
+    rewind_seats(state, rewind);
+    binding::time_back(state, |at| rewind.moment(at));
     accounting::seats::restart(state, to);
     accounting::forgotten::time_back(state);
-    gate::time_back(state, back.ms);
-    source::time_back(state, |at| back.moment(at));
-    job::time_back(state, |at| back.moment(at), |since, ends| back.end(since, ends));
-    state.replies.redate(to, |at| back.moment(at));
+    gate::time_back(state, rewind.ms);
+    source::time_back(state, |at| rewind.moment(at));
+    job::time_back(state, |at| rewind.moment(at), |since, ends| rewind.end(since, ends));
+    state.replies.redate(to, |at| rewind.moment(at));
     // Report ids are stored with a time that is one hour ahead.
-    state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(back.ms));
-    licenses_back(state, back);
+    state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(rewind.ms));
+
+    rewind_licenses(state, rewind);
     cover::time_back(state);
     if state.rules.covers_last_day() {
         Arc::make_mut(&mut state.licensing.removed_today).retain(|license| license.expires <= to);
@@ -108,31 +117,36 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
 
 /// Corrects the dates of days that were closed under a wrong clock. Their warnings are dropped, because the licenses
 /// may have looked expired at the time.
-fn days_back(state: &mut State, wrong: WrongDays) {
-    counters_back(state, wrong);
-    for uid in names(&state.pools.histories) {
+fn rewind_days(state: &mut State, wrong: WrongDays) {
+    rewind_counters(state, wrong);
+
+    for uid in keys_of(&state.pools.histories) {
         if let Some(history) = state.pools.histories.get_mut(&uid) {
             history.over_days.retain(|day| *day < wrong.from);
         }
     }
-    for stack in names(&state.pools.stack_over_days) {
+    for stack in keys_of(&state.pools.stack_over_days) {
         if let Some(over) = state.pools.stack_over_days.get_mut(&stack) {
             over.retain(|day| *day < wrong.from);
         }
     }
+
     for day in state.usage.days.keys().filter(|day| **day >= wrong.from).copied().collect::<Vec<_>>() {
         if let Some(totals) = state.usage.days.remove(&day) {
             state.usage.days.entry(wrong.right_date(day)).or_default().add(&totals);
         }
     }
+
     state.accounting.redate(wrong);
     state.placements.histories.redate(wrong);
+
     let jobs = Arc::make_mut(&mut state.jobs);
-    for seat_type in names(&jobs.audited) {
+    for seat_type in keys_of(&jobs.audited) {
         if let Some((day, _)) = jobs.audited.get_mut(&seat_type) {
             *day = wrong.right_date(*day);
         }
     }
+
     let seats = Arc::make_mut(&mut state.seats);
     for key in seats.days.keys().filter(|(day, _)| *day >= wrong.from).cloned().collect::<Vec<_>>() {
         if let Some(day) = seats.days.remove(&key) {
@@ -142,23 +156,25 @@ fn days_back(state: &mut State, wrong: WrongDays) {
 }
 
 /// Resets the counters of wrongly dated days, so that they start at zero when those days really arrive.
-fn counters_back(state: &mut State, wrong: WrongDays) {
+fn rewind_counters(state: &mut State, wrong: WrongDays) {
     let clear = |counter: &mut DayCounter| {
         if counter.day >= wrong.from {
             *counter = DayCounter::default();
         }
     };
-    for pool in names(&state.pools.by_name) {
+
+    for pool in keys_of(&state.pools.by_name) {
         if let Some(pool) = state.pools.by_name.get_mut(&pool) {
             clear(&mut pool.used);
         }
     }
-    for stack in names(&state.licensing.stacks) {
+    for stack in keys_of(&state.licensing.stacks) {
         if let Some(stack) = state.licensing.stacks.get_mut(&stack) {
             clear(&mut stack.used);
             stack.reset = stack.reset.map(|through| through.min(wrong.from.back(1)));
         }
     }
+
     let reported = state.slaves.values().filter(|slave| slave.used.day >= wrong.from);
     for slave in reported.map(|slave| slave.id.clone()).collect::<Vec<_>>() {
         if let Some(slave) = state.slaves.get_mut(&slave).map(Arc::make_mut) {
@@ -168,101 +184,125 @@ fn counters_back(state: &mut State, wrong: WrongDays) {
     }
 }
 
-fn names<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<K> {
+/// Returns a copy of a map's keys, so that the caller can change the map while it visits them.
+fn keys_of<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<K> {
     map.keys().cloned().collect()
 }
 
-fn credentials_back(state: &mut State, back: Back) {
-    let wrong = state.accounts.tokens.by_id().values().filter(|token| token.created > back.to).cloned();
+fn rewind_credentials(state: &mut State, rewind: Rewind) {
+    let wrong = state.accounts.tokens.by_id().values().filter(|token| token.created > rewind.to).cloned();
     for token in wrong.collect::<Vec<_>>() {
-        let expires = back.end(token.created, token.expires);
-        state.accounts.tokens.insert(Token { created: back.moment(token.created), expires, ..token });
+        let expires = rewind.end(token.created, token.expires);
+        state.accounts.tokens.insert(Token { created: rewind.moment(token.created), expires, ..token });
     }
     for (id, at) in state.accounts.tokens.last_used().clone() {
-        state.accounts.tokens.set_last_used(id, back.moment(at));
+        state.accounts.tokens.set_last_used(id, rewind.moment(at));
     }
+
     // Lockouts and tickets are short-lived, so they all keep their remaining time.
     let locks: Vec<_> = state.accounts.locks.due(NEVER).collect();
     for (user, address) in locks {
-        state.accounts.locks.redate(&user, &address, |at| at.minus_ms(back.ms));
+        state.accounts.locks.redate(&user, &address, |at| at.minus_ms(rewind.ms));
     }
-    for node in names(&state.nodes.tickets) {
+    for node in keys_of(&state.nodes.tickets) {
         if let Some(ticket) = state.nodes.tickets.get_mut(&node) {
-            ticket.expires = ticket.expires.minus_ms(back.ms);
+            ticket.expires = ticket.expires.minus_ms(rewind.ms);
         }
     }
-    for node in names(&state.nodes.by_id) {
+
+    for node in keys_of(&state.nodes.by_id) {
         if let Some(node) = state.nodes.by_id.get_mut(&node) {
-            node.joined = back.moment(node.joined);
-            node.removed = node.removed.map(|removed| back.moment(removed));
+            node.joined = rewind.moment(node.joined);
+            node.removed = node.removed.map(|removed| rewind.moment(removed));
         }
     }
 }
 
-fn seats_back(state: &mut State, back: Back) {
+fn rewind_seats(state: &mut State, rewind: Rewind) {
     let seats = Arc::make_mut(&mut state.seats);
-    for seat_type in names(&seats.tallies) {
+    for seat_type in keys_of(&seats.tallies) {
         if let Some(tally) = seats.tallies.get_mut(&seat_type) {
-            tally.last_freed = back.moment(tally.last_freed);
+            tally.last_freed = rewind.moment(tally.last_freed);
         }
     }
-    for key in names(&seats.proofs) {
-        let longest = seats.rules_of(&key.0).borrow_ms;
-        if let Some(until) = seats.proofs.get_mut(&key).filter(|until| **until > back.to.plus_ms(longest)) {
-            *until = until.minus_ms(back.ms);
+
+    // If a proof outlasts the longest possible borrow, it was issued under the wrong clock.
+    for key in keys_of(&seats.proofs) {
+        let max_borrow_ms = seats.rules_of(&key.0).borrow_ms;
+        if let Some(until) = seats.proofs.get_mut(&key).filter(|until| **until > rewind.to.plus_ms(max_borrow_ms)) {
+            *until = until.minus_ms(rewind.ms);
         }
     }
+
     let extended_at = seats.outages.last.map_or(Moment(0), |outage| outage.ended);
     if let Some(outage) = &mut seats.outages.last {
-        outage.began = back.moment(outage.began);
-        outage.ended = back.moment(outage.ended);
+        outage.began = rewind.moment(outage.began);
+        outage.ended = rewind.moment(outage.ended);
     }
-    for id in names(&seats.sessions) {
+
+    rewind_sessions(state, rewind, extended_at);
+    rewind_queue_entries(state, rewind);
+}
+
+/// Shifts the sessions that were renewed under the wrong clock. The last outage ended at `extended_at`, which counts as
+/// a renewal for the sessions that it has extended.
+fn rewind_sessions(state: &mut State, rewind: Rewind, extended_at: Moment) {
+    let seats = Arc::make_mut(&mut state.seats);
+    for id in keys_of(&seats.sessions) {
         let extended_at = if seats.outages.silent.contains(&id) { extended_at } else { Moment(0) };
         let renewed = |session: &Session| session.last_heartbeat.max(extended_at);
-        let longest = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.seat_type).borrow_ms);
-        let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > back.to) else {
+        let max_borrow_ms = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.seat_type).borrow_ms);
+        let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > rewind.to) else {
             continue;
         };
+
         // A borrow that began before the clock went wrong keeps its end.
-        let kept = session.borrowed && session.ends <= back.to.plus_ms(longest);
-        let ends = if kept { session.ends } else { back.end(renewed(session), session.ends) };
+        let keeps_end = session.borrowed && session.ends <= rewind.to.plus_ms(max_borrow_ms);
+        let ends = if keeps_end { session.ends } else { rewind.end(renewed(session), session.ends) };
         seats.deadlines.remove(&(session.ends, id));
         seats.deadlines.insert((ends, id));
-        let since = back.moment(session.since);
-        let last_heartbeat = back.moment(session.last_heartbeat);
+
+        let since = rewind.moment(session.since);
+        let last_heartbeat = rewind.moment(session.last_heartbeat);
         *session = Arc::new(Session { since, last_heartbeat, ends, ..Session::clone(session) });
+
         let token = session.token.and_then(|token| state.accounts.tokens.get(token));
         if let Some(token) = token.filter(|token| token.kind == TokenKind::Seat).cloned() {
             state.accounts.tokens.insert(Token { expires: ends, ..token });
         }
     }
-    // Queue entries are short-lived, so they all keep their remaining time.
-    for id in names(&seats.queue_entries) {
+}
+
+/// Shifts all queue entries. They are short-lived, so each keeps its remaining time.
+fn rewind_queue_entries(state: &mut State, rewind: Rewind) {
+    let seats = Arc::make_mut(&mut state.seats);
+    for id in keys_of(&seats.queue_entries) {
         let Some(entry) = seats.queue_entries.get_mut(&id) else { continue };
-        let ends = entry.ends.minus_ms(back.ms);
+        let ends = entry.ends.minus_ms(rewind.ms);
         seats.deadlines.remove(&(entry.ends, id));
         seats.deadlines.insert((ends, id));
-        *entry = Arc::new(QueueEntry { since: back.moment(entry.since), ends, ..QueueEntry::clone(entry) });
+        *entry = Arc::new(QueueEntry { since: rewind.moment(entry.since), ends, ..QueueEntry::clone(entry) });
     }
 }
 
 /// Revives licenses that have not really expired yet. Built-in licenses are shifted instead, because their term starts
 /// at installation.
-fn licenses_back(state: &mut State, back: Back) {
+fn rewind_licenses(state: &mut State, rewind: Rewind) {
     state.licensing.deadlines.clear();
     let licenses: Vec<Arc<License>> = state.licensing.licenses.values().cloned().collect();
     for license in &licenses {
         let mut license = License::clone(license);
         if license.format == Format::Builtin {
-            license.expires = back.end(license.installed, license.expires);
-            license.starts = back.moment(license.starts);
-            license.created = back.moment(license.created);
+            license.expires = rewind.end(license.installed, license.expires);
+            license.starts = rewind.moment(license.starts);
+            license.created = rewind.moment(license.created);
         }
-        license.installed = back.moment(license.installed);
-        license.expired &= license.ends(state) <= back.to;
+
+        license.installed = rewind.moment(license.installed);
+        license.expired &= license.ends(state) <= rewind.to;
         license::schedule(state, &license);
         state.licensing.licenses.insert(license.id, Arc::new(license));
     }
+
     licenses.iter().for_each(|license| license::refresh(state, license));
 }

@@ -169,9 +169,10 @@ fn seat(command: &SeatCommand) -> RefusedRequest {
 
 fn job(command: &JobCommand) -> RefusedRequest {
     match command {
-        JobCommand::Submit(ask) => {
-            let numbers = [("session", Some(ask.session)), ("bytes", Some(ask.bytes)), ("run_ms", Some(ask.run_ms))];
-            RefusedRequest::new(&ask.label, &numbers)
+        JobCommand::Submit(request) => {
+            let numbers =
+                [("session", Some(request.session)), ("bytes", Some(request.bytes)), ("run_ms", Some(request.run_ms))];
+            RefusedRequest::new(&request.label, &numbers)
         }
         JobCommand::Cancel { key } => RefusedRequest::new(key, &[]),
         JobCommand::Close { session, .. } => RefusedRequest::new("", &[("session", Some(*session))]),

@@ -64,7 +64,7 @@ impl Spec<'_> {
 
     /// Requires a rules version only if the command uses a field that this version introduced.
     fn since_if(mut self, is_used: bool, rules: u32, name: &'static str) -> Self {
-        if is_used && self.since.is_none_or(|known| known.rules < rules) {
+        if is_used && self.since.is_none_or(|feature| feature.rules < rules) {
             self.since = Some(Feature { rules, name });
         }
         self

@@ -29,6 +29,7 @@ pub(in crate::domain) fn cost(events: &[Event]) -> usize {
         Event::LocksEnded { locks } => locks.len(),
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
+        // If leases remain to be extended, nothing else may expire in this batch.
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. })
         | Event::Oidc(_)
@@ -46,6 +47,7 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     if state.cluster_id.is_empty() {
         return None;
     }
+
     let day_has_ended = stamp.calendar.today > state.calendar.today;
     let licenses_to = if day_has_ended { stamp.at.min(state.calendar.ends.minus_ms(1)) } else { stamp.at };
     if budget >= LICENSE_COST
@@ -54,6 +56,7 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
         let starts = state.rules.records_license_starts() && matches!(events[..], [Event::LicenseStarted { .. }, ..]);
         return Some((if starts { CommandKind::StartLicense } else { CommandKind::ExpireLicense }, events));
     }
+
     if day_has_ended {
         if let Some(events) = repeats::next_counts(state) {
             return Some((CommandKind::CountRefusals, events));
@@ -65,10 +68,12 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     if stamp.calendar.today == state.calendar.today && stamp.calendar != state.calendar {
         return Some((CommandKind::PassTime, vec![Event::CalendarChanged { calendar: stamp.calendar }]));
     }
+
     let stale = binding::due(state, stamp.at);
     if !stale.is_empty() {
         return Some((CommandKind::PassTime, stale));
     }
+
     // Jobs come before seats, because a job extends its seat's lease, and so does a queued job that starts when it
     // ends.
     if budget > 0
@@ -83,32 +88,30 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     if let Some(event) = seat::due(state, stamp.at, budget) {
         return Some((CommandKind::ExpireSeats, vec![Event::Seat(event)]));
     }
+
     if let Some(record) = gate::due(state, stamp.at, budget) {
         return Some(record);
     }
-    let events = ended(state, stamp.at, budget);
+
+    let events = expired_credentials(state, stamp.at, budget);
     let is_tick = stamp.at > state.now && outage::next_deadline(state).is_some_and(|due| due <= stamp.at);
     (is_tick || !events.is_empty()).then_some((CommandKind::PassTime, events))
 }
 
 /// Returns events for at most `budget` expired tokens, lockouts and tickets.
-fn ended(state: &State, at: Moment, budget: usize) -> Vec<Event> {
+fn expired_credentials(state: &State, at: Moment, budget: usize) -> Vec<Event> {
     let ids: Vec<u64> = state.accounts.tokens.due(at).take(budget).collect();
     let budget = budget - ids.len();
     let mut events = crate::domain::account::derived::expire(state, ids, at);
+
     let locks: Vec<_> = state.accounts.locks.due(at).take(budget).collect();
     let budget = budget - locks.len();
     if !locks.is_empty() {
         events.push(Event::LocksEnded { locks });
     }
-    let nodes: Vec<u64> = state
-        .nodes
-        .tickets
-        .values()
-        .filter(|ticket| ticket.expires <= at)
-        .take(budget)
-        .map(|ticket| ticket.node)
-        .collect();
+
+    let expired_tickets = state.nodes.tickets.values().filter(|ticket| ticket.expires <= at);
+    let nodes: Vec<u64> = expired_tickets.take(budget).map(|ticket| ticket.node).collect();
     if !nodes.is_empty() {
         events.push(Event::TicketsEnded { nodes });
     }
@@ -122,6 +125,7 @@ pub fn next_deadline(state: &State) -> Moment {
     if state.cluster_id.is_empty() {
         return NEVER;
     }
+
     let license = state.licensing.deadlines.get_min().map(|due| due.0);
     let token = state.accounts.tokens.next_deadline();
     let lock = state.accounts.locks.next_deadline();
@@ -131,6 +135,7 @@ pub fn next_deadline(state: &State) -> Moment {
     let job = state.jobs.deadlines.get_min().map(|due| due.0);
     let outage = outage::next_deadline(state);
     let reading = state.seats.bindings.next_deadline();
+
     [license, token, lock, ticket, seat, queue, job, outage, reading, gate::next_deadline(state)]
         .into_iter()
         .flatten()

@@ -9,7 +9,7 @@ use super::deadline;
 use super::deduplication::{self, KeyStatus};
 use super::observe::observe;
 use super::origin::Details;
-use super::record::{Decided, Outcome, Record, Stored};
+use super::record::{Decision, Outcome, Record, StoredRecord};
 use crate::codec::Malformed;
 use crate::codec::sha256::Hash;
 use crate::domain::account::right;
@@ -33,9 +33,9 @@ const MAX_PANIC_CHARS: usize = 200;
 
 /// A record that has been applied, in both decoded and stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedRecord {
     pub record: Record,
-    pub stored: Stored,
+    pub stored: StoredRecord,
 }
 
 /// The state machine that applies batches of intents and produces records.
@@ -63,7 +63,7 @@ impl Ledger {
         &mut self,
         stamp: &Stamp,
         intents: impl IntoIterator<Item = Intent>,
-        mut each: impl FnMut(&State, Applied, &[CountedReport<'_>]),
+        mut each: impl FnMut(&State, AppliedRecord, &[CountedReport<'_>]),
     ) {
         let mut stamp = self.valid_stamp(stamp);
         let budget = self
@@ -86,7 +86,7 @@ impl Ledger {
                 }
 
                 // A refusal produces a record too, so the journal can explain it later.
-                let Decided { outcome, reports: counted } = self.decide_once(&stamp, &intent);
+                let Decision { outcome, reports: counted } = self.decide_once(&stamp, &intent);
                 let details = Details::for_intent(self.state.rules, &intent, &outcome);
                 let mut record = Record {
                     seq: self.state.heads.seq + 1,
@@ -124,7 +124,7 @@ impl Ledger {
 
     /// Handles all deadlines up to `stamp`, for historical queries about a time at which nothing was recorded, such as
     /// during an outage. The journal position does not advance, and no seats are granted.
-    pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, Applied)) {
+    pub fn look_ahead(&mut self, stamp: &Stamp, each: impl FnMut(&State, AppliedRecord)) {
         let heads = self.state.heads;
         // A running cluster would have recorded the end of a lease, so an overdue lease implies an outage.
         let after_outage = self.state.seats.deadlines.get_min().is_some_and(|(ends, _)| *ends <= stamp.at);
@@ -133,7 +133,12 @@ impl Ledger {
     }
 
     /// Emits records for the deadlines up to `stamp`, and returns how much of `budget` is left.
-    fn handle_deadlines(&mut self, stamp: &Stamp, mut budget: usize, mut each: impl FnMut(&State, Applied)) -> usize {
+    fn handle_deadlines(
+        &mut self,
+        stamp: &Stamp,
+        mut budget: usize,
+        mut each: impl FnMut(&State, AppliedRecord),
+    ) -> usize {
         // Record an outage first, so that the leases that ran out during it are extended rather than ended.
         let mut outage = None;
         if stamp.after_outage
@@ -174,10 +179,10 @@ impl Ledger {
     /// # Errors
     /// Returns an error if the record is malformed or out of sequence, or adopts rules that this build does not
     /// support.
-    pub fn replay(&mut self, bytes: Bytes) -> Result<Applied, Malformed> {
+    pub fn replay(&mut self, bytes: Bytes) -> Result<AppliedRecord, Malformed> {
         let record = Record::decode(&bytes)?;
         let stored = self.replay_decoded(&record, &record.outcome.reports(), bytes)?;
-        Ok(Applied { record, stored })
+        Ok(AppliedRecord { record, stored })
     }
 
     /// Like [`Ledger::replay`], for a caller that has decoded the record and its [reports](Outcome::reports).
@@ -189,7 +194,7 @@ impl Ledger {
         record: &Record,
         reports: &[CountedReport<'_>],
         bytes: Bytes,
-    ) -> Result<Stored, Malformed> {
+    ) -> Result<StoredRecord, Malformed> {
         self.check_next(record.seq)?;
 
         // If the reports are stored as individual events, they are applied along with the other events.
@@ -205,7 +210,7 @@ impl Ledger {
     ///
     /// # Errors
     /// Fails like [`Ledger::replay`].
-    pub fn replay_without_usage(&mut self, stored: &Stored) -> Result<(), Malformed> {
+    pub fn replay_without_usage(&mut self, stored: &StoredRecord) -> Result<(), Malformed> {
         self.check_next(stored.seq)?;
 
         if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
@@ -240,7 +245,7 @@ impl Ledger {
     }
 
     /// Decides an intent, unless it was proposed more than once and already has a record.
-    fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
+    fn decide_once<'a>(&self, stamp: &Stamp, intent: &'a Intent) -> Decision<'a> {
         // Only intents that produce audit records are deduplicated here. Bulk commands are safe to repeat: reports, for
         // example, have their own sequence numbers.
         if intent.command.kind().class() == Class::Audit
@@ -267,14 +272,14 @@ impl Ledger {
         Record { seq, at, actor, intent, key: None, kind, outcome, details: None, is_demoted: false }
     }
 
-    fn append_record(&mut self, record: Record, reports: &[CountedReport<'_>]) -> Applied {
+    fn append_record(&mut self, record: Record, reports: &[CountedReport<'_>]) -> AppliedRecord {
         let bytes = record.encode();
         let stored = self.apply_record(&record, reports, bytes);
-        Applied { record, stored }
+        AppliedRecord { record, stored }
     }
 
     /// Applies a record to the state. New and replayed records are handled identically.
-    fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> Stored {
+    fn apply_record(&mut self, record: &Record, reports: &[CountedReport<'_>], bytes: Bytes) -> StoredRecord {
         let state = &mut self.state;
         let class = record.class();
         let slaves_before = state.slaves.len();
@@ -296,7 +301,7 @@ impl Ledger {
         if closes_day {
             state.heads.bulk = Hash::default();
         }
-        Stored { seq: record.seq, class, bytes, digest: state.journal_digest(), follows }
+        StoredRecord { seq: record.seq, class, bytes, digest: state.journal_digest(), follows }
     }
 }
 
@@ -307,7 +312,7 @@ impl Default for Ledger {
 }
 
 /// Checks the credential, the idempotency key and the actor's rights, then decides the intent.
-fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Decided<'a> {
+fn check_and_decide<'a>(state: &State, stamp: &Stamp, intent: &'a Intent) -> Decision<'a> {
     if let Err(refusal) = right::check_credential(state, intent) {
         return Outcome::Refused(refusal).into();
     }

@@ -62,7 +62,9 @@ impl Details {
         if !rules.has_record_details() || intent.command.kind().class() != Class::Audit {
             return None;
         }
-        let asked = matches!(outcome, Outcome::Refused(_)).then(|| RefusedRequest::of(rules, &intent.command));
-        Some(Box::new(Details { origin: origin.clone(), refused_request: asked }))
+
+        let is_refused = matches!(outcome, Outcome::Refused(_));
+        let refused_request = is_refused.then(|| RefusedRequest::of(rules, &intent.command));
+        Some(Box::new(Details { origin: origin.clone(), refused_request }))
     }
 }

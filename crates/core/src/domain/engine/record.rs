@@ -74,15 +74,15 @@ impl Outcome {
 
 /// An outcome together with its decoded reports, so that they need not be decoded again when they are applied.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Decided<'a> {
+pub struct Decision<'a> {
     pub outcome: Outcome,
     /// The reports of [`Outcome::Counted`]; empty for other outcomes.
     pub reports: CountedReports<'a>,
 }
 
-impl<T: Into<Outcome>> From<T> for Decided<'_> {
+impl<T: Into<Outcome>> From<T> for Decision<'_> {
     fn from(outcome: T) -> Self {
-        Decided { outcome: outcome.into(), reports: CountedReports::new() }
+        Decision { outcome: outcome.into(), reports: CountedReports::new() }
     }
 }
 
@@ -117,7 +117,7 @@ pub struct Record {
 
 /// A record as it is stored: its bytes, and the digest of the whole journal up to and including it.
 #[derive(Debug, Clone)]
-pub struct Stored {
+pub struct StoredRecord {
     /// The record's position in the journal.
     pub seq: u64,
     pub class: Class,
@@ -130,14 +130,14 @@ pub struct Stored {
     pub follows: Option<Heads>,
 }
 
-impl PartialEq for Stored {
-    fn eq(&self, other: &Stored) -> bool {
-        let Stored { seq, class, bytes, digest, follows: _ } = self;
+impl PartialEq for StoredRecord {
+    fn eq(&self, other: &StoredRecord) -> bool {
+        let StoredRecord { seq, class, bytes, digest, follows: _ } = self;
         *seq == other.seq && *class == other.class && *bytes == other.bytes && *digest == other.digest
     }
 }
 
-impl Eq for Stored {}
+impl Eq for StoredRecord {}
 
 impl Record {
     /// Returns the chain that the record belongs to.
@@ -157,6 +157,7 @@ impl Record {
                 None => codec::encode(RECORD_FORMAT, self),
             });
         };
+
         let write = |to: &mut Vec<u8>| {
             codec::encode_into(batch.format(), &(seq, at, actor, intent, key, kind), to);
             batch.put(to);
@@ -181,6 +182,7 @@ impl Record {
             }
             _ => return codec::decode(RECORD_FORMAT, bytes),
         };
+
         let ((seq, at, actor, intent, key, kind), rest) = codec::decode_front(format, bytes)?;
         let outcome = Outcome::Counted(CountedBatch::take(format, rest)?);
         Ok(Record { seq, at, actor, intent, key, kind, outcome, details: None, is_demoted: false })
@@ -194,17 +196,15 @@ impl Record {
         const DONE: u8 = 0;
         let format = *bytes.first()?;
         let ((seq, at, actor, intent, key, kind), rest) = codec::decode_front(format, bytes).ok()?;
-        matches!((format, rest), (BATCH_FORMAT | UNIFORM_FORMAT, _) | (RECORD_FORMAT, [DONE, ..])).then_some(Record {
-            seq,
-            at,
-            actor,
-            intent,
-            key,
-            kind,
-            outcome: Outcome::Done(Vec::new()),
-            details: None,
-            is_demoted: false,
-        })
+
+        let is_plain_success =
+            matches!((format, rest), (BATCH_FORMAT | UNIFORM_FORMAT, _) | (RECORD_FORMAT, [DONE, ..]));
+        if !is_plain_success {
+            return None;
+        }
+
+        let outcome = Outcome::Done(Vec::new());
+        Some(Record { seq, at, actor, intent, key, kind, outcome, details: None, is_demoted: false })
     }
 }
 

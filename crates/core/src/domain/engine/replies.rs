@@ -32,15 +32,16 @@ pub struct IntentReplies {
 
 impl Replies {
     /// Adjusts the times of replies later than `after`, when cluster time is set back.
-    pub(in crate::domain) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
+    pub(in crate::domain) fn redate(&mut self, after: Moment, correct: impl Fn(Moment) -> Moment) {
         let intents = self.intents.by_seq.iter().rev().map(|(seq, (at, id))| (*seq, *at, *id));
         for (seq, at, id) in intents.take_while(|(_, at, _)| *at > after).collect::<Vec<_>>() {
-            self.intents.by_seq.insert(seq, (date(at), id));
+            self.intents.by_seq.insert(seq, (correct(at), id));
         }
+
         for table in [&mut self.keys, &mut self.report_keys] {
             let keys = table.by_seq.iter().rev().map(|(seq, reply)| (*seq, reply.clone()));
             for (seq, (at, user, key)) in keys.take_while(|(_, (at, ..))| *at > after).collect::<Vec<_>>() {
-                table.by_seq.insert(seq, (date(at), user, key));
+                table.by_seq.insert(seq, (correct(at), user, key));
             }
         }
     }
@@ -138,13 +139,13 @@ impl IdempotencyKeys {
 
     /// Stores the reply to a user's key, replacing any earlier one.
     pub fn insert(&mut self, (user, key): (Name, Name), reply: KeyReply, at: Moment) {
-        let own = self.by_user.entry(user.clone()).or_default();
+        let positions = self.by_user.entry(user.clone()).or_default();
         if let Some(before) = self.by_name.insert((user.clone(), key.clone()), reply) {
             self.by_seq.remove(&before.seq);
-            own.remove(&before.seq);
+            positions.remove(&before.seq);
         }
-        own.insert(reply.seq);
-        if own.len() == MAX_KEYS_OF_QUIET_ACCOUNT + 1 {
+        positions.insert(reply.seq);
+        if positions.len() == MAX_KEYS_OF_QUIET_ACCOUNT + 1 {
             self.busy_users.insert(user.clone());
         }
         self.by_seq.insert(reply.seq, (at, user, key));
@@ -162,8 +163,8 @@ impl IdempotencyKeys {
     /// of accounts, one that many machines share would lose its keys before their first retry.
     pub(in crate::domain) fn make_room(&mut self) {
         let busy = || self.busy_users.iter().filter_map(|user| self.by_user.get(user));
-        let held: usize = busy().map(|own| own.len()).sum();
-        let oldest = busy().filter_map(|own| own.get_min().copied()).min();
+        let held: usize = busy().map(|positions| positions.len()).sum();
+        let oldest = busy().filter_map(|positions| positions.get_min().copied()).min();
 
         match oldest {
             Some(seq) if held > self.len() / 2 => self.remove(seq),
@@ -173,19 +174,22 @@ impl IdempotencyKeys {
 
     /// Removes a user's oldest key if they have more than `max`.
     pub(in crate::domain) fn trim_user(&mut self, user: &Name, max: usize) {
-        if let Some(seq) = self.by_user.get(user).filter(|own| own.len() > max).and_then(|own| own.get_min()) {
+        if let Some(positions) = self.by_user.get(user)
+            && positions.len() > max
+            && let Some(seq) = positions.get_min()
+        {
             self.remove(*seq);
         }
     }
 
     fn remove(&mut self, seq: u64) {
         let Some((_, user, key)) = self.by_seq.remove(&seq) else { return };
-        if let Some(own) = self.by_user.get_mut(&user) {
-            own.remove(&seq);
-            if own.len() == MAX_KEYS_OF_QUIET_ACCOUNT {
+        if let Some(positions) = self.by_user.get_mut(&user) {
+            positions.remove(&seq);
+            if positions.len() == MAX_KEYS_OF_QUIET_ACCOUNT {
                 self.busy_users.remove(&user);
             }
-            if own.is_empty() {
+            if positions.is_empty() {
                 self.by_user.remove(&user);
             }
         }

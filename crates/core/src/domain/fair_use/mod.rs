@@ -64,7 +64,7 @@ impl Limit {
 
 /// An account's consumption on the current day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Spent {
+pub struct Consumption {
     /// Bytes in the account's usage reports, including late ones.
     pub usage_bytes: u64,
     /// Number of slaves that the account added beyond [`reports::MAX_SLAVES`].
@@ -84,7 +84,7 @@ pub struct Spent {
 /// The counters of all accounts. Empty before rules version 8.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FairUse {
-    accounts: Map<Name, Spent>,
+    accounts: Map<Name, Consumption>,
     /// The number of similar audit records on the current day, by account and a hash of their common fields.
     repeats: Map<(Name, u64), u32>,
     /// Refusals that no audit record has counted yet.
@@ -98,7 +98,7 @@ pub struct FairUse {
 /// A part of [`FairUse`] in a checkpoint. New variants go at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Entry {
-    Account(Name, Spent),
+    Account(Name, Consumption),
     Repeats((Name, u64), u32),
     Unlisted(RefusalCount),
     Hour(u64),
@@ -108,7 +108,7 @@ pub enum Entry {
 impl FairUse {
     /// Returns what an account has used on the current day.
     #[must_use]
-    pub fn spent(&self, user: &str) -> Spent {
+    pub fn spent(&self, user: &str) -> Consumption {
         self.accounts.get(user).copied().unwrap_or_default()
     }
 
@@ -138,7 +138,7 @@ impl FairUse {
     }
 
     /// Changes an account's counters. Only its first record of a day needs a second lookup.
-    fn update(&mut self, user: &Name, change: impl FnOnce(&mut Spent)) {
+    fn update(&mut self, user: &Name, change: impl FnOnce(&mut Consumption)) {
         match self.accounts.get_mut(user) {
             Some(spent) => change(spent),
             None => change(self.accounts.entry(user.clone()).or_default()),
@@ -166,14 +166,19 @@ pub fn check_journal(state: &State, user: &str) -> Result<(), Refusal> {
     if written < MAX_JOURNAL_BYTES || is_exempt(state, user) {
         return Ok(());
     }
-    let most = if reports_for_many_slaves(state, user) {
+
+    let max_bytes = if reports_for_many_slaves(state, user) {
         MAX_FLEET_JOURNAL_BYTES
     } else if has_right(state, user, Right::TakeSeats) {
         Limits::of(state.rules).seat_journal_bytes
     } else {
         MAX_JOURNAL_BYTES
     };
-    if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::JournalBytes, most }) }
+    check_below(Limit::JournalBytes, written, max_bytes)
+}
+
+fn check_below(limit: Limit, written: u64, max_bytes: u64) -> Result<(), Refusal> {
+    if written < max_bytes { Ok(()) } else { Err(Refusal::AccountLimit { limit, most: max_bytes }) }
 }
 
 /// Returns true if any account or seat holder can generate this kind of audit record at will. Returning a seat and
@@ -188,33 +193,38 @@ pub(super) fn check_audit(state: &State, intent: &Intent) -> Result<(), Refusal>
     if !is_self_service(intent.command.kind()) {
         return Ok(());
     }
+
     let user = &intent.actor.user;
     let written = state.fair_use.spent(user).audit_bytes;
     if written < MAX_AUDIT_BYTES || is_exempt(state, user) {
         return Ok(());
     }
+
     let is_shared = has_right(state, user, Right::TakeSeats) || reports_for_many_slaves(state, user);
-    let most = if is_shared { MAX_SHARED_AUDIT_BYTES } else { MAX_AUDIT_BYTES };
-    if written < most { Ok(()) } else { Err(Refusal::AccountLimit { limit: Limit::AuditBytes, most }) }
+    let max_bytes = if is_shared { MAX_SHARED_AUDIT_BYTES } else { MAX_AUDIT_BYTES };
+    check_below(Limit::AuditBytes, written, max_bytes)
 }
 
 /// Returns the accounts that have hit a limit today, ordered by name.
 pub fn limited(state: &State) -> impl Iterator<Item = (&Name, Limit)> {
     state.fair_use.accounts.iter().filter_map(|(user, spent)| {
         let is_full = spent.journal_bytes >= MAX_JOURNAL_BYTES && check_journal(state, user).is_err();
-        let limit = is_full.then_some(Limit::JournalBytes).or(spent.reached)?;
-        state.accounts.users.get(user).is_some_and(|user| !user.disabled).then_some((user, limit))
+        let limit = if is_full { Limit::JournalBytes } else { spent.reached? };
+        let is_enabled = state.accounts.users.get(user).is_some_and(|user| !user.disabled);
+        is_enabled.then_some((user, limit))
     })
 }
 
 /// Counts a record of this size, after its events were applied. `reported` is the sum of its usage reports.
-pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: reports::Reported) {
+pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: reports::ReportTotals) {
     if !state.rules.has_account_limits() {
         return;
     }
+
     if record.kind.class() == Class::Audit {
         repeats::count(state, record, size);
     }
+
     let is_done = matches!(&record.outcome, Outcome::Done(events) if !events.is_empty());
     state.fair_use.update(&record.actor.user, |spent| {
         spent.journal_bytes += size;
@@ -227,6 +237,8 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64, reported: rep
             spent.reached = Some(limit);
         }
     });
+
+    // Resets come last, so that the record which causes one does not count against the new counters.
     let Outcome::Done(events) = &record.outcome else { return };
     for event in events {
         if let Event::DayClosed(_) = event {

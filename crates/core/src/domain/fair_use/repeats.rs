@@ -92,8 +92,8 @@ impl<'a> Likeness<'a> {
     fn of(state: &State, record: &'a Record) -> Option<Likeness<'a>> {
         match &record.outcome {
             Outcome::Refused(refusal) => {
-                let asked = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
-                let object = asked.map(|asked| &asked.object);
+                let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
+                let object = request.map(|request| &request.object);
                 if state.rules.tells_nested_refusals_apart()
                     && let Some(nested) = nested_variant(refusal)
                 {
@@ -127,16 +127,18 @@ pub(in crate::domain) fn is_demoted(state: &State, record: &Record) -> bool {
     if !state.rules.demotes_repeats() || record.kind.class() == Class::Bulk {
         return false;
     }
+
     let Some(likeness) = Likeness::of(state, record) else { return false };
     let user = &record.actor.user;
     let counts = &state.fair_use;
-    let alike = counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0);
+    let similar_records = counts.repeats.get(&likeness.key(record)).copied().unwrap_or(0);
     let spent = counts.spent(user);
+
     if matches!(likeness, Likeness::Described(_)) {
-        let most = if is_scoped(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
-        return alike >= MAX_DESCRIPTIONS || spent.description_bytes >= most;
+        let max_bytes = if is_scoped(state, user) { MAX_DESCRIPTION_BYTES } else { MAX_FLEET_DESCRIPTION_BYTES };
+        return similar_records >= MAX_DESCRIPTIONS || spent.description_bytes >= max_bytes;
     }
-    alike >= MAX_REPEATS || spent.repeat_bytes >= MAX_REPEAT_BYTES
+    similar_records >= MAX_REPEATS || spent.repeat_bytes >= MAX_REPEAT_BYTES
 }
 
 /// Counts a record of this size whose command belongs to the audit chain.
@@ -156,7 +158,8 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64) {
         *state.fair_use.repeats.entry(likeness.key(record)).or_default() += 1;
         let is_description = matches!(likeness, Likeness::Described(_));
         state.fair_use.update(user, |spent| {
-            *if is_description { &mut spent.description_bytes } else { &mut spent.repeat_bytes } += size;
+            let bytes = if is_description { &mut spent.description_bytes } else { &mut spent.repeat_bytes };
+            *bytes += size;
         });
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An account that is scoped to a slave is subject to the per-slave limits. It has its own counters, so no other
 //! account can use up its allowance. An account with no scope, or with a pattern, has the same limits for each
-//! slave, and to higher limits for all of its slaves combined.
+//! slave, and higher limits for all of its slaves combined.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,6 +45,7 @@ pub(in crate::domain) struct Admission<'s, 'a> {
     reports: usize,
     /// The account's remaining allowance before this intent.
     bytes_left: u64,
+    /// The bytes of this intent that have been admitted so far.
     bytes: u64,
     /// Bytes by slave. They are moved into the map only when a slave may be near its limit, which does not happen in
     /// normal use.
@@ -62,8 +63,9 @@ impl<'s, 'a> Admission<'s, 'a> {
         if !state.rules.has_account_limits() {
             return None;
         }
+
         let spent = state.fair_use.spent(user);
-        let most = if is_single_slave { MAX_BYTES_PER_SLAVE } else { MAX_BYTES_PER_ACCOUNT };
+        let max_bytes = if is_single_slave { MAX_BYTES_PER_SLAVE } else { MAX_BYTES_PER_ACCOUNT };
         let slaves_left =
             MAX_SLAVES.saturating_sub(state.slaves.len() as u64) + MAX_EXTRA_SLAVES.saturating_sub(spent.extra_slaves);
         Some(Admission {
@@ -71,7 +73,7 @@ impl<'s, 'a> Admission<'s, 'a> {
             user: user.clone(),
             is_single_slave,
             reports,
-            bytes_left: most.saturating_sub(spent.usage_bytes),
+            bytes_left: max_bytes.saturating_sub(spent.usage_bytes),
             bytes: 0,
             unsorted: Vec::with_capacity(if reports > 1 { reports } else { 0 }),
             by_slave: BTreeMap::new(),
@@ -95,6 +97,8 @@ impl<'s, 'a> Admission<'s, 'a> {
         if self.bytes + bytes > self.bytes_left || !self.fits_slave(slave, report.slave, bytes) {
             return Err(ReportRefusal::TooManyBytes);
         }
+
+        // New slaves are only tracked if this intent has enough reports to reach the limit.
         let adds_slave = slave.is_none() && self.slaves_left < self.reports && !self.new_slaves.contains(report.slave);
         if adds_slave && self.new_slaves.len() >= self.slaves_left {
             return Err(ReportRefusal::TooManySlaves);
@@ -102,6 +106,7 @@ impl<'s, 'a> Admission<'s, 'a> {
         if report.sequence.is_none() {
             self.admit_id(report.slave)?;
         }
+
         if adds_slave {
             self.new_slaves.insert(report.slave);
         }
@@ -112,6 +117,8 @@ impl<'s, 'a> Admission<'s, 'a> {
         Ok(())
     }
 
+    /// Returns true if the slave stays within its daily limit. Usually that is so even if all bytes of the intent were
+    /// its own, and they need not be summed by slave.
     fn fits_slave(&mut self, slave: Option<&Slave>, id: &str, bytes: u64) -> bool {
         let used = match slave {
             Some(slave) if !self.is_single_slave => slave.used.on(self.state.calendar.today),
@@ -121,6 +128,7 @@ impl<'s, 'a> Admission<'s, 'a> {
         if self.bytes + bytes <= left {
             return true;
         }
+
         for (id, bytes) in self.unsorted.drain(..) {
             *self.by_slave.entry(id).or_default() += bytes;
         }
@@ -136,6 +144,7 @@ impl<'s, 'a> Admission<'s, 'a> {
             }
             counts.ids.get(&(self.user.clone(), SlaveId::from(slave))).copied().unwrap_or(0)
         };
+
         let total = *self.ids.entry("").or_insert_with(|| stored(""));
         let own = self.ids.entry(slave).or_insert_with(|| stored(slave));
         if total >= MAX_IDS_PER_ACCOUNT || *own >= MAX_IDS_PER_SLAVE {
@@ -149,7 +158,7 @@ impl<'s, 'a> Admission<'s, 'a> {
 
 /// The amounts that a record's reports add to their account's counters.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::domain) struct Reported {
+pub(in crate::domain) struct ReportTotals {
     pub(super) bytes: u64,
     pub(super) extra_slaves: u64,
     pub(super) reached: Option<Limit>,
@@ -162,11 +171,12 @@ pub(in crate::domain) fn count(
     record: &Record,
     decoded: &[CountedReport<'_>],
     slaves_before: usize,
-) -> Reported {
-    let mut sum = Reported::default();
+) -> ReportTotals {
+    let mut sum = ReportTotals::default();
     if !state.rules.has_account_limits() {
         return sum;
     }
+
     sum.extra_slaves = (state.slaves.len() as u64).saturating_sub(MAX_SLAVES.max(slaves_before as u64));
     let mut ids = 0;
     let mut add = |counted: &CountedReport<'_>| match &counted.status {
@@ -182,6 +192,7 @@ pub(in crate::domain) fn count(
         ReportStatus::Refused(ReportRefusal::TooManySlaves) => sum.reached = Some(Limit::NewSlaves),
         ReportStatus::Refused(_) | ReportStatus::Duplicate => {}
     };
+
     if matches!(record.outcome, Outcome::Counted(_)) {
         decoded.iter().for_each(&mut add);
     } else {
@@ -189,6 +200,7 @@ pub(in crate::domain) fn count(
             add(&CountedReport::from(report));
         }
     }
+
     if ids > 0 {
         count_ids(state, &record.actor.user, "", ids);
     }

@@ -169,12 +169,12 @@ fn forgotten(key: &AgentKey) -> Event {
 pub(super) fn check_in(state: &State, user: &Name, check_in: &CheckIn) -> Result<Vec<Event>, Refusal> {
     check_in.check(state.rules)?;
     let key = AgentKey { user: user.clone(), host: check_in.host.clone(), id: check_in.id.clone() };
-    let known = state.gates.agents.by_key.get(&key);
+    let existing = state.gates.agents.by_key.get(&key);
     if check_in.is_leaving {
-        return Ok(known.map(|_| forgotten(&key)).into_iter().collect());
+        return Ok(existing.map(|_| forgotten(&key)).into_iter().collect());
     }
 
-    let first_seen = known.map_or(state.now, |agent| agent.first_seen);
+    let first_seen = existing.map_or(state.now, |agent| agent.first_seen);
     let kept_ms = if check_in.is_ephemeral { EPHEMERAL_KEPT_MS } else { KEPT_MS };
     let expires = state.now.plus_ms(silence_ms(state) + kept_ms);
     let agent = Agent { first_seen, last_seen: state.now, expires, problems: check_in.problems.clone() };
@@ -187,7 +187,7 @@ pub(super) fn check_in(state: &State, user: &Name, check_in: &CheckIn) -> Result
 
     if let Some(predecessor) = predecessor(state, &key, first_seen) {
         events.push(forgotten(predecessor));
-    } else if known.is_none() {
+    } else if existing.is_none() {
         events.extend(make_room(state, user)?);
     }
     Ok(events)

@@ -1,4 +1,8 @@
 //! The states that agents enforce on the current license day, and the journal's record of them.
+//!
+//! A pool's *gate* tells log pipelines whether the pool has spent its budget. Each agent reports the state that it
+//! enforces, and the strictest one counts. When that changes, the pool is *unrecorded* until `next_change` has put
+//! the change into the journal.
 
 use std::sync::Arc;
 
@@ -39,11 +43,11 @@ impl GateState {
 }
 
 /// The pools that are not open on one agent, in order.
-pub type Enforced = Arc<Vec<(PoolUid, GateState)>>;
+pub type EnforcedGates = Arc<Vec<(PoolUid, GateState)>>;
 
 /// The latest change of a pool in the journal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Recorded {
+pub struct RecordedChange {
     state: GateState,
     at: Moment,
     /// The number of changes today.
@@ -53,8 +57,8 @@ pub struct Recorded {
 /// The gates that are not open today.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Enforcement {
-    by_agent: Map<AgentKey, Enforced>,
-    recorded: Map<PoolUid, Recorded>,
+    by_agent: Map<AgentKey, EnforcedGates>,
+    recorded: Map<PoolUid, RecordedChange>,
     /// The number of agents that enforce each state. Derived from `by_agent`.
     counts: Map<(PoolUid, GateState), u64>,
     /// The pools whose state differs from the recorded one. Derived from the other fields.
@@ -89,10 +93,12 @@ impl Enforcement {
     }
 
     /// Replaces what an agent enforces.
-    pub(super) fn set(&mut self, key: &AgentKey, pools: Enforced) {
+    pub(super) fn set(&mut self, key: &AgentKey, pools: EnforcedGates) {
         let before = self.by_agent.remove(key).unwrap_or_default();
         for gate in before.iter() {
-            if let Some(count @ 2..) = self.counts.remove(gate) {
+            if let Some(count) = self.counts.remove(gate)
+                && count > 1
+            {
                 self.counts.insert(*gate, count - 1);
             }
         }
@@ -101,7 +107,7 @@ impl Enforcement {
         }
 
         for (pool, _) in before.iter().chain(pools.iter()) {
-            self.compare(*pool);
+            self.update_unrecorded(*pool);
         }
         if !pools.is_empty() {
             self.by_agent.insert(key.clone(), pools);
@@ -110,12 +116,12 @@ impl Enforcement {
 
     pub(super) fn record(&mut self, pool: PoolUid, state: GateState, at: Moment) {
         let changes = self.recorded(pool).changes.saturating_add(1);
-        self.set_recorded(pool, Recorded { state, at, changes });
+        self.set_recorded(pool, RecordedChange { state, at, changes });
     }
 
-    pub(super) fn set_recorded(&mut self, pool: PoolUid, recorded: Recorded) {
+    pub(super) fn set_recorded(&mut self, pool: PoolUid, recorded: RecordedChange) {
         self.recorded.insert(pool, recorded);
-        self.compare(pool);
+        self.update_unrecorded(pool);
     }
 
     pub(super) fn remove_pool(&mut self, pool: PoolUid) {
@@ -128,11 +134,11 @@ impl Enforcement {
         self.unrecorded.remove(&pool);
     }
 
-    fn recorded(&self, pool: PoolUid) -> Recorded {
+    fn recorded(&self, pool: PoolUid) -> RecordedChange {
         self.recorded.get(&pool).copied().unwrap_or_default()
     }
 
-    fn compare(&mut self, pool: PoolUid) {
+    fn update_unrecorded(&mut self, pool: PoolUid) {
         if self.strictest(pool) == self.recorded(pool).state {
             self.unrecorded.remove(&pool);
         } else {

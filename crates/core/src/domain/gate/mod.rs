@@ -11,7 +11,7 @@ pub mod policy;
 use std::sync::Arc;
 
 use agent::{Agent, AgentKey, Agents, CheckIn};
-use enforcement::{Enforced, Enforcement, GateState, Recorded};
+use enforcement::{EnforcedGates, Enforcement, GateState, RecordedChange};
 use policy::GatePolicy;
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +73,7 @@ pub enum GateEvent {
     /// The states that one agent enforces have changed.
     Enforced {
         key: AgentKey,
-        pools: Enforced,
+        pools: EnforcedGates,
     },
     AgentForgotten {
         key: AgentKey,
@@ -91,8 +91,8 @@ pub enum Entry {
     Policy(Name, GatePolicy),
     Opening(Name, Moment),
     Agent(AgentKey, Agent),
-    Enforced(AgentKey, Enforced),
-    Recorded(PoolUid, Recorded),
+    Enforced(AgentKey, EnforcedGates),
+    Recorded(PoolUid, RecordedChange),
     SweptTo(SlaveId),
 }
 
@@ -171,7 +171,7 @@ pub(super) fn evolve(state: &mut State, event: &GateEvent) {
         GateEvent::Enforced { key, pools } => gates.today.set(&key, pools),
         GateEvent::AgentForgotten { key } => {
             gates.agents.remove(&key);
-            gates.today.set(&key, Enforced::default());
+            gates.today.set(&key, EnforcedGates::default());
         }
         GateEvent::Swept { expired, to } => {
             gates.swept_to = to;

@@ -20,6 +20,7 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &JobEvent) {
         let read = read.saturating_add(job.bytes);
         Arc::make_mut(&mut state.jobs).audited.insert(job.seat_type.clone(), (today, read));
     }
+
     let jobs = Arc::make_mut(&mut state.jobs);
     match event {
         JobEvent::Asked { job } => {
@@ -45,10 +46,13 @@ pub(in crate::domain) fn sessions_gone(state: &mut State, sessions: &[u64]) {
     if state.jobs.by_session.is_empty() && state.jobs.closing.is_empty() {
         return;
     }
+
     let jobs = Arc::make_mut(&mut state.jobs);
     for session in sessions {
-        let gone: Vec<u64> = jobs.of_session(*session).map(|job| job.id).collect();
-        gone.into_iter().for_each(|id| drop(take(jobs, id)));
+        let ids: Vec<u64> = jobs.of_session(*session).map(|job| job.id).collect();
+        for id in ids {
+            take(jobs, id);
+        }
         jobs.closing.remove(session);
     }
 }
@@ -104,6 +108,7 @@ pub(in crate::domain) fn put(jobs: &mut Jobs, job: Job) {
     jobs.jobs.insert(job.id, Arc::new(job));
 }
 
+/// Removes a job from the table and from all indexes.
 fn take(jobs: &mut Jobs, id: u64) -> Option<Job> {
     let job = (*jobs.jobs.remove(&id)?).clone();
     jobs.keys.remove(&job.key);
@@ -116,8 +121,8 @@ fn take(jobs: &mut Jobs, id: u64) -> Option<Job> {
     Some(job)
 }
 
-fn change(jobs: &mut Jobs, id: u64, how: impl FnOnce(Job) -> Job) {
+fn change(jobs: &mut Jobs, id: u64, update: impl FnOnce(Job) -> Job) {
     if let Some(job) = take(jobs, id) {
-        put(jobs, how(job));
+        put(jobs, update(job));
     }
 }

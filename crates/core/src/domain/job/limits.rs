@@ -40,9 +40,10 @@ pub(in crate::domain) fn refresh(state: &mut State, license: &License) {
             .filter(|license| license.status(state, state.now) == LicenseStatus::Valid);
         let of_type = valid.flat_map(|license| license.seat_limits()).filter(|limits| limits.seat_type == seat_type);
         let all: Vec<&SeatLimits> = of_type.collect();
-        let least = |limit: fn(&SeatLimits) -> Option<u64>| all.iter().filter_map(|limits| limit(limits)).min();
-        let users = least(|limits| limits.users);
-        let holds = least(|limits| limits.holds);
+        let smallest = |limit: fn(&SeatLimits) -> Option<u64>| all.iter().filter_map(|limits| limit(limits)).min();
+        let users = smallest(|limits| limits.users);
+        let holds = smallest(|limits| limits.holds);
+
         let jobs = Arc::make_mut(&mut state.jobs);
         if users.is_none() && holds.is_none() {
             jobs.limits.remove(&seat_type);
@@ -64,9 +65,9 @@ pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
 /// is not counted again.
 pub(in crate::domain) fn check_user(state: &State, seat_type: &Name, user: &Name) -> Result<(), Refusal> {
     let Some(limit) = state.jobs.limits.get(seat_type).and_then(|limits| limits.users) else { return Ok(()) };
-    let is_in = state.seats.per_user.contains_key(&(user.clone(), seat_type.clone()));
+    let is_counted = state.seats.per_user.contains_key(&(user.clone(), seat_type.clone()));
     let users = state.seats.user_counts.get(seat_type).copied().unwrap_or(0);
-    if is_in || users < limit {
+    if is_counted || users < limit {
         return Ok(());
     }
     Err(Refusal::ConcurrentUsers { seat_type: seat_type.clone(), users, limit })
@@ -83,6 +84,7 @@ pub(super) fn check(state: &State, session: &Session, new_job: &NewJob) -> Resul
         let has_room = holds < limit;
         return if has_room { Ok(()) } else { Err(Refusal::LegalHolds { seat_type: seat_type.clone(), holds, limit }) };
     }
+
     let Some(definition) = state.seats.types.get(seat_type).filter(|seat_type| seat_type.audited) else {
         return Ok(());
     };

@@ -178,6 +178,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
     check_name("key", &new_job.key)?;
     check_text("label", &new_job.label, MAX_NAME_CHARS)?;
     check_range("run_ms", new_job.run_ms, 1, MAX_RUN_MS)?;
+
     let jobs = &*state.jobs;
     if jobs.closing.contains_key(&session.id) {
         return Err(Refusal::SessionClosing { session: session.id });
@@ -185,6 +186,7 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
     if jobs.keys.contains_key(&new_job.key) {
         return Err(Refusal::BadName { what: "key".into(), name: new_job.key.clone() });
     }
+
     let open = jobs.open_of(session.id).count();
     if open >= MAX_JOBS_PER_SESSION {
         return Err(Refusal::TooMany {
@@ -192,16 +194,17 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
             limit: MAX_JOBS_PER_SESSION as u64,
         });
     }
-    let most = Limits::of(state.rules).jobs;
-    if jobs.jobs.len() >= most {
-        return Err(Refusal::TooMany { what: "work".into(), limit: most as u64 });
+    let max_jobs = Limits::of(state.rules).jobs;
+    if jobs.jobs.len() >= max_jobs {
+        return Err(Refusal::TooMany { what: "work".into(), limit: max_jobs as u64 });
     }
     if jobs.per_user.get(&session.user).is_some_and(|own| *own >= MAX_JOBS_PER_ACCOUNT as u64) {
         return Err(Refusal::TooMany { what: "jobs of one user".into(), limit: MAX_JOBS_PER_ACCOUNT as u64 });
     }
     limits::check(state, session, new_job)?;
-    let runs = (open as u64) < session.workers.max(1);
-    let ends = runs.then(|| state.now.plus_ms(new_job.run_ms));
+
+    let starts_now = (open as u64) < session.workers.max(1);
+    let ends = starts_now.then(|| state.now.plus_ms(new_job.run_ms));
     let job = Job {
         id: jobs.last + 1,
         key: new_job.key.clone(),
@@ -213,10 +216,11 @@ fn submit(state: &State, actor: &Actor, new_job: &NewJob) -> Result<Vec<Event>, 
         bytes: new_job.bytes,
         run_ms: new_job.run_ms,
         asked: state.now,
-        begun: runs.then_some(state.now),
+        begun: starts_now.then_some(state.now),
         ends,
-        stage: if runs { Stage::Running } else { Stage::Queued },
+        stage: if starts_now { Stage::Running } else { Stage::Queued },
     };
+
     let mut events = vec![Event::Job(JobEvent::Asked { job: Box::new(job) })];
     events.extend(ends.and_then(|ends| extend_lease(state, session, ends)));
     Ok(events)
@@ -244,6 +248,7 @@ fn close(state: &State, actor: &Actor, session: u64, ignore_done: bool) -> Resul
     if !busy {
         return Ok(vec![return_seat(session)]);
     }
+
     let before = state.jobs.closing.get(&session);
     let changes = before.is_none_or(|before| *before != ignore_done);
     Ok(if changes { vec![Event::Job(JobEvent::Closing { session, ignore_done })] } else { vec![] })
@@ -257,12 +262,13 @@ fn return_seat(session: u64) -> Event {
 fn end_job(state: &State, job: &Job, at: Moment, cancelled: bool) -> Vec<Event> {
     let mut events = vec![Event::Job(JobEvent::Ended { id: job.id, cancelled })];
     let others = || state.jobs.open_of(job.session).filter(|other| other.id != job.id);
-    let frees = job.stage == Stage::Running;
-    if let Some(next) = others().find(|other| frees && other.stage == Stage::Queued) {
+    let frees_worker = job.stage == Stage::Running;
+    if let Some(next) = others().find(|other| frees_worker && other.stage == Stage::Queued) {
         let ends = at.plus_ms(next.run_ms);
         events.push(Event::Job(JobEvent::Begun { id: next.id, ends }));
         events.extend(state.seats.sessions.get(&job.session).and_then(|session| extend_lease(state, session, ends)));
-    } else if others().next().is_none() && state.jobs.closing.get(&job.session) == Some(&true) {
+    } else if others().next().is_none() && state.jobs.closing.get(&job.session).is_some_and(|ignore_done| *ignore_done)
+    {
         events.push(return_seat(job.session));
     }
     events
@@ -275,9 +281,10 @@ pub(super) fn due(state: &State, at: Moment) -> Option<Vec<Event>> {
     if job.is_open() {
         return Some(end_job(state, job, at, false));
     }
+
     let mut events = vec![Event::Job(JobEvent::Forgotten { ids: vec![id] })];
-    let last = state.jobs.of_session(job.session).all(|other| other.id == id);
-    if last && state.jobs.closing.contains_key(&job.session) {
+    let is_last = state.jobs.of_session(job.session).all(|other| other.id == id);
+    if is_last && state.jobs.closing.contains_key(&job.session) {
         events.push(return_seat(job.session));
     }
     Some(events)

@@ -54,6 +54,7 @@ impl BuiltinGrant {
             ["FwdData", "RcvData", "LocalSearch", "DistSearch", "RcvSearch", "SplunkWeb", "DeployClient"];
         const TRIAL: [&str; 6] =
             ["Auth", "ScheduledSearch", "Alerting", "DeployServer", "SigningProcessor", "SyslogOutputProcessor"];
+
         let (group, label, quota_bytes, max_violations, features) = match self {
             BuiltinGrant::SplunkFree => ("Free", "Splunk Free", 500 << 20, 3, SEARCH.to_vec()),
             BuiltinGrant::SplunkForwarder => {
@@ -64,6 +65,7 @@ impl BuiltinGrant {
             }
             BuiltinGrant::ElasticBasic | BuiltinGrant::ElasticTrial => return in_force::unmetered(self, now),
         };
+
         let meter = Meter {
             group: group.into(),
             stack: self.stack().into(),
@@ -73,6 +75,7 @@ impl BuiltinGrant {
             features: features.into_iter().map(Name::from).collect(),
             sourcetypes: Set::new(),
         };
+
         License {
             id: self.id(),
             format: Format::Builtin,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::stack::POOLABLE_GROUP;
 use super::validity::{Grant, day_sum, end_of};
 use super::{License, MAX_LICENSES, Meter};
-use crate::domain::account::license::{AccountGrant, Seats};
+use crate::domain::account::license::{AccountGrant, AccountSeats};
 use crate::domain::name::Name;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
@@ -17,7 +17,9 @@ use crate::domain::time::Moment;
 /// The licenses that count for a day.
 pub struct Entitlement<'a> {
     licenses: Vec<&'a License>,
+    /// The first moment of the day.
     first: Moment,
+    /// The last moment of the day, or the current time if that is earlier.
     last: Moment,
 }
 
@@ -56,6 +58,8 @@ impl<'a> Entitlement<'a> {
         self.quotas_of(|_| true)
     }
 
+    /// Returns the quotas of the selected stacks. Licenses add up in the poolable group. In any other group, the
+    /// largest one counts.
     fn quotas_of(&self, is_wanted: impl Fn(&Meter) -> bool) -> BTreeMap<Name, u64> {
         let mut stacks: BTreeMap<(&Name, bool), Vec<Grant>> = BTreeMap::new();
         for license in &self.licenses {
@@ -64,6 +68,7 @@ impl<'a> Entitlement<'a> {
                 stacks.entry((&meter.stack, adds_up)).or_default().push(license.grant(meter.quota_bytes));
             }
         }
+
         let largest = |grants: &[Grant]| grants.iter().map(|grant| self.sum(&[*grant])).fold(0, u64::max);
         let quota = |adds_up, grants: &[Grant]| if adds_up { self.sum(grants) } else { largest(grants) };
         stacks.into_iter().map(|((stack, adds_up), grants)| (stack.clone(), quota(adds_up, &grants))).collect()
@@ -83,14 +88,14 @@ impl<'a> Entitlement<'a> {
 
     /// Returns how many people may have an account, or `None` without an account license.
     #[must_use]
-    pub fn accounts(&self) -> Option<Seats> {
+    pub fn accounts(&self) -> Option<AccountSeats> {
         let sum = |amount: fn(&AccountGrant) -> u64| {
             let grants =
                 self.licenses.iter().filter_map(|license| Some(license.grant(amount(license.account_grant()?))));
             let grants: Vec<Grant> = grants.collect();
             (!grants.is_empty()).then(|| self.sum(&grants))
         };
-        Some(Seats { hard: sum(|grant| grant.seats)?, total: sum(|grant| grant.seats + grant.soft_seats)? })
+        Some(AccountSeats { hard: sum(|grant| grant.seats)?, total: sum(|grant| grant.seats + grant.soft_seats)? })
     }
 
     fn sum(&self, grants: &[Grant]) -> u64 {

@@ -144,6 +144,7 @@ pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<
     if state.licensing.licenses.contains_key(&license.id) {
         return Err(Refusal::LicenseExists { license: license.id });
     }
+
     let before = product_of(&license).and_then(|product| in_force(state, product));
     let mut events: Vec<Event> =
         before.map(|before| Event::LicenseRemoved { license: before.id }).into_iter().collect();
@@ -153,15 +154,16 @@ pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<
 }
 
 fn check_signed(state: &State, license: &License, acknowledged: bool) -> Result<(), Refusal> {
-    let time = check_time(state, license);
-    if let Err(Refusal::NotYetValid { .. }) = time {
-        return time;
+    // The order of refusals is: not yet valid, a signed basic license, expired.
+    let validity = check_time(state, license);
+    if let Err(Refusal::NotYetValid { .. }) = validity {
+        return validity;
     }
     if license.kind.eq_ignore_ascii_case(BASIC) && policy::current_choice(state, Policy::SignedBasic) == Choice::Refuse
     {
         return Err(Refusal::SignedBasicRefused);
     }
-    time?;
+    validity?;
     if acknowledged {
         return Ok(());
     }
@@ -189,6 +191,7 @@ fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
             return Err(Refusal::LimitBelowUse { level: term.level.clone(), used, limit });
         }
     }
+
     let features = in_use.iter().filter(|level| level.value > 0).filter_map(|level| feature_of(&level.name));
     match features.into_iter().find(|feature| !license.features().any(|allowed| **allowed == **feature)) {
         Some(feature) => Err(Refusal::FeatureInUse { feature: feature.into() }),
@@ -199,17 +202,18 @@ fn check_in_use(license: &License, in_use: &[Level]) -> Result<(), Refusal> {
 /// Installs a built-in license in place of the license in force.
 pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Vec<Event>, Refusal> {
     let before = in_force(state, Format::Elastic);
-    let lost = |to: &Name| {
+    let needs_acknowledgement = |to: &Name| {
         let from = before.map(|before| before.kind.clone()).unwrap_or_default();
         Refusal::NeedsAcknowledgement { from, to: to.clone(), older: false }
     };
+
     match request.grant {
         BuiltinGrant::ElasticBasic => {
             if before.is_some_and(|before| before.id == BuiltinGrant::ElasticBasic.id()) {
                 return Err(Refusal::LicenseExists { license: BuiltinGrant::ElasticBasic.id() });
             }
             if before.is_some_and(|before| is_downgrade(&before.kind, BASIC)) && !request.acknowledged {
-                return Err(lost(&BASIC.into()));
+                return Err(needs_acknowledgement(&BASIC.into()));
             }
             install(state, granted(state, request.grant, BASIC))
         }
@@ -219,7 +223,7 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
                 return Err(Refusal::BadName { what: "trial's type".into(), name: request.kind.clone() });
             };
             if !request.acknowledged {
-                return Err(lost(&kind.into()));
+                return Err(needs_acknowledgement(&kind.into()));
             }
             if !is_trial_available(state) {
                 return Err(Refusal::TrialUsed);
@@ -234,10 +238,10 @@ pub(in crate::domain) fn start(state: &State, request: &StartGrant) -> Result<Ve
 
 /// Returns the event that follows when a product's license in force is removed without a replacement: Elasticsearch
 /// falls back to its free license.
-pub(in crate::domain) fn fall_back(state: &State, gone: &License) -> Option<Event> {
+pub(in crate::domain) fn fall_back(state: &State, removed: &License) -> Option<Event> {
     let basic = BuiltinGrant::ElasticBasic;
-    let falls = product_of(gone) == Some(Format::Elastic) && gone.id != basic.id();
-    falls.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
+    let falls_back = product_of(removed) == Some(Format::Elastic) && removed.id != basic.id();
+    falls_back.then(|| Event::LicenseInstalled { license: Box::new(granted(state, basic, BASIC)) })
 }
 
 /// Returns a built-in Elasticsearch license with its default type.

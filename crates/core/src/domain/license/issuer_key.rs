@@ -57,12 +57,13 @@ pub(in crate::domain) fn trust(state: &State, key: &TrustedKey) -> Result<Vec<Ev
         return Err(Refusal::BadName { what: "key".into(), name: key.id.clone() });
     }
     match state.licensing.keys.get(&key.id) {
-        Some(known) if known.distrusted.is_none() => return Err(Refusal::KeyExists { key: key.id.clone() }),
+        Some(existing) if existing.distrusted.is_none() => return Err(Refusal::KeyExists { key: key.id.clone() }),
         None if state.licensing.keys.len() >= MAX_ISSUER_KEYS => {
             return Err(Refusal::TooMany { what: "keys".into(), limit: MAX_ISSUER_KEYS as u64 });
         }
         Some(_) | None => {}
     }
+
     let key = TrustedKey { since: state.now, distrusted: None, ..key.clone() };
     Ok(vec![Event::KeyTrusted { key }])
 }

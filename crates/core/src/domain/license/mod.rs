@@ -268,11 +268,13 @@ pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Re
         in_force::check_time(state, &license)?;
         return in_force::install(state, license);
     }
+
     // A numbered revision immediately and permanently replaces earlier ones, so it must be valid now.
     if state.rules.has_extended_licenses() && license.is_numbered() {
         in_force::check_time(state, &license)?;
     }
     check_not_expired(state, &license)?;
+
     // The pools of the old license stay, because the new license is a revision of it.
     let superseded = revocation::superseded(state, &license).into_iter();
     let events: Vec<Event> = superseded.map(|old| Event::LicenseRemoved { license: old.id }).collect();
@@ -295,6 +297,7 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
         return Err(Refusal::KeyDistrusted { key, since });
     }
     revocation::check(state, license)?;
+
     check_range("license bytes", license.text.len() as u64, 1, MAX_LICENSE_BYTES as u64)?;
     check_range("terms", license.terms.len() as u64, 0, Limits::of(state.rules).terms_per_license as u64)?;
     for (what, text) in
@@ -302,10 +305,11 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     {
         check_text(what, text, 2 * MAX_NAME_CHARS)?;
     }
-    let before = license;
+
+    let submitted = license;
     let mut license = License { installed: state.now, expired: false, ..license.clone() };
     for term in &mut license.terms {
-        term::check(state, before, term)?;
+        term::check(state, submitted, term)?;
     }
     Ok(license)
 }
@@ -337,13 +341,17 @@ pub(super) fn add(state: &State, license: License, leaving: usize) -> Result<Vec
     if state.licensing.licenses.len() - leaving >= MAX_LICENSES {
         return Err(Refusal::TooMany { what: "licenses".into(), limit: MAX_LICENSES as u64 });
     }
+
     let mut events = vec![Event::LicenseInstalled { license: Box::new(license.clone()) }];
+
+    // A stack without any pool gets an automatic one.
     let stacks: Set<&Name> = license.meters().map(|meter| &meter.stack).collect();
-    let bare = stacks.iter().filter(|stack| !state.pools.by_name.values().any(|pool| pool.stack == ***stack));
-    for (uid, stack) in (state.pools.next..).zip(bare) {
+    let without_pool = stacks.iter().filter(|stack| !state.pools.by_name.values().any(|pool| pool.stack == ***stack));
+    for (uid, stack) in (state.pools.next..).zip(without_pool) {
         let Some(name) = pool::automatic_name(state, stack) else { continue };
         events.push(pool::automatic(uid, name, stack, pool::is_fixed_stack(stack)));
     }
+
     if license.starts <= state.now {
         events.extend(consequences(state, &license));
     }
@@ -361,6 +369,7 @@ fn consequences(state: &State, license: &License) -> Vec<Event> {
     {
         events.push(Event::GroupActivated { group: meter.group.clone() });
     }
+
     let resets = license.meters().filter(|meter| meter.features.contains(RESET_FEATURE));
     let through = state.calendar.today.back(1);
     events.extend(resets.map(|meter| Event::WarningsReset { stack: meter.stack.clone(), through }));
@@ -374,6 +383,7 @@ pub(super) fn installed(state: &mut State, license: &License) {
             state.licensing.grants_used.insert(grant);
         }
     }
+
     schedule(state, license);
     state.licensing.licenses.insert(license.id, Arc::new(license.clone()));
     license::added(state, license);
@@ -470,6 +480,7 @@ pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> 
     if moment == license.ends(state) {
         return Some(vec![Event::LicenseExpired { license: id }]);
     }
+
     let mut events = vec![Event::LicenseStarted { license: id }];
     if license.status(state, now) == LicenseStatus::Valid {
         events.extend(consequences(state, license));

@@ -18,14 +18,16 @@ pub fn later_start(before: &State, after: &State) -> Option<Moment> {
 /// Returns a state with today's usage, pools and sessions, but with the licenses that are valid at `at`.
 #[must_use]
 pub fn as_of(state: &State, at: Moment) -> State {
-    // Move past any bridged second, and start a new day, so that expired licenses no longer count.
+    // Move past the last second of a license that expires at 23:59:59, and start a new day, so that expired licenses no
+    // longer count.
     let at = end_of(at);
-    let mut then = State { now: at, ..state.clone() };
-    then.calendar.starts[0] = at;
-    then.calendar.ends = NEVER;
-    while let Some(events) = due(&then, at, at) {
-        events.iter().for_each(|event| evolve(&mut then, event));
+    let mut future = State { now: at, ..state.clone() };
+    future.calendar.starts[0] = at;
+    future.calendar.ends = NEVER;
+
+    while let Some(events) = due(&future, at, at) {
+        events.iter().for_each(|event| evolve(&mut future, event));
     }
-    state.licensing.stacks.keys().for_each(|id| stack::refresh(&mut then, id));
-    then
+    state.licensing.stacks.keys().for_each(|id| stack::refresh(&mut future, id));
+    future
 }

@@ -18,6 +18,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     if state.licensing.revoked.contains(&license.id) || state.licensing.revoked_series.contains(&series) {
         return Err(Refusal::LicenseRevoked { license: license.id });
     }
+
     // A native license without a number is revision 0 of its series.
     if state.rules.has_extended_licenses()
         && !license.is_numbered()
@@ -26,6 +27,7 @@ pub(in crate::domain) fn check(state: &State, license: &License) -> Result<(), R
     {
         return Err(Refusal::LicenseSuperseded { number: 0, newest: *newest });
     }
+
     for (series, number) in issues(license) {
         match state.licensing.issues.get(&series) {
             Some(newest) if number < *newest => return Err(Refusal::LicenseSuperseded { number, newest: *newest }),
@@ -49,16 +51,20 @@ fn issues(license: &License) -> impl Iterator<Item = ((Format, Name), u64)> + '_
 
 /// Returns the installed licenses that this one supersedes.
 pub(in crate::domain) fn superseded<'a>(state: &'a State, license: &License) -> Vec<&'a License> {
-    let mine: Vec<_> = issues(license).collect();
-    // A later revision cannot be present at this point. A revision that was signed twice must not count twice.
+    let revisions: Vec<_> = issues(license).collect();
     let own_series = if state.rules.has_extended_licenses() && license.is_numbered() { license.series() } else { None };
-    let below = |other: &License| {
+
+    let is_superseded = |other: &License| {
+        // A numbered native license replaces its whole series. A later revision cannot be present at this point, and a
+        // revision that was signed twice must not count twice.
         if own_series.is_some() {
             return other.id != license.id && other.issue == license.issue && other.series() == own_series;
         }
-        issues(other).any(|(series, number)| mine.iter().any(|(my_series, top)| *my_series == series && number < *top))
+        issues(other).any(|(old_series, old_number)| {
+            revisions.iter().any(|(series, number)| *series == old_series && old_number < *number)
+        })
     };
-    state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| below(other)).collect()
+    state.licensing.licenses.values().map(AsRef::as_ref).filter(|other| is_superseded(other)).collect()
 }
 
 /// Revokes a license permanently, whether or not it is installed. With `series`, the license must be installed, and all
@@ -70,15 +76,18 @@ pub(in crate::domain) fn revoke(state: &State, id: &LicenseId, series: bool) -> 
     if installed.is_some_and(|license| license.key.is_none()) || (series && revoked_series.is_none()) {
         return Err(Refusal::NoSuchLicense { license: hex(id).into() });
     }
+
     if state.licensing.revoked.contains(id) && revoked_series.is_none() {
         return Ok(vec![]);
     }
     if state.licensing.revoked.len() >= MAX_REVOKED {
         return Err(Refusal::TooMany { what: "revoked licenses".into(), limit: MAX_REVOKED as u64 });
     }
+
     let mut events = vec![Event::LicenseRevoked { license: *id, series: revoked_series.clone() }];
-    let goes = |license: &License| license.id == *id || revoked_series == Some((license.format, license.issue.clone()));
-    for license in state.licensing.licenses.values().filter(|license| goes(license)) {
+    let is_revoked =
+        |license: &License| license.id == *id || revoked_series == Some((license.format, license.issue.clone()));
+    for license in state.licensing.licenses.values().filter(|license| is_revoked(license)) {
         events.extend(super::removal(state, license));
         events.extend(in_force::fall_back(state, license));
     }

@@ -77,7 +77,7 @@ pub const TRIAL_GROUP: &str = "Trial";
 /// Returns the group with this name, ignoring case, in its official spelling.
 #[must_use]
 pub fn find_group(group: &str) -> Option<&'static str> {
-    GROUPS.into_iter().find(|known| known.eq_ignore_ascii_case(group))
+    GROUPS.into_iter().find(|name| name.eq_ignore_ascii_case(group))
 }
 
 /// Returns the group of a stack with a well-known name.
@@ -96,17 +96,19 @@ pub fn group_of_stack(stack: &str) -> Option<&'static str> {
 
 /// Activates a group. If the group has no stack yet and a built-in license exists for it, installs that license too.
 pub(in crate::domain) fn activate(state: &State, group: &Name) -> Result<Vec<Event>, Refusal> {
-    let Some(known) = find_group(group) else { return Err(Refusal::NoSuchGroup { group: group.clone() }) };
-    if *state.licensing.active_group == *known {
+    let Some(name) = find_group(group) else { return Err(Refusal::NoSuchGroup { group: group.clone() }) };
+    if *state.licensing.active_group == *name {
         return Ok(vec![]);
     }
-    let activated = Event::GroupActivated { group: known.into() };
-    if state.licensing.stacks.values().any(|stack| *stack.group == *known) {
-        let left = known == TRIAL_GROUP && state.licensing.trial_was_left;
-        return if left { Err(Refusal::GroupUnavailable { group: known.into() }) } else { Ok(vec![activated]) };
+
+    let activated = Event::GroupActivated { group: name.into() };
+    if state.licensing.stacks.values().any(|stack| *stack.group == *name) {
+        let was_left = name == TRIAL_GROUP && state.licensing.trial_was_left;
+        return if was_left { Err(Refusal::GroupUnavailable { group: name.into() }) } else { Ok(vec![activated]) };
     }
-    let Some(grant) = super::free_grant(known) else {
-        return Err(Refusal::GroupUnavailable { group: known.into() });
+
+    let Some(grant) = super::free_grant(name) else {
+        return Err(Refusal::GroupUnavailable { group: name.into() });
     };
     let mut events = super::grant(state, grant)?;
     if !events.contains(&activated) {
@@ -173,37 +175,55 @@ pub(in crate::domain) fn refresh_quotas(state: &mut State) {
     }
 }
 
-fn recompute(state: &mut State, id: &Name) {
-    let mut installed: Vec<(&License, &Meter, bool)> = Vec::new();
+/// A license's contribution to a stack.
+struct Contribution<'a> {
+    license: &'a License,
+    meter: &'a Meter,
+    is_valid: bool,
+}
+
+/// Returns the contributions to a stack: first the valid ones and then the others, each in the order of installation.
+fn contributions<'a>(state: &'a State, id: &Name) -> Vec<Contribution<'a>> {
+    let mut contributions = Vec::new();
     for license in state.licensing.licenses.values() {
-        let counts = license.status(state, state.now) == LicenseStatus::Valid;
-        installed
-            .extend(license.meters().filter(|meter| meter.stack == *id).map(|meter| (license.as_ref(), meter, counts)));
+        let is_valid = license.status(state, state.now) == LicenseStatus::Valid;
+        for meter in license.meters().filter(|meter| meter.stack == *id) {
+            contributions.push(Contribution { license, meter, is_valid });
+        }
     }
-    installed.sort_by_key(|(license, _, counts)| (!counts, license.installed, license.id));
-    let before = state.licensing.stacks.get(id);
+    contributions.sort_by_key(|one| (!one.is_valid, one.license.installed, one.license.id));
+    contributions
+}
+
+fn recompute(state: &mut State, id: &Name) {
+    let installed = contributions(state, id);
     let quota_today = state.rules.covers_last_day().then(|| Entitlement::today(state).quota(id));
-    let Some((first, meter, _)) = installed.first() else {
+    let Some(first) = installed.first() else {
         return clear(state, id, quota_today.unwrap_or(0));
     };
-    let group = meter.group.clone();
-    let counting: Vec<&Meter> = installed.iter().filter(|(_, _, counts)| *counts).map(|(_, meter, _)| *meter).collect();
+
+    // If no license is valid, the others still provide the terms for warnings.
+    let valid: Vec<&Meter> = installed.iter().filter(|one| one.is_valid).map(|one| one.meter).collect();
     let terms: Vec<&Meter> =
-        if counting.is_empty() { installed.iter().map(|(_, meter, _)| *meter).collect() } else { counting.clone() };
-    let sizes = counting.iter().map(|meter| meter.quota_bytes);
+        if valid.is_empty() { installed.iter().map(|one| one.meter).collect() } else { valid.clone() };
+
+    let group = first.meter.group.clone();
+    let sizes = valid.iter().map(|meter| meter.quota_bytes);
     let quota_now =
         if *group == *POOLABLE_GROUP { sizes.fold(0, u64::saturating_add) } else { sizes.max().unwrap_or_default() };
-    let open = counting.iter().any(|meter| meter.sourcetypes.is_empty()) || counting.is_empty();
+    let allows_all = valid.iter().any(|meter| meter.sourcetypes.is_empty()) || valid.is_empty();
+
+    let before = state.licensing.stacks.get(id);
     let stack = Stack {
         id: id.clone(),
         group,
-        label: first.label.clone(),
-        kind: first.kind.clone(),
+        label: first.license.label.clone(),
+        kind: first.license.kind.clone(),
         quota_bytes: quota_today.unwrap_or(quota_now),
         max_violations: terms.iter().map(|meter| meter.max_violations).max().unwrap_or_default(),
         window_days: terms.iter().map(|meter| meter.window_days).max().unwrap_or_default(),
-        features: counting.iter().flat_map(|meter| meter.features.iter().cloned()).collect(),
-        sourcetypes: (!open).then(|| counting.iter().flat_map(|meter| meter.sourcetypes.iter().cloned()).collect()),
+        features: valid.iter().flat_map(|meter| meter.features.iter().cloned()).collect(),
+        sourcetypes: (!allows_all).then(|| valid.iter().flat_map(|meter| meter.sourcetypes.iter().cloned()).collect()),
         used: before.map_or_else(|| used_before(state, id), |stack| stack.used),
         reset: before.and_then(|stack| stack.reset),
     };

@@ -54,20 +54,24 @@ pub(in crate::domain) fn check(state: &State, license: &License, term: &mut Term
 /// Checks a metered volume, and normalizes the names of its group and stack.
 fn check_meter(state: &State, meter: &mut Meter) -> Result<(), Refusal> {
     check_name("stack", &meter.stack)?;
-    let bad = Refusal::BadStack { stack: meter.stack.clone(), group: meter.group.clone() };
+    let refusal = Refusal::BadStack { stack: meter.stack.clone(), group: meter.group.clone() };
     meter.stack = meter.stack.to_ascii_lowercase().into();
     let expected_group = stack::group_of_stack(&meter.stack).unwrap_or(POOLABLE_GROUP);
-    let installed = state.licensing.stacks.get(&meter.stack).is_none_or(|stack| *stack.group == *expected_group);
+    let matches_installed =
+        state.licensing.stacks.get(&meter.stack).is_none_or(|stack| *stack.group == *expected_group);
     match stack::find_group(&meter.group) {
-        Some(group) if group == expected_group && installed => meter.group = group.into(),
-        Some(_) | None => return Err(bad),
+        Some(group) if group == expected_group && matches_installed => meter.group = group.into(),
+        Some(_) | None => return Err(refusal),
     }
+
     check_range("window_days", u64::from(meter.window_days), 1, u64::from(MAX_WINDOW_DAYS))?;
     check_range("features", meter.features.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
     check_range("sourcetypes", meter.sourcetypes.len() as u64, 0, MAX_NAMES_PER_TERM as u64)?;
     for word in meter.features.iter().chain(&meter.sourcetypes) {
         check_text("feature or sourcetype", word, 2 * MAX_NAME_CHARS)?;
     }
+
+    // The quotas of a stack must add up without an overflow.
     let others = state.licensing.licenses.values().flat_map(|license| license.meters());
     let sum = others
         .filter(|other| other.stack == meter.stack)

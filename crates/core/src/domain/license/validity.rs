@@ -63,6 +63,9 @@ pub fn sum_at(grants: &[Grant], at: Moment) -> u64 {
 
 /// Returns the amount granted for the day from `first` to `last`, inclusive. This is the largest of the sums at `last`
 /// and just before each expiry within the day. For the current day, `last` is now.
+///
+/// For example, a grant of 10 expires at noon, and its renewal of 6 starts then. The day gets 10. If the renewal had
+/// started at 11:00, the day would get 16.
 #[must_use]
 pub fn day_sum(grants: &[Grant], first: Moment, last: Moment) -> u64 {
     let before_expiry = grants.iter().map(|grant| end_of(grant.expires).minus_ms(1));

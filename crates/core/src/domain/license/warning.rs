@@ -52,6 +52,7 @@ pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [
         None if state.rules.expires_warnings_without_stack() => (WINDOW_WITHOUT_STACK, None),
         None => return &history.over_days,
     };
+
     let first = state.calendar.today.back(window_days);
     &history.over_days[history.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
 }
@@ -60,6 +61,8 @@ pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [
 #[must_use]
 pub fn of_placement(state: &State, history: &Placement) -> Vec<(Day, PoolUid)> {
     let mut warnings = Vec::new();
+
+    // Each step of the history lasts until the day of the next one.
     let ends = history.steps.iter().skip(1).map(|(day, _)| Some(*day)).chain([None]);
     for ((from, pool), end) in history.steps.iter().zip(ends) {
         let Some(pool) = pool else { continue };
@@ -123,7 +126,7 @@ pub(in crate::domain) fn pool_warned(state: &mut State, uid: PoolUid) {
 /// Recomputes `Pools::violating`, `Pools::has_warnings` and `Licensing::features` after an event that can
 /// change all warnings at once, such as the end of a day or a change of a stack's terms.
 pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
-    let all = matches!(
+    let affects_all_warnings = matches!(
         event,
         Event::ClusterInitialized { .. }
             | Event::RulesAdopted { .. }
@@ -140,7 +143,7 @@ pub(in crate::domain) fn refresh_after(state: &mut State, event: &Event) {
             | Event::CalendarChanged { .. }
             | Event::TimeSet { .. }
     );
-    if all {
+    if affects_all_warnings {
         state.pools.violating = violating_pools(state);
         state.pools.has_warnings = has_warnings(state);
         state.licensing.features = known_features(state);
@@ -175,7 +178,9 @@ pub fn known_features(state: &State) -> Arc<[(Name, bool)]> {
     let mut known: BTreeMap<&Name, bool> = SEARCH_FEATURES.iter().map(|feature| (feature, false)).collect();
     for stack in state.licensing.stacks.values() {
         let active = stack.group == state.licensing.active_group;
-        stack.features.iter().for_each(|feature| *known.entry(feature).or_default() |= active);
+        for feature in &stack.features {
+            *known.entry(feature).or_default() |= active;
+        }
     }
     known.into_iter().map(|(feature, enabled)| (feature.clone(), enabled)).collect()
 }
@@ -208,13 +213,13 @@ impl Features {
 /// Returns the warnings of the slaves that were in a pool by their last report.
 #[must_use]
 pub fn of_pool(state: &State, pool: &pool::Pool) -> PoolWarnings {
-    let mut found = PoolWarnings::default();
-    let Some(stack) = state.licensing.stacks.get(&pool.stack) else { return found };
-    let all = affects_all(state, stack);
+    let mut summary = PoolWarnings::default();
+    let Some(stack) = state.licensing.stacks.get(&pool.stack) else { return summary };
+    let is_stack_affected = affects_all(state, stack);
     for history in state.placements.histories.by_number().values().filter(|history| history.last() == Some(pool.uid)) {
-        found.add(state, history, stack, all);
+        summary.add(state, history, stack, is_stack_affected);
     }
-    found
+    summary
 }
 
 /// [`of_pool`] for each of these pools, in one pass over the histories.
@@ -223,15 +228,16 @@ pub fn of_pools(state: &State, pools: &[&pool::Pool]) -> Vec<PoolWarnings> {
     let positions: BTreeMap<PoolUid, usize> = pools.iter().map(|pool| pool.uid).zip(0..).collect();
     let stacks = state.licensing.stacks.iter().map(|(id, stack)| (id, (stack, affects_all(state, stack))));
     let stacks: BTreeMap<_, _> = stacks.collect();
-    let mut found = vec![PoolWarnings::default(); pools.len()];
+
+    let mut summary = vec![PoolWarnings::default(); pools.len()];
     for history in state.placements.histories.by_number().values() {
         if let Some(&at) = history.last().and_then(|uid| positions.get(&uid))
-            && let Some(&(stack, all)) = stacks.get(&pools[at].stack)
+            && let Some(&(stack, is_stack_affected)) = stacks.get(&pools[at].stack)
         {
-            found[at].add(state, history, stack, all);
+            summary[at].add(state, history, stack, is_stack_affected);
         }
     }
-    found
+    summary
 }
 
 /// Warnings of a pool's slaves.
@@ -246,12 +252,12 @@ pub struct PoolWarnings {
 }
 
 impl PoolWarnings {
-    /// Adds the slaves with this history. `all`: whether a violation affects all slaves of the stack.
-    fn add(&mut self, state: &State, history: &Placement, stack: &Stack, all: bool) {
+    /// Adds the slaves with this history. `is_stack_affected` is the result of [`affects_all`].
+    fn add(&mut self, state: &State, history: &Placement, stack: &Stack, is_stack_affected: bool) {
         let warnings = if state.pools.has_warnings { of_placement(state, history).len() } else { 0 };
         self.slaves += history.slaves;
         self.most = self.most.max(warnings);
-        if all || is_violation(stack, warnings) {
+        if is_stack_affected || is_violation(stack, warnings) {
             self.violating += history.slaves;
         }
     }

@@ -234,13 +234,15 @@ pub(super) fn automatic(uid: PoolUid, name: Name, stack: &Name, fixed: bool) -> 
 pub(super) fn create(state: &State, actor: &Actor, create: &CreatePool) -> Result<Vec<Event>, Refusal> {
     check_new_name(state.rules, "pool", &create.pool)?;
     check_text("description", &create.description, MAX_DESCRIPTION_CHARS)?;
+
     let stack: Name = create.stack.to_ascii_lowercase().into();
-    let Some(known) = state.licensing.stacks.get(&stack) else {
+    let Some(definition) = state.licensing.stacks.get(&stack) else {
         return Err(Refusal::NoSuchStack { stack: create.stack.clone() });
     };
-    if *known.group != *POOLABLE_GROUP {
+    if *definition.group != *POOLABLE_GROUP {
         return Err(Refusal::StackNotPoolable { stack });
     }
+
     if state.pools.by_name.contains_key(&create.pool) {
         return Err(Refusal::PoolExists { pool: create.pool.clone() });
     }
@@ -279,6 +281,7 @@ pub(super) fn edit(state: &State, actor: &Actor, edit: &EditPool) -> Result<Vec<
     if quota != pool.quota {
         check_quota(state, &pool.stack, &pool.name, quota, Some(pool.quota))?;
     }
+
     let wanted = edit.members.as_ref().map(|wanted| entered(state, wanted)).transpose()?;
     let members = match wanted {
         None => pool.members.clone(),
@@ -324,15 +327,17 @@ fn entered(state: &State, members: &Members) -> Result<Members, Refusal> {
 pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Event>, Refusal> {
     let target = editable(state, &request.pool)?;
     check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
+
     let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
     let mut sources = BTreeMap::<&Name, Members>::new();
     let mut members = target.members.clone();
-    for asked in &request.slaves {
-        let id = pattern::entered(state, asked).ok().filter(|id| is_movable(state, id));
-        let id = id.ok_or_else(|| Refusal::NoSuchSlave { slave: shortened(asked) })?;
+    for requested in &request.slaves {
+        let id = pattern::entered(state, requested).ok().filter(|id| is_movable(state, id));
+        let id = id.ok_or_else(|| Refusal::NoSuchSlave { slave: shortened(requested) })?;
         for (listed, name) in listings(state, &id).filter(|(_, name)| **name != target.name) {
             sources.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(listed);
         }
+
         let needs_listing = !takes_all
             || pattern::prefix(&id).is_some()
             || state.pools.patterns.matching(&id).next().is_some()
@@ -341,9 +346,11 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
             members.add(state, id);
         }
     }
+
     check_size(state, &members)?;
     let remaining: usize = sources.values().map(|members| members.named.len()).sum();
     check_range("slaves that stay in the pools they leave", remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
+
     let joined = (members != target.members).then_some((&target.name, members));
     let edits = sources.into_iter().chain(joined).map(|(name, members)| {
         let Pool { quota, description, .. } = &state.pools.by_name[name];
@@ -389,11 +396,12 @@ fn editable<'a>(state: &'a State, name: &Name) -> Result<&'a Pool, Refusal> {
 
 /// Allows at most one `MAX` pool per stack, and sized pools only within the stack's volume. A sized pool may always
 /// shrink.
-fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Option<Quota>) -> Result<(), Refusal> {
+fn check_quota(state: &State, stack: &Name, pool: &Name, quota: Quota, before: Option<Quota>) -> Result<(), Refusal> {
     let others = || state.pools.by_name.values().filter(|other| other.stack == *stack && other.name != *pool);
     let taken = others().map(|other| other.quota.bytes()).fold(0, u64::saturating_add);
     let free_bytes = state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes).saturating_sub(taken);
-    match asked {
+
+    match quota {
         Quota::Max => {
             if let Some(other) = others().find(|other| other.quota == Quota::Max) {
                 return Err(Refusal::MaxPoolExists { pool: other.name.clone() });
@@ -403,7 +411,7 @@ fn check_quota(state: &State, stack: &Name, pool: &Name, asked: Quota, had: Opti
             }
         }
         Quota::Bytes(asked_bytes) => {
-            let shrinks = matches!(had, Some(Quota::Bytes(had)) if asked_bytes <= had);
+            let shrinks = matches!(before, Some(Quota::Bytes(before)) if asked_bytes <= before);
             if asked_bytes > free_bytes && !shrinks {
                 return Err(Refusal::QuotaBeyondStack { asked_bytes, free_bytes });
             }
@@ -418,14 +426,15 @@ fn check_members(state: &State, stack: &Name, pool: &Name, after: &Members, befo
     if let Some(other) = state.pools.catch_all.get(stack).filter(|other| after.all && *other != pool) {
         return Err(Refusal::CatchAllExists { pool: other.clone() });
     }
+
     for slave in after.named.iter().filter(|slave| !before.named.contains(*slave)) {
         let written = pattern::written(slave);
         // Under older rules, a name may have been entered in the stored form of a pattern, which is not valid.
         check_name("slave", if state.rules.has_slave_patterns() { &written } else { slave })?;
-        if let Some(other) = listings(state, slave)
-            .map(|(_, other)| other)
-            .find(|other| *other != pool && state.pools.by_name.get(*other).is_some_and(|other| other.stack == *stack))
-        {
+
+        let is_in_stack = |other: &Name| state.pools.by_name.get(other).is_some_and(|other| other.stack == *stack);
+        let mut listing_pools = listings(state, slave).map(|(_, other)| other);
+        if let Some(other) = listing_pools.find(|other| *other != pool && is_in_stack(other)) {
             return Err(Refusal::SlaveInOtherPool { slave: written.into(), pool: other.clone() });
         }
     }
@@ -478,25 +487,26 @@ pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u6
     pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)
 }
 
-pub(super) fn created(state: &mut State, fresh: &NewPool<'_>) {
+pub(super) fn created(state: &mut State, new_pool: &NewPool<'_>) {
     let pool = Pool {
-        uid: fresh.uid,
-        name: fresh.name.clone(),
-        stack: fresh.stack.clone(),
-        quota: fresh.quota,
-        members: fresh.members.clone(),
-        description: fresh.description.clone(),
-        fixed: fresh.fixed,
+        uid: new_pool.uid,
+        name: new_pool.name.clone(),
+        stack: new_pool.stack.clone(),
+        quota: new_pool.quota,
+        members: new_pool.members.clone(),
+        description: new_pool.description.clone(),
+        fixed: new_pool.fixed,
         used: DayCounter::default(),
         created: state.now,
     };
+
     let history = PoolHistory { name: pool.name.clone(), stack: pool.stack.clone(), over_days: Vec::new() };
-    state.pools.next = fresh.uid + 1;
-    state.pools.names.insert(fresh.uid, pool.name.clone());
-    state.pools.histories.insert(fresh.uid, history);
+    state.pools.next = new_pool.uid + 1;
+    state.pools.names.insert(new_pool.uid, pool.name.clone());
+    state.pools.histories.insert(new_pool.uid, history);
     update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
     state.pools.by_name.insert(pool.name.clone(), pool);
-    placement::members_changed(state, &Members::default(), fresh.members);
+    placement::members_changed(state, &Members::default(), new_pool.members);
 }
 
 pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Members, description: &Name) {
@@ -511,6 +521,8 @@ pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Mem
 
 pub(super) fn deleted(state: &mut State, name: &Name) {
     super::accounting::demand::pool_ending(state, name);
+
+    // The pool's usage still counts for today, so it moves into the day's totals.
     let sized = sized_sums(state);
     let quota_bytes = state.pools.by_name.get(name).map_or(0, |pool| effective_quota(state, pool, &sized));
     let pool = state.pools.by_name.remove(name).expect("a deleted pool was created before");
@@ -518,6 +530,7 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     if used_bytes > 0 {
         state.usage.today.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
     }
+
     if state.rules.keeps_deleted_pools() {
         state.pools.deleted_on.insert(pool.uid, state.calendar.today);
     }
@@ -526,6 +539,7 @@ pub(super) fn deleted(state: &mut State, name: &Name) {
     state.pools.owners.remove(name);
     super::gate::pool_deleted(state, name, pool.uid);
     update_indexes(state, name, &pool.stack, &pool.members, &Members::default());
+
     if !state.licensing.licenses.values().any(|license| license.meters().any(|meter| meter.stack == pool.stack)) {
         super::license::stack::refresh(state, &pool.stack);
     }
@@ -546,6 +560,7 @@ fn update_indexes(state: &mut State, name: &Name, stack: &Name, before: &Members
         state.pools.by_slave.entry(slave.clone()).or_default().insert(name.clone());
         state.pools.patterns.set(slave, state.pools.by_slave.get(slave));
     }
+
     if before.all && !after.all {
         state.pools.catch_all.remove(stack);
     }

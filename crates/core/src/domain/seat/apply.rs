@@ -1,4 +1,6 @@
 //! Applies seat events to the state. This cannot fail, because all checks were made before the event was written.
+//!
+//! The helpers are named after the events that they apply. For example, `taken` applies `SeatEvent::Taken`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -334,7 +336,8 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
 /// Ends sessions and queue entries. `end_of` returns the time at which a session has ended.
 fn all_ended(seats: &mut Seats, ids: &[u64], cause: EndCause, end_of: impl Fn(&Session) -> Moment, today: Day) {
     // A job that gives up together with the session that it waited for has still waited at its limit.
-    let is_restricted = |id: &&u64| seats.queue_entries.get(*id).is_some_and(|it| queue::is_restricted(seats, it));
+    let is_restricted =
+        |id: &&u64| seats.queue_entries.get(*id).is_some_and(|entry| queue::is_restricted(seats, entry));
     let restricted: BTreeSet<u64> = ids.iter().filter(is_restricted).copied().collect();
 
     for id in ids {
@@ -402,6 +405,7 @@ fn session_ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today
     update_ready(seats, seat_type);
 }
 
+/// Returns `count` used seats to a reservation, which holds them back for its owner again.
 pub(super) fn give_up_reservation(seats: &mut Seats, seat_type: &Name, principal: &Principal, count: u64) {
     let key = (seat_type.clone(), principal.clone());
     let Some(reservation) = seats.reservations.get_mut(&key) else { return };
@@ -456,6 +460,7 @@ pub(super) fn update_ready(seats: &mut Seats, seat_type: &Name) {
     }
 }
 
+/// Counts a session or queue entry against the limits of its user and its address.
 pub(super) fn count_in(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, id: u64) {
     seats.by_user.insert((user.clone(), id));
     let of_user = seats.per_user.entry((user.clone(), seat_type.clone())).or_default();
@@ -466,6 +471,7 @@ pub(super) fn count_in(seats: &mut Seats, user: &Name, seat_type: &Name, address
     *seats.per_address.entry((seat_type.clone(), address.clone())).or_default() += 1;
 }
 
+/// Reverses [`count_in`].
 fn count_out(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, id: u64) {
     seats.by_user.remove(&(user.clone(), id));
     if decrement(&mut seats.per_user, (user.clone(), seat_type.clone())) {
@@ -483,11 +489,11 @@ fn count_out(seats: &mut Seats, user: &Name, seat_type: &Name, address: &Name, i
 pub(super) fn decrement<K: Ord + Clone>(counts: &mut Map<K, u32>, key: K) -> bool {
     let Some(count) = counts.get_mut(&key) else { return false };
     *count -= 1;
-    let last = *count == 0;
-    if last {
+    let is_zero = *count == 0;
+    if is_zero {
         counts.remove(&key);
     }
-    last
+    is_zero
 }
 
 /// Computes the sessions by host and the queues, once all chunks of a checkpoint are loaded.

@@ -66,8 +66,10 @@ pub(in crate::domain) fn assess(
 ///
 /// 1. On each host, the sessions explain as many checked-out seats as they have workers. Their remaining workers explain
 ///    requests in the server's own queue. All other lines belong to others.
-/// 2. The seats that others have checked out are the server's total, minus the matched ones.
-/// 3. Those seats, the others' queued requests, and the idle reservations that jobs cannot use are outside.
+/// 2. The seats that others have checked out are the server's total, minus the matched ones. If the lines add up to more
+///    than the total, [`checked_out_outside`] corrects this.
+/// 3. Those seats, the others' queued requests, and the idle reservations that jobs cannot use are outside. If the server
+///    reserves seats for jobs, [`queued_outside`] limits the queued requests to the seats that they could get.
 ///
 /// For example, a server has issued 20 seats, reports 10 in use, and keeps 2 more for a group of desktops:
 ///
@@ -103,14 +105,18 @@ fn assess_type(state: &State, seat_type: &Name, listing: &Listing, survey: &Surv
 
 /// Returns the seats that others have checked out.
 ///
-/// Where the processes of a host share a seat, the lines add up to more than the total, and subtracting ours would hide
-/// those of others. So the others' own lines count too, as far as the total leaves one seat for our jobs. With 5 in use,
-/// 4 matched lines and 4 other lines, the result is 4 instead of 1.
+/// This is normally the total minus the matched seats. But if the processes of a host share a seat, the lines add up to
+/// more than the total, and subtracting the matched lines would hide the seats of others. So the result is at least the
+/// sum of the others' own lines, as far as the total allows: all matched lines together occupy at least one seat.
+///
+/// With 5 in use, 4 matched and 4 listed for others, the total gives 5 - 4 = 1, and the lines give min(4, 5 - 1) = 4.
+/// The result is the larger of the two, 4.
 fn checked_out_outside(listing: &Listing, attribution: &Attribution) -> u64 {
     let by_total = listing.used.saturating_sub(attribution.matched);
 
-    let if_jobs_share = listing.used.saturating_sub(attribution.matched.min(1));
-    let by_lines = attribution.checked_out_by_others.min(if_jobs_share);
+    let min_used_by_jobs = attribution.matched.min(1);
+    let max_used_by_others = listing.used.saturating_sub(min_used_by_jobs);
+    let by_lines = attribution.checked_out_by_others.min(max_used_by_others);
 
     by_total.max(by_lines)
 }
@@ -153,12 +159,14 @@ impl Listing {
 
 impl Attribution {
     /// Matches the lines of each host with its sessions, oldest first. The reading was started at `began`.
+    ///
+    /// A session is confirmed if it started by then, and the older sessions leave at least one checked-out seat for it.
     fn by_host(seats: &Seats, seat_type: &Name, listing: &Listing, began: Moment) -> Attribution {
         let mut attribution = Attribution::default();
         for (host, lines) in &listing.hosts {
             let mut workers = 0;
             for session in seats.sessions_on(seat_type, host) {
-                // A session that started during the reading may be matched with the line of its predecessor.
+                // The line that matches a session started during the reading may belong to its predecessor.
                 let is_listed = workers < lines.checked_out && session.since <= began;
                 let evidence = seats.evidence.sessions.get(&session.id);
                 if is_listed && evidence.is_some_and(|evidence| !evidence.is_confirmed) {

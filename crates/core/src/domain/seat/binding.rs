@@ -251,7 +251,9 @@ pub(super) fn bind(
 
     let seats = &*state.seats;
     match seats.types.get(seat_type) {
-        Some(known) if known.licensed => return Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
+        Some(definition) if definition.licensed => {
+            return Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() });
+        }
         Some(_) => {}
         None => check_count("seat types", seats.types.len() + 1, MAX_SEAT_TYPES)?,
     }
@@ -304,7 +306,7 @@ fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Eve
 pub(super) fn unbind(state: &State, seat_type: &Name) -> Result<Vec<Event>, Refusal> {
     match state.seats.types.get(seat_type) {
         None => Err(Refusal::NoSuchSeatType { seat_type: shortened(seat_type) }),
-        Some(known) if known.licensed => Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
+        Some(definition) if definition.licensed => Err(Refusal::SeatTypeLicensed { seat_type: seat_type.clone() }),
         Some(_) if !state.seats.bindings.types.contains_key(seat_type) => Ok(Vec::new()),
         Some(_) => Ok(vec![Event::Seat(SeatEvent::Unbound { seat_type: seat_type.clone() })]),
     }
@@ -345,30 +347,36 @@ pub(in crate::domain) fn counts(
         return Vec::new();
     }
 
-    let count = |(seat_type, bound): (&Name, &BoundType)| {
+    let mut events = Vec::new();
+    for (seat_type, bound) in state.seats.bindings.of_source(source) {
         let feature = &bound.binding.feature;
-        let issued = issued(meter_of(description, feature)?);
-        let (_, used) = reading.values.iter().find(|(name, _)| name == feature)?;
+        let Some(meter) = meter_of(description, feature) else { continue };
+        let Some((_, used)) = reading.values.iter().find(|(name, _)| name == feature) else { continue };
 
-        let mut by_host: BTreeMap<Name, u64> = BTreeMap::new();
-        for (host, seats) in holders.hosts.iter().filter(|(name, _)| name == feature).flat_map(|(_, hosts)| hosts) {
-            let sum = by_host.entry(host_key(host)).or_default();
-            *sum = sum.saturating_add(*seats);
-        }
-
-        // Sessions only explain seats on their own host, and no more of them than they have workers.
-        let ours = |host: Name| state.seats.sessions_on(seat_type, &host).map(|session| session.workers).sum::<u64>();
-        let matched: u64 = by_host.into_iter().map(|(host, seats)| seats.min(ours(host))).sum();
+        let matched = matched_seats(&state.seats, seat_type, feature, holders);
         let count = Count {
-            issued,
+            issued: issued(meter),
             outside: used.saturating_sub(matched).min(MAX_SEATS_PER_TERM),
             unmatched: state.seats.tally(seat_type).workers.saturating_sub(matched),
             at: state.now,
             until: state.now.plus_ms(VALID_INTERVALS * holders.interval_ms),
         };
-        Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
-    };
-    state.seats.bindings.of_source(source).filter_map(count).collect()
+        events.push(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }));
+    }
+    events
+}
+
+/// Returns how many of the seats that the server lists for a feature are explained by sessions.
+fn matched_seats(seats: &Seats, seat_type: &Name, feature: &Name, holders: &Holders) -> u64 {
+    let mut by_host: BTreeMap<Name, u64> = BTreeMap::new();
+    for (host, listed) in holders.hosts.iter().filter(|(name, _)| name == feature).flat_map(|(_, hosts)| hosts) {
+        let sum = by_host.entry(host_key(host)).or_default();
+        *sum = sum.saturating_add(*listed);
+    }
+
+    // Sessions only explain seats on their own host, and no more of them than they have workers.
+    let workers_on = |host: Name| seats.sessions_on(seat_type, &host).map(|session| session.workers).sum::<u64>();
+    by_host.into_iter().map(|(host, listed)| listed.min(workers_on(host))).sum()
 }
 
 /// Returns an event for each reading that has become stale.
@@ -377,6 +385,7 @@ pub(in crate::domain) fn due(state: &State, at: Moment) -> Vec<Event> {
     due.map(|(_, seat_type)| Event::Seat(SeatEvent::CountExpired { seat_type: seat_type.clone() })).collect()
 }
 
+/// Applies [`SeatEvent::Bound`].
 pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
     let before = seats.bindings.types.get(seat_type);
     let is_new = before.is_none();
@@ -411,6 +420,7 @@ pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
     }
 }
 
+/// Applies [`SeatEvent::Unbound`].
 pub(super) fn unbound(seats: &mut Seats, seat_type: &Name) {
     seats.bindings.remove(seat_type);
     seats.evidence.types.remove(seat_type);
@@ -427,18 +437,21 @@ pub(super) fn unbound(seats: &mut Seats, seat_type: &Name) {
     apply::update_ready(seats, seat_type);
 }
 
+/// Stores the count of a new reading.
 pub(super) fn counted(seats: &mut Seats, seat_type: &Name, count: Count, now: Moment) {
     if let Some(bound) = seats.bindings.types.get(seat_type).cloned() {
         store(seats, seat_type, BoundType { count: Some(count), is_current: now < count.until, ..bound });
     }
 }
 
+/// Applies [`SeatEvent::CountExpired`].
 pub(super) fn expired(seats: &mut Seats, seat_type: &Name) {
     if let Some(bound) = seats.bindings.types.get(seat_type).cloned() {
         store(seats, seat_type, BoundType { is_current: false, ..bound });
     }
 }
 
+/// Stores a bound type, and derives its definition from its last reading.
 fn store(seats: &mut Seats, seat_type: &Name, bound: BoundType) {
     let issued = bound.count.map_or(0, |count| count.issued);
     let definition = SeatType {
@@ -478,9 +491,9 @@ pub(super) fn forget_former(state: &mut State) {
 }
 
 /// Makes all readings stale after cluster time was set back, because their age is unknown.
-pub(in crate::domain) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
+pub(in crate::domain) fn time_back(state: &mut State, correct: impl Fn(Moment) -> Moment) {
     for (seat_type, bound) in state.seats.bindings.types.clone() {
-        let count = bound.count.map(|count| Count { at: right(count.at), until: right(count.until), ..count });
+        let count = bound.count.map(|count| Count { at: correct(count.at), until: correct(count.until), ..count });
         Arc::make_mut(&mut state.seats).evidence.reset(&seat_type);
         store(Arc::make_mut(&mut state.seats), &seat_type, BoundType { count, is_current: false, ..bound });
     }

@@ -12,14 +12,14 @@ use crate::domain::time::Moment;
 fn reservations<'a>(
     seats: &'a Seats,
     seat_type: &'a Name,
-    who: &'a [Principal],
+    principals: &'a [Principal],
 ) -> impl Iterator<Item = &'a Reservation> {
-    who.iter().filter_map(|principal| seats.reservations.get(&(seat_type.clone(), principal.clone())))
+    principals.iter().filter_map(|principal| seats.reservations.get(&(seat_type.clone(), principal.clone())))
 }
 
 /// Returns the unused seats that are reserved for these principals.
-pub(super) fn reserved_for(seats: &Seats, seat_type: &Name, who: &[Principal]) -> u64 {
-    reservations(seats, seat_type, who).map(|reservation| reservation.left()).sum()
+pub(super) fn reserved_for(seats: &Seats, seat_type: &Name, principals: &[Principal]) -> u64 {
+    reservations(seats, seat_type, principals).map(|reservation| reservation.left()).sum()
 }
 
 /// Returns the number of the server's seats that are neither spare nor reserved by the server itself.
@@ -36,15 +36,15 @@ pub fn capacity<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Fn(&[Principa
     let size = server_size(seats, seat_type);
     let reserved: u64 = seats.reservations_of(seat_type).map(|(_, reservation)| reservation.seats).sum();
 
-    move |who: &[Principal]| {
-        let own: u64 = reservations(seats, seat_type, who).map(|reservation| reservation.seats).sum();
+    move |principals: &[Principal]| {
+        let own: u64 = reservations(seats, seat_type, principals).map(|reservation| reservation.seats).sum();
         size.saturating_sub(reserved - own)
     }
 }
 
 /// Returns the first request of each size, from the smallest to the largest.
 pub fn first_of_each_size<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Iterator<Item = &'a QueueEntry> {
-    let from = move |size: u64| {
+    let first_at_least = move |size: u64| {
         let (name, .., id) = seats.queue_by_size.get_next(&(seat_type.clone(), size, 0, 0))?;
         // All types share the index, so the next key may belong to another type.
         if name != seat_type {
@@ -52,7 +52,7 @@ pub fn first_of_each_size<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Ite
         }
         seats.queue_entries.get(id).map(AsRef::as_ref)
     };
-    std::iter::successors(from(0), move |entry| from(entry.need.least + 1))
+    std::iter::successors(first_at_least(0), move |entry| first_at_least(entry.need.least + 1))
 }
 
 /// Returns the request at the head of the queue if it would not fit even after all sessions have ended, and keeps a

@@ -324,12 +324,12 @@ pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
 pub(super) fn allocate(
     seats: &Seats,
     seat_type: &SeatType,
-    who: &[Principal],
+    principals: &[Principal],
     need: Need,
     now: Moment,
 ) -> Result<Allocation, Refusal> {
     if let Some(bound) = seats.bindings.types.get(&seat_type.name) {
-        return allocate_bound(seats, seat_type, bound, who, need.least.max(1), now);
+        return allocate_bound(seats, seat_type, bound, principals, need.least.max(1), now);
     }
 
     let tally = seats.tally(&seat_type.name);
@@ -338,7 +338,7 @@ pub(super) fn allocate(
     }
 
     // Without a reservation, the client cannot have the free seats that are held back for others.
-    let reservation = reservation_of(seats, seat_type, who);
+    let reservation = reservation_of(seats, seat_type, principals);
     if reservation.is_none() && seat_type.count - tally.held <= tally.held_back {
         return Err(no_seat(seats, seat_type));
     }
@@ -360,7 +360,7 @@ fn allocate_bound(
     seats: &Seats,
     seat_type: &SeatType,
     bound: &BoundType,
-    who: &[Principal],
+    principals: &[Principal],
     workers: u64,
     now: Moment,
 ) -> Result<Allocation, Refusal> {
@@ -369,10 +369,11 @@ fn allocate_bound(
     }
 
     let tally = seats.tally(&seat_type.name);
-    let reservation = reservation_of(seats, seat_type, who);
+    let reservation = reservation_of(seats, seat_type, principals);
     let unused = seats.free_bound_workers(&seat_type.name, now);
+
     let own = if seats.evidence.types.contains_key(&seat_type.name) {
-        bound_queue::reserved_for(seats, &seat_type.name, who)
+        bound_queue::reserved_for(seats, &seat_type.name, principals)
     } else {
         u64::from(reservation.is_some())
     };
@@ -389,8 +390,8 @@ fn allocate_bound(
 }
 
 /// Returns the first of these principals that has a reserved seat left.
-fn reservation_of<'a>(seats: &Seats, seat_type: &SeatType, who: &'a [Principal]) -> Option<&'a Principal> {
-    who.iter().find(|principal| {
+fn reservation_of<'a>(seats: &Seats, seat_type: &SeatType, principals: &'a [Principal]) -> Option<&'a Principal> {
+    principals.iter().find(|principal| {
         let key = (seat_type.name.clone(), (*principal).clone());
         seats.reservations.get(&key).is_some_and(|reservation| reservation.left() > 0)
     })

@@ -288,8 +288,8 @@ pub(super) fn forget_old_places(state: &mut State) {
     }
 }
 
-/// Gives a new session of a bound type its weight, and charges all but its first seat to the reservations of `who`.
-pub(super) fn session_starting(seats: &mut Seats, session: &Session, who: &[Principal]) {
+/// Gives a new session of a bound type its weight, and charges all but its first seat to its principals' reservations.
+pub(super) fn session_starting(seats: &mut Seats, session: &Session, principals: &[Principal]) {
     if !seats.evidence.types.contains_key(&session.seat_type) {
         return;
     }
@@ -297,7 +297,7 @@ pub(super) fn session_starting(seats: &mut Seats, session: &Session, who: &[Prin
     let weight = seats.evidence.weight_of_new(session);
     let mut uncharged = weight.seats() - 1;
     let mut reserved = Vec::new();
-    for principal in who {
+    for principal in principals {
         let Some(reservation) = seats.reservations.get_mut(&(session.seat_type.clone(), principal.clone())) else {
             continue;
         };

@@ -108,10 +108,12 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
     if !state.rules.covers_last_day() {
         return;
     }
+
     let counts = Entitlement::today(state).seats();
     for (key, day) in state.seats.days.clone().range((state.calendar.today, Name::default())..) {
-        let count =
-            if state.seats.bindings.is_external(&key.1) { day.count } else { counts.get(&key.1).copied().unwrap_or(0) };
+        let (_, seat_type) = key;
+        let is_external = state.seats.bindings.is_external(seat_type);
+        let count = if is_external { day.count } else { counts.get(seat_type).copied().unwrap_or(0) };
         Arc::make_mut(&mut state.seats).days.insert(key.clone(), SeatDay { count, ..*day });
     }
 }
@@ -129,12 +131,14 @@ pub(super) fn day_of_end<'a>(
     if cause != EndCause::LeaseEndedEarlier {
         return day_entry(seats, today, seat_type);
     }
-    let open = day_entry(seats, today, seat_type);
-    let peak = if workers.is_some() { &mut open.peak_held } else { &mut open.peak_waiting };
+
+    let open_day = day_entry(seats, today, seat_type);
+    let peak = if workers.is_some() { &mut open_day.peak_held } else { &mut open_day.peak_waiting };
     *peak = peak.saturating_sub(1);
-    open.peak_workers = open.peak_workers.saturating_sub(workers.unwrap_or(0));
-    let last = seats.days.get_prev(&(today, Name::default())).map_or(today, |((day, _), _)| *day);
-    seats.days.entry((last, seat_type.clone())).or_default()
+    open_day.peak_workers = open_day.peak_workers.saturating_sub(workers.unwrap_or(0));
+
+    let last_day = seats.days.get_prev(&(today, Name::default())).map_or(today, |((day, _), _)| *day);
+    seats.days.entry((last_day, seat_type.clone())).or_default()
 }
 
 /// Counts the end of a session.
@@ -182,6 +186,8 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
 /// Returns the seat type for which a refusal is a [true denial](SeatDay::true_denials), if any.
 pub(in crate::domain) fn denied_type(refusal: &Refusal) -> Option<&Name> {
     let (seat_type, counter) = counter_of(refusal)?;
+
+    // Count the refusal on an empty day, so that `true_denials` remains the only list of these counters.
     let mut day = SeatDay::default();
     *counter(&mut day) = 1;
     (day.true_denials() > 0).then_some(seat_type)
@@ -194,6 +200,7 @@ pub fn count_refusals(state: &mut State, kind: CommandKind, refusal: &Refusal, c
     {
         return;
     }
+
     if let Some((seat_type, counter)) = counter_of(refusal) {
         *counter(day_entry(Arc::make_mut(&mut state.seats), state.calendar.today, seat_type)) += count;
     }

@@ -16,30 +16,34 @@ use crate::domain::state::State;
 use crate::domain::time::{Moment, Stamp};
 
 /// The session or queue entry of an id. An overdue one counts as ended, even before its end is recorded.
-enum Held<'a> {
+enum Lease<'a> {
     Session(&'a Session),
     QueueEntry(&'a QueueEntry),
 }
 
-fn find_live(state: &State, id: u64) -> Result<Held<'_>, Refusal> {
+fn find_live(state: &State, id: u64) -> Result<Lease<'_>, Refusal> {
     let seats = &*state.seats;
-    let session = seats.sessions.get(&id).map(|session| Held::Session(session));
-    let found = session.or_else(|| seats.queue_entries.get(&id).map(|entry| Held::QueueEntry(entry)));
-    let alive = found.filter(|held| match held {
-        Held::Session(session) => session.is_alive(state),
-        Held::QueueEntry(entry) => entry.ends > outage::lease_time(state),
+    let lease = match seats.sessions.get(&id) {
+        Some(session) => Some(Lease::Session(session)),
+        None => seats.queue_entries.get(&id).map(|entry| Lease::QueueEntry(entry)),
+    };
+    let alive = lease.filter(|lease| match lease {
+        Lease::Session(session) => session.is_alive(state),
+        Lease::QueueEntry(entry) => entry.ends > outage::lease_time(state),
     });
-    alive.ok_or(if (1..=seats.last).contains(&id) { Refusal::SeatEnded { id } } else { Refusal::NoSuchSeat { id } })
+
+    let has_existed = (1..=seats.last).contains(&id);
+    alive.ok_or(if has_existed { Refusal::SeatEnded { id } } else { Refusal::NoSuchSeat { id } })
 }
 
 /// Returns the session or queue entry of an id, if it is the actor's own.
-fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Held<'a>, Refusal> {
-    let held = find_live(state, id)?;
-    let user = match &held {
-        Held::Session(session) => &session.user,
-        Held::QueueEntry(entry) => &entry.user,
+fn find_own<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<Lease<'a>, Refusal> {
+    let lease = find_live(state, id)?;
+    let user = match &lease {
+        Lease::Session(session) => &session.user,
+        Lease::QueueEntry(entry) => &entry.user,
     };
-    if *user == actor.user { Ok(held) } else { Err(Refusal::NotYourSeat { id }) }
+    if *user == actor.user { Ok(lease) } else { Err(Refusal::NotYourSeat { id }) }
 }
 
 /// Returns the session with this id if the actor holds it. A seat token gives access only to its own session.
@@ -51,19 +55,19 @@ pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a S
         return Err(Refusal::SeatTokenOnly { id: own.id });
     }
     match find_own(state, actor, id)? {
-        Held::Session(_) if derived::is_foreign_seat(state, actor.credential, id) => Err(Refusal::CredentialStale),
-        Held::Session(session) => Ok(session),
-        Held::QueueEntry(_) => Err(Refusal::SeatNotGranted { id }),
+        Lease::Session(_) if derived::is_foreign_seat(state, actor.credential, id) => Err(Refusal::CredentialStale),
+        Lease::Session(session) => Ok(session),
+        Lease::QueueEntry(_) => Err(Refusal::SeatNotGranted { id }),
     }
 }
 
 /// Extends a session or queue entry by another lease. A borrowed seat needs no heartbeat.
 pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<SeatEvent>, Refusal> {
-    let held = find_own(state, actor, id)?;
-    let until = match held {
-        Held::Session(session) if session.borrowed => return Ok(None),
-        Held::Session(session) => state.now.plus_ms(state.seats.lease_ms(session)),
-        Held::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms),
+    let lease = find_own(state, actor, id)?;
+    let until = match lease {
+        Lease::Session(session) if session.borrowed => return Ok(None),
+        Lease::Session(session) => state.now.plus_ms(state.seats.lease_ms(session)),
+        Lease::QueueEntry(entry) => state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms),
     };
     Ok(Some(SeatEvent::Kept { id, until }))
 }
@@ -71,11 +75,11 @@ pub(super) fn heartbeat(state: &State, actor: &Actor, id: u64) -> Result<Option<
 /// Decides a retried checkout, which yields the same seat with the new token, or the same queue entry.
 pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Option<Hash>) -> Result<SeatEvent, Refusal> {
     match (find_own(state, actor, id)?, hash) {
-        (Held::Session(_), Some(hash)) => claim(state, actor, id, hash),
-        (Held::Session(session), None) => {
+        (Lease::Session(_), Some(hash)) => claim(state, actor, id, hash),
+        (Lease::Session(session), None) => {
             Ok(SeatEvent::Kept { id, until: session.ends.max(lease_end(state, session)) })
         }
-        (Held::QueueEntry(entry), _) => {
+        (Lease::QueueEntry(entry), _) => {
             let until = state.now.plus_ms(state.seats.rules_of(&entry.seat_type).place_ms);
             Ok(SeatEvent::Kept { id, until })
         }
@@ -106,15 +110,16 @@ fn lease_end(state: &State, session: &Session) -> Moment {
 
 /// Replaces a session's token. A token that was issued for something else is refused.
 pub(super) fn claim(state: &State, actor: &Actor, id: u64, hash: Hash) -> Result<SeatEvent, Refusal> {
-    let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
-    let before = session.token.and_then(|token| state.accounts.tokens.get(token));
-    let same = before.is_some_and(|token| token.hash == hash);
-    if !same && state.accounts.tokens.with_hash(&hash).is_some() {
+    let Lease::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
+    let old_token = session.token.and_then(|token| state.accounts.tokens.get(token));
+    let is_unchanged = old_token.is_some_and(|token| token.hash == hash);
+    if !is_unchanged && state.accounts.tokens.with_hash(&hash).is_some() {
         return Err(Refusal::BadName { what: "token hash".into(), name: "".into() });
     }
+
     let until = if session.borrowed { session.ends } else { lease_end(state, session) };
-    let (token, version) = match before {
-        Some(token) if same => (token.id, token.version),
+    let (token, version) = match old_token {
+        Some(token) if is_unchanged => (token.id, token.version),
         Some(token) => (token.id, token.version + 1),
         None => (state.accounts.next_token, 1),
     };
@@ -130,29 +135,32 @@ pub(super) fn return_seat(state: &State, actor: &Actor, id: u64) -> Result<SeatE
 /// Ends any user's session or queue entry.
 pub(super) fn release(state: &State, id: u64, even_borrowed: bool) -> Result<SeatEvent, Refusal> {
     match find_live(state, id)? {
-        Held::Session(session) if session.borrowed && !even_borrowed => {
+        Lease::Session(session) if session.borrowed && !even_borrowed => {
             Err(Refusal::SeatIsBorrowed { id, user: session.user.clone(), until: session.ends })
         }
-        Held::Session(_) | Held::QueueEntry(_) => Ok(SeatEvent::Ended { ids: vec![id], cause: EndCause::Released }),
+        Lease::Session(_) | Lease::QueueEntry(_) => Ok(SeatEvent::Ended { ids: vec![id], cause: EndCause::Released }),
     }
 }
 
 /// Borrows a seat: it stays taken until a fixed time, however long its client is away, but not beyond the end of its
 /// licenses and their renewals.
 pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_ms: u64) -> Result<SeatEvent, Refusal> {
-    let Held::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
+    let Lease::Session(session) = find_own(state, actor, id)? else { return Err(Refusal::SeatNotGranted { id }) };
     let seat_type = &session.seat_type;
     binding::check_not_bound(state, seat_type)?;
+
     let rules = state.seats.rules_of(seat_type);
     let borrowed = state.seats.tally(seat_type).borrowed + proofs::without_seat(state, seat_type);
     if !session.borrowed && borrowed >= rules.borrow_seats {
         return Err(Refusal::BorrowBeyondLimit { seat_type: seat_type.clone(), borrowed, limit: rules.borrow_seats });
     }
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
+
     let wanted = stamp.at.plus_ms(for_ms);
     if cover::decides_borrows(state, seat_type) {
         return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)? });
     }
+
     if let Some(longest_ms) = program::longest_borrow_ms(state, seat_type).filter(|longest_ms| for_ms > *longest_ms) {
         return Err(Refusal::BorrowBeyondLicense { seat_type: seat_type.clone(), longest_ms });
     }
@@ -161,6 +169,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
         let expired = state.seats.types.get(seat_type).map_or(stamp.at, |seat_type| seat_type.expires);
         return Err(Refusal::SeatTypeExpired { seat_type: seat_type.clone(), expired });
     };
+
     let licensed = if state.rules.checks_borrows_at_each_expiry() {
         licensed_until(state, session, state.now.plus_ms(1), wanted)
     } else {
@@ -171,10 +180,14 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
 
 /// Returns the first expiry at or after `from` that leaves too little capacity for this session and the other borrowed
 /// ones, or `wanted` if that is earlier.
+///
+/// For example, two licenses grant one seat each, until day 10 and day 30, and another seat is borrowed until day 15. A
+/// borrow until day 20 then ends on day 10, because two seats would be needed from then on, and only one is left.
 pub(super) fn licensed_until(state: &State, session: &Session, from: Moment, wanted: Moment) -> Moment {
     if wanted <= from {
         return wanted;
     }
+
     let grants = |amount: fn(&SeatGrant) -> u64| {
         let mut grants: Vec<Grant> = Vec::new();
         for license in state.licensing.licenses.values().filter(|license| license.is_trusted(state)) {
@@ -185,31 +198,43 @@ pub(super) fn licensed_until(state: &State, session: &Session, from: Moment, wan
     };
     let seat_grants = grants(|grant| grant.count);
     let worker_grants = grants(|grant| grant.workers);
+
     let tally = state.seats.tally(&session.seat_type);
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
         let workers = if session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
+
+        // The totals usually show that there is room, without a visit to any session.
         if seats > tally.borrowed && workers >= tally.workers {
             return true;
         }
+
         let later =
             state.seats.deadlines.range((at.plus_ms(1), 0)..).filter_map(|(_, id)| state.seats.sessions.get(id));
-        let rivals = later.filter(|other| is_rival(other));
-        let needed = rivals.fold((1, session.workers), |sum, other| (sum.0 + 1, sum.1 + other.workers));
-        seats >= needed.0 && workers >= needed.1
+        let mut needed_seats = 1;
+        let mut needed_workers = session.workers;
+        for rival in later.filter(|other| is_rival(other)) {
+            needed_seats += 1;
+            needed_workers += rival.workers;
+        }
+        seats >= needed_seats && workers >= needed_workers
     };
+
     let expiries: BTreeSet<Moment> = seat_grants.iter().map(|grant| end_of(grant.expires)).collect();
     expiries.range(from..wanted).copied().find(|at| !has_room(*at)).unwrap_or(wanted)
 }
 
 /// Ends sessions and queue entries whose time has passed, at most `budget`.
-pub(in crate::domain) fn due(state: &State, at: crate::domain::time::Moment, budget: usize) -> Option<SeatEvent> {
+pub(in crate::domain) fn due(state: &State, at: Moment, budget: usize) -> Option<SeatEvent> {
     let first = state.seats.deadlines.get_min()?.0;
+
+    // Leases that ended before today get their own event, so that the history counts them on the right day.
     let midnight = state.calendar.starts[0];
     let is_earlier = state.rules.has_exact_seat_history() && (first..=at).contains(&midnight);
     let (until, cause) = if is_earlier { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
-    let due = state.seats.deadlines.iter().take_while(|due| due.0 <= until).take(budget);
-    let ids: Vec<u64> = due.map(|due| due.1).collect();
+
+    let due = state.seats.deadlines.iter().take_while(|(ends, _)| *ends <= until).take(budget);
+    let ids: Vec<u64> = due.map(|(_, id)| *id).collect();
     (!ids.is_empty()).then_some(SeatEvent::Ended { ids, cause })
 }

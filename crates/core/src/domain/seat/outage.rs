@@ -45,6 +45,16 @@ pub struct Outages {
     pub silent: Set<u64>,
 }
 
+/// A session or queue entry that may need an extension.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    id: u64,
+    ends: Moment,
+    /// The length of a full lease, or `None` for a borrowed seat, which ends at a fixed time.
+    lease_ms: Option<u64>,
+}
+
+/// Returns the outage whose leases are still being extended, and the id at which to continue.
 fn unfinished(state: &State) -> Option<(Outage, u64)> {
     state.seats.outages.last.and_then(|outage| Some((outage, outage.next?)))
 }
@@ -78,27 +88,33 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
     let (Outage { began, ended, .. }, from) = unfinished(state)?;
     let seats = &*state.seats;
     let held = seats.sessions.range(from..).map(|(id, session)| {
-        // A borrowed seat ends at a fixed time, so it has no lease to extend.
         let lease_ms = if session.borrowed { None } else { Some(seats.lease_ms(session)) };
-        (*id, session.ends, lease_ms)
+        Candidate { id: *id, ends: session.ends, lease_ms }
     });
-    let waiting = seats.queue_entries.range(from..);
-    let waiting = waiting.map(|(id, entry)| (*id, entry.ends, Some(seats.rules_of(&entry.seat_type).place_ms)));
+    let waiting = seats.queue_entries.range(from..).map(|(id, entry)| {
+        let lease_ms = Some(seats.rules_of(&entry.seat_type).place_ms);
+        Candidate { id: *id, ends: entry.ends, lease_ms }
+    });
 
     // The entry after the budget is where the next call continues.
-    let most = budget.saturating_add(1);
-    let mut found: Vec<_> = held.take(most).chain(waiting.take(most)).collect();
-    found.sort_unstable();
-    let next = found.get(budget).map(|(id, ..)| *id);
+    let limit = budget.saturating_add(1);
+    let mut candidates: Vec<Candidate> = held.take(limit).chain(waiting.take(limit)).collect();
+    candidates.sort_unstable();
+    let next = candidates.get(budget).map(|candidate| candidate.id);
 
-    let leases = found.into_iter().take(budget).filter_map(|(id, ends, lease_ms)| {
-        let full = ended.plus_ms(lease_ms?);
-        let rest = ended.plus_ms(ends.0.saturating_sub(began.0));
-        let is_short = lease_ms == Some(SHORT_LEASE_MS) && seats.evidence.short_leases.contains(&id);
-        let until = if is_short || seats.outages.silent.contains(&id) { rest.min(full) } else { full };
-        (ends > began && until > ends).then_some((id, until))
-    });
-    Some(SeatEvent::Extended { leases: leases.collect(), next })
+    let mut leases = Vec::new();
+    for Candidate { id, ends, lease_ms } in candidates.into_iter().take(budget) {
+        let Some(lease_ms) = lease_ms else { continue };
+        let full_end = ended.plus_ms(lease_ms);
+        let resumed_end = ended.plus_ms(ends.0.saturating_sub(began.0));
+
+        let is_short = lease_ms == SHORT_LEASE_MS && seats.evidence.short_leases.contains(&id);
+        let until = if is_short || seats.outages.silent.contains(&id) { resumed_end.min(full_end) } else { full_end };
+        if ends > began && until > ends {
+            leases.push((id, until));
+        }
+    }
+    Some(SeatEvent::Extended { leases, next })
 }
 
 /// Returns when the next tick is due. An outage is measured from the last record, so an idle cluster must keep writing
@@ -106,10 +122,18 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
 pub(in crate::domain) fn next_deadline(state: &State) -> Option<Moment> {
     let Outages { last, silent } = &state.seats.outages;
     let Outage { ended, next, .. } = (*last)?;
+    if next.is_some() {
+        return Some(state.now);
+    }
+    if silent.is_empty() {
+        return None;
+    }
+
     let pause_ms = (state.now.0.saturating_sub(ended.0) / TICK_SHARE).max(MIN_TICK_MS);
-    if next.is_some() { Some(state.now) } else { (!silent.is_empty()).then(|| state.now.plus_ms(pause_ms)) }
+    Some(state.now.plus_ms(pause_ms))
 }
 
+/// Applies [`SeatEvent::Extended`].
 pub(super) fn extended(state: &mut State, leases: &[(u64, Moment)], next: Option<u64>) {
     for &(id, until) in leases {
         move_end(state, id, until);
@@ -128,8 +152,10 @@ fn move_end(state: &mut State, id: u64, until: Moment) {
         (None, Some(entry)) => (&mut Arc::make_mut(entry).ends, None),
         (None, None) => return,
     };
-    seats.deadlines.remove(&(std::mem::replace(ends, until), id));
+    let old_end = std::mem::replace(ends, until);
+    seats.deadlines.remove(&(old_end, id));
     seats.deadlines.insert((until, id));
+
     if let Some(token) = token.and_then(|token| state.accounts.tokens.get(token)).cloned() {
         account::token_put(state, Token { expires: until, ..token });
     }

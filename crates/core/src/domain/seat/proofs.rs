@@ -28,10 +28,10 @@ pub(super) fn remember(state: &mut State, event: &SeatEvent) {
     } else {
         return;
     };
+
     for id in ids {
-        let Some(session) = state.seats.sessions.get(id).filter(|it| it.borrowed && it.ends > ends).cloned() else {
-            continue;
-        };
+        let outlasting = state.seats.sessions.get(id).filter(|session| session.borrowed && session.ends > ends);
+        let Some(session) = outlasting.cloned() else { continue };
         let until = Arc::make_mut(&mut state.seats).proofs.entry((session.seat_type.clone(), *id)).or_default();
         *until = session.ends.max(*until);
     }

@@ -119,14 +119,15 @@ impl Default for SeatRules {
 impl SeatRules {
     /// Returns true if a user with these principals may have seats.
     #[must_use]
-    pub fn admits(&self, who: &[Principal]) -> bool {
-        !any_of(&self.deny, who) && self.allow.as_ref().is_none_or(|allow| any_of(allow, who))
+    pub fn admits(&self, principals: &[Principal]) -> bool {
+        !any_of(&self.deny, principals) && self.allow.as_ref().is_none_or(|allow| any_of(allow, principals))
     }
 
     /// Returns the rank in the queue of a user with these principals: a lower rank is served first.
     #[must_use]
-    pub fn rank(&self, who: &[Principal]) -> u8 {
-        let priority = who.iter().filter_map(|principal| self.priorities.get(principal)).max().copied().unwrap_or(0);
+    pub fn rank(&self, principals: &[Principal]) -> u8 {
+        let priority =
+            principals.iter().filter_map(|principal| self.priorities.get(principal)).max().copied().unwrap_or(0);
         u8::MAX - priority
     }
 
@@ -167,28 +168,28 @@ pub(super) fn change(
     order: Option<Order>,
 ) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
-    let now = state.seats.rules_of(seat_type);
+    let current = state.seats.rules_of(seat_type);
     let changes = changes.clone();
     let rules = SeatRules {
-        allow: changes.allow.unwrap_or_else(|| now.allow.clone()),
-        deny: changes.deny.unwrap_or_else(|| now.deny.clone()),
-        per_user: changes.per_user.unwrap_or(now.per_user),
-        per_address: changes.per_address.unwrap_or(now.per_address),
-        priorities: changes.priorities.unwrap_or_else(|| now.priorities.clone()),
-        lease_ms: changes.lease_ms.unwrap_or(now.lease_ms),
-        place_ms: changes.place_ms.unwrap_or(now.place_ms),
-        borrow_seats: changes.borrow_seats.unwrap_or(now.borrow_seats),
-        borrow_ms: changes.borrow_ms.unwrap_or(now.borrow_ms),
+        allow: changes.allow.unwrap_or_else(|| current.allow.clone()),
+        deny: changes.deny.unwrap_or_else(|| current.deny.clone()),
+        per_user: changes.per_user.unwrap_or(current.per_user),
+        per_address: changes.per_address.unwrap_or(current.per_address),
+        priorities: changes.priorities.unwrap_or_else(|| current.priorities.clone()),
+        lease_ms: changes.lease_ms.unwrap_or(current.lease_ms),
+        place_ms: changes.place_ms.unwrap_or(current.place_ms),
+        borrow_seats: changes.borrow_seats.unwrap_or(current.borrow_seats),
+        borrow_ms: changes.borrow_ms.unwrap_or(current.borrow_ms),
     };
     check(&rules)?;
-    if rules.borrow_seats > now.borrow_seats {
+    if rules.borrow_seats > current.borrow_seats {
         binding::check_not_bound(state, seat_type)?;
     }
 
     let mut events = Vec::new();
-    if rules != *now {
+    if rules != *current {
         let newly_denied: Set<Principal> =
-            rules.deny.iter().filter(|principal| !now.deny.contains(*principal)).cloned().collect();
+            rules.deny.iter().filter(|principal| !current.deny.contains(*principal)).cloned().collect();
         events.push(Event::Seat(SeatEvent::RulesSet { seat_type: seat_type.clone(), rules: Box::new(rules) }));
         events.extend(sharing::dismiss_denied(state, seat_type, &newly_denied));
     }
@@ -209,6 +210,7 @@ pub fn check(rules: &SeatRules) -> Result<(), Refusal> {
         check_name("user or group", principal.name())?;
         count += 1;
     }
+
     check_range("names in the lists", count, 0, MAX_LISTED_PRINCIPALS as u64)?;
     check_range("lease_ms", rules.lease_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
     check_range("place_ms", rules.place_ms, MIN_LEASE_MS, MAX_LEASE_MS)?;
@@ -233,16 +235,20 @@ pub(super) fn reserve(
 ) -> Result<Vec<Event>, Refusal> {
     check_type_exists(state, seat_type)?;
     check_name("user or group", principal.name())?;
+
     let definition = &state.seats.types[seat_type];
-    let before = state.seats.reservations.get(&(seat_type.clone(), principal.clone())).map_or(0, |kept| kept.seats);
+    let existing = state.seats.reservations.get(&(seat_type.clone(), principal.clone()));
+    let before = existing.map_or(0, |reservation| reservation.seats);
     if seats == before {
         return Ok(vec![]);
     }
-    let others: u64 =
-        state.seats.reservations_of(seat_type).filter(|(of, _)| *of != principal).map(|(_, kept)| kept.seats).sum();
+
+    let of_others = state.seats.reservations_of(seat_type).filter(|(owner, _)| *owner != principal);
+    let others: u64 = of_others.map(|(_, reservation)| reservation.seats).sum();
     // The size of a bound type is unknown until its first reading.
     let is_unread = state.seats.bindings.types.get(seat_type).is_some_and(|bound| bound.count.is_none());
-    let free = if is_unread { MAX_SEATS_PER_TERM } else { definition.count }.saturating_sub(others);
+    let capacity = if is_unread { MAX_SEATS_PER_TERM } else { definition.count };
+    let free = capacity.saturating_sub(others);
     if seats > before && seats > free {
         return Err(Refusal::ReservedBeyondCount {
             seat_type: seat_type.clone(),
@@ -251,9 +257,11 @@ pub(super) fn reserve(
             count: definition.count,
         });
     }
+
     if before == 0 && state.seats.reservations_of(seat_type).count() >= MAX_RESERVATIONS {
         return Err(Refusal::TooMany { what: "reservations of one type".into(), limit: MAX_RESERVATIONS as u64 });
     }
+
     let event = SeatEvent::Reserved { seat_type: seat_type.clone(), principal: principal.clone(), seats };
     Ok(vec![Event::Seat(event)])
 }

@@ -123,8 +123,8 @@ impl Seats {
     #[must_use]
     pub fn next_heartbeat_ms(&self, session: &Session) -> u64 {
         let lease_ms = self.lease_ms(session);
-        let drawn = session.id.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-        lease_ms / 3 - drawn % (lease_ms / 10 + 1)
+        let id_hash = session.id.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
+        lease_ms / 3 - id_hash % (lease_ms / 10 + 1)
     }
 
     /// Returns how much of a type is in use.
@@ -149,8 +149,8 @@ impl Seats {
     /// Returns how many sessions and queue entries a user has of all types.
     #[must_use]
     pub fn count_of_user(&self, user: &Name) -> usize {
-        let mine = self.per_user.range((user.clone(), Name::default())..);
-        mine.take_while(|((name, _), _)| name == user).map(|(_, count)| *count as usize).sum()
+        let from_user = self.per_user.range((user.clone(), Name::default())..);
+        from_user.take_while(|((name, _), _)| name == user).map(|(_, count)| *count as usize).sum()
     }
 
     /// Returns the types of which a user has sessions or queue entries.

@@ -53,6 +53,7 @@ pub(in crate::domain) fn check(state: &State, grant: &SeatGrant) -> Result<(), R
     check_range("seats", grant.count, 1, MAX_SEATS_PER_TERM)?;
     check_range("workers", grant.workers, 0, MAX_SEATS_PER_TERM)?;
     binding::check_not_bound(state, &grant.seat_type)?;
+
     let types = &state.seats.types;
     if !types.contains_key(&grant.seat_type) && types.len() >= MAX_SEAT_TYPES {
         return Err(Refusal::TooMany { what: "seat types".into(), limit: MAX_SEAT_TYPES as u64 });
@@ -72,26 +73,36 @@ pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     refresh_all(state, seat_types);
 }
 
-/// A grant of seats, its license, and whether that counts now.
-type Named<'a> = (bool, &'a License, &'a SeatGrant);
+/// A grant of seats, and the license that contains it.
+struct LicensedGrant<'a> {
+    license: &'a License,
+    grant: &'a SeatGrant,
+    /// True if the license is valid now.
+    is_valid: bool,
+}
 
-/// Visits each license once, however many types there are.
+/// Recomputes these types. Each license is visited once, however many types there are.
 fn refresh_all(state: &mut State, seat_types: Set<Name>) {
     if seat_types.is_empty() {
         return;
     }
-    let mut named: BTreeMap<&Name, Vec<Named<'_>>> =
+
+    let mut by_type: BTreeMap<&Name, Vec<LicensedGrant<'_>>> =
         seat_types.iter().map(|seat_type| (seat_type, Vec::new())).collect();
     for license in state.licensing.licenses.values() {
-        let counts = license.status(state, state.now) == LicenseStatus::Valid;
+        let is_valid = license.status(state, state.now) == LicenseStatus::Valid;
         for grant in license.seat_grants() {
-            if let Some(grants) = named.get_mut(&grant.seat_type) {
-                grants.push((counts, license, grant));
+            if let Some(grants) = by_type.get_mut(&grant.seat_type) {
+                grants.push(LicensedGrant { license, grant, is_valid });
             }
         }
     }
-    let computed: Vec<_> = named.into_iter().map(|(seat_type, named)| compute(state, seat_type, named)).collect();
-    seat_types.iter().zip(computed).for_each(|(seat_type, computed)| store(state, seat_type, computed));
+
+    let definitions: Vec<_> =
+        by_type.into_iter().map(|(seat_type, grants)| compute(state, seat_type, grants)).collect();
+    for (seat_type, definition) in seat_types.iter().zip(definitions) {
+        store(state, seat_type, definition);
+    }
 }
 
 fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
@@ -112,20 +123,22 @@ fn store(state: &mut State, seat_type: &Name, computed: Option<SeatType>) {
 }
 
 /// Sums the licenses of a type at the current time; `None` if no license names it.
-fn compute(state: &State, seat_type: &Name, mut named: Vec<Named<'_>>) -> Option<SeatType> {
-    named.sort_by_key(|(counts, license, _)| (!counts, license.installed, license.id));
-    let (_, _, first) = named.first()?;
-    let counting = || named.iter().filter(|(counts, ..)| *counts);
-    let ends = |(_, license, _): &Named<'_>| license.expires;
+fn compute(state: &State, seat_type: &Name, mut grants: Vec<LicensedGrant<'_>>) -> Option<SeatType> {
+    // The oldest valid license provides the description.
+    grants.sort_by_key(|one| (!one.is_valid, one.license.installed, one.license.id));
+    let first = grants.first()?;
+
+    let valid = || grants.iter().filter(|one| one.is_valid);
+    let expiry = |one: &LicensedGrant<'_>| one.license.expires;
     Some(SeatType {
         name: seat_type.clone(),
-        description: first.description.clone(),
-        count: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.count))),
-        workers: sum_now(state, counting().map(|(_, license, grant)| license.grant(grant.workers))),
-        can_choose_workers: named.iter().all(|(_, _, grant)| grant.can_choose_workers),
-        audited: counting().any(|(_, _, grant)| grant.audited),
-        audit_threshold_bytes: counting().map(|(_, _, grant)| grant.audit_threshold_bytes).max().unwrap_or(0),
-        expires: counting().map(ends).max().or_else(|| named.iter().map(ends).max())?,
+        description: first.grant.description.clone(),
+        count: sum_now(state, valid().map(|one| one.license.grant(one.grant.count))),
+        workers: sum_now(state, valid().map(|one| one.license.grant(one.grant.workers))),
+        can_choose_workers: grants.iter().all(|one| one.grant.can_choose_workers),
+        audited: valid().any(|one| one.grant.audited),
+        audit_threshold_bytes: valid().map(|one| one.grant.audit_threshold_bytes).max().unwrap_or(0),
+        expires: valid().map(expiry).max().or_else(|| grants.iter().map(expiry).max())?,
         licensed: true,
     })
 }

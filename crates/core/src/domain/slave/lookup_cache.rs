@@ -32,6 +32,8 @@ fn tag(name: &str) -> u32 {
 }
 
 impl LookupCache {
+    /// Returns the index of a tag's bucket. The number of buckets is a power of two, so the tag's highest bits are
+    /// used.
     fn bucket(&self, tag: u32) -> usize {
         (tag >> (TAG_BITS - self.buckets.len().trailing_zeros())) as usize
     }
@@ -51,7 +53,7 @@ impl LookupCache {
     /// Caches a name's slot. `names` is the total number of names, which determines when the table grows.
     pub fn put(&mut self, name: &str, slot: usize, names: usize) {
         let Some(slot) = u32::try_from(slot).ok().and_then(|slot| slot.checked_add(1)) else { return };
-        // Three quarters full at most, so that few buckets overflow.
+        // The table is kept at most three quarters full, so that few buckets overflow.
         while names * 4 > self.buckets.len() * BUCKET * 3 {
             self.grow();
         }
@@ -63,9 +65,12 @@ impl LookupCache {
     fn grow(&mut self) {
         let buckets = vec![Default::default(); (self.buckets.len() * 2).max(MIN_BUCKETS)];
         let before = std::mem::replace(&mut self.buckets, buckets);
-        before.into_iter().flatten().filter(|entry| entry.slot != 0).for_each(|entry| self.store(entry));
+        for entry in before.into_iter().flatten().filter(|entry| entry.slot != 0) {
+            self.store(entry);
+        }
     }
 
+    /// Stores an entry in place of one with the same slot or tag, or else in a free place, or else in an arbitrary one.
     fn store(&mut self, entry: Entry) {
         let at = self.bucket(entry.tag);
         let bucket = &mut self.buckets[at];

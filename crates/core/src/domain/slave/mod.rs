@@ -217,7 +217,7 @@ pub struct EditSlave {
 
 /// Edits a slave's label.
 pub(super) fn edit(state: &State, edit: &EditSlave) -> Result<Vec<Event>, Refusal> {
-    let slave = known(state, &edit.slave)?;
+    let slave = find_slave(state, &edit.slave)?;
     let Some(label) = edit.label.clone().filter(|label| *label != slave.label) else { return Ok(vec![]) };
     check_text("label", &label, MAX_NAME_CHARS)?;
     Ok(vec![Event::SlaveEdited { slave: slave.id.clone(), label }])
@@ -231,7 +231,7 @@ pub(super) fn edited(state: &mut State, id: &SlaveId, label: &Name) {
 /// Removes a slave. Refused if the slave has usage today, because a pool's usage must equal the sum of its slaves'
 /// usage.
 pub(super) fn forget(state: &State, id: &Name) -> Result<Vec<Event>, Refusal> {
-    let slave = known(state, id)?;
+    let slave = find_slave(state, id)?;
     if slave.used.on(state.calendar.today) > 0 {
         return Err(Refusal::SlaveReportedToday { slave: slave.id.clone() });
     }
@@ -249,6 +249,6 @@ pub(super) fn forgotten(state: &mut State, id: &SlaveId) {
     super::accounting::forgotten::slave_removed(state, &slave);
 }
 
-fn known<'a>(state: &'a State, id: &Name) -> Result<&'a Arc<Slave>, Refusal> {
+fn find_slave<'a>(state: &'a State, id: &Name) -> Result<&'a Arc<Slave>, Refusal> {
     state.slaves.get(&spelling::known_as(state, id)).ok_or_else(|| Refusal::NoSuchSlave { slave: id.clone() })
 }

@@ -101,6 +101,10 @@ impl Patterns {
     /// A prefix sorts before every name that starts with it. If the closest preceding entry is not a prefix, only the
     /// part that it shares with the name can still be one. Each search thus shortens the name, and no other entries are
     /// visited.
+    ///
+    /// For example, the prefixes are `w`, `web-` and `web-a`, and the slave is `web-b1`. Its preceding entry, `web-a`,
+    /// is no prefix, and shares `web-`. The search for `web-` finds that prefix, and the next one, for `web`, finds
+    /// `w`.
     pub fn matching<'a>(&'a self, slave: &str) -> impl Iterator<Item = &'a Set<Name>> {
         let mut rest = if self.is_empty() { None } else { Some(slave) };
         std::iter::from_fn(move || {
@@ -111,6 +115,7 @@ impl Patterns {
                     rest = before.len().checked_sub(1).map(|end| &name[..name.floor_char_boundary(end)]);
                     return Some(pools);
                 }
+
                 let shared = name.bytes().zip(before.bytes()).take_while(|(one, other)| one == other).count();
                 rest = Some(&name[..name.floor_char_boundary(shared)]);
             }

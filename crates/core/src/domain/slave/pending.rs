@@ -10,8 +10,16 @@ use super::table::Slot;
 pub(in crate::domain) enum PendingCount {
     /// The slave's latest epoch is counted up to this sequence, without a new gap.
     UpTo(u64),
-    /// The slave's open epochs, and the hashes of its closed ones.
-    Epochs(Box<(Epochs, Vec<u64>)>),
+    /// Any other change, which needs a copy of the slave's epochs.
+    Epochs(Box<PendingEpochs>),
+}
+
+/// A slave's epochs, as they will be after the reports that were counted so far.
+#[derive(Clone, Default)]
+pub(in crate::domain) struct PendingEpochs {
+    pub(in crate::domain) open: Epochs,
+    /// The hashes of the closed epochs.
+    pub(in crate::domain) closed: Vec<u64>,
 }
 
 /// The pending counts of an intent's slaves.
@@ -32,10 +40,10 @@ impl<'a> PendingCounts<'a> {
     /// Returns the index of a known slave's entry, or of the free entry where it would go.
     fn entry_of(&self, number: usize) -> usize {
         // The length is a power of two, so that no division is needed.
-        let last = self.known.len() - 1;
-        let taken = |at: &usize| self.known[at & last].as_ref().is_some_and(|(by, _)| *by != number);
+        let mask = self.known.len() - 1;
+        let is_taken = |at: &usize| self.known[at & mask].as_ref().is_some_and(|(other, _)| *other != number);
         // A panic message is stored in the journal, so this text must be the same in all versions.
-        (number..).find(|at| !taken(at)).expect("half of the room is free") & last
+        (number..).find(|at| !is_taken(at)).expect("half of the room is free") & mask
     }
 
     pub(in crate::domain) fn get(&self, slave: &str, slot: Slot) -> Option<&PendingCount> {

@@ -1,4 +1,7 @@
 //! The array that holds the slaves, implemented as a persistent tree with a small branching factor.
+//!
+//! The digits of a slot number in base 8 are its path from the root. In a tree of height 2, slot 83 (octal 123) is
+//! entry 3 of child 2 of the root's child 1. A clone shares all nodes, and a change copies only those on one path.
 
 use std::sync::Arc;
 
@@ -8,6 +11,7 @@ use super::Slave;
 const BITS: u32 = 3;
 /// Entries of a node.
 const WIDTH: usize = 1 << BITS;
+
 /// A node of the array. A leaf's height is 0.
 #[derive(Clone)]
 enum Node {
@@ -48,6 +52,7 @@ impl SlotArray {
 
     /// Returns a mutable reference to a slot, first copying any nodes on its path that are shared with a frozen view.
     pub(super) fn get_mut(&mut self, number: usize) -> &mut Option<Arc<Slave>> {
+        // Add levels above the root until the tree is large enough for this number.
         while number >> (BITS * (self.height + 1)) > 0 {
             let below = self.root.take();
             let mut nodes: [Option<Arc<Node>>; WIDTH] = Default::default();
@@ -55,6 +60,7 @@ impl SlotArray {
             self.root = Some(Arc::new(Node::Inner(nodes)));
             self.height += 1;
         }
+
         let mut height = self.height;
         let mut node = Arc::make_mut(self.root.get_or_insert_with(|| Arc::new(Node::empty(height))));
         loop {

@@ -20,11 +20,13 @@ fn uuid(id: &str) -> Option<String> {
     let id = id.trim();
     let bare = id.strip_prefix('{').and_then(|id| id.strip_suffix('}')).unwrap_or(id);
     let bare = bare.strip_prefix("urn:uuid:").unwrap_or(bare);
+
     let digits: String =
         bare.chars().filter(|letter| *letter != '-').map(|letter| letter.to_ascii_lowercase()).collect();
     if digits.len() != DIGITS || !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
     }
+
     let mut text = String::with_capacity(DIGITS + HYPHENS.len());
     for (at, digit) in digits.chars().enumerate() {
         if HYPHENS.contains(&at) {
@@ -32,6 +34,8 @@ fn uuid(id: &str) -> Option<String> {
         }
         text.push(digit);
     }
+
+    // The id must have either no hyphens, or all of them in the right places.
     (bare.len() == DIGITS || bare.eq_ignore_ascii_case(&text)).then_some(text)
 }
 
@@ -63,6 +67,7 @@ pub fn known_as(state: &State, id: &str) -> SlaveId {
         let trimmed = id.trim();
         return if state.pools.by_slave.contains_key(id) { id.into() } else { trimmed.into() };
     };
+
     let upper = lower.to_uppercase();
     let usual = [upper.as_str(), lower.as_str()];
     let as_slave = usual.into_iter().find(|id| state.slaves.contains_key(id));
@@ -81,22 +86,24 @@ pub(in crate::domain) fn respelled(
     if !state.rules.normalizes_guids() {
         return None;
     }
+
     // The first report of a new slave determines the spelling for the others.
-    let mut new: BTreeMap<String, SlaveId> = BTreeMap::new();
-    let mut names: Vec<(usize, SlaveId)> = Vec::new();
+    let mut spellings: BTreeMap<String, SlaveId> = BTreeMap::new();
+    let mut corrections: Vec<(usize, SlaveId)> = Vec::new();
     for (at, counted) in counted.iter().enumerate().filter(|(_, counted)| counted.slot.number().is_none()) {
         let slave = counted.report.slave;
-        let known =
-            new.entry(uuid(slave).unwrap_or_else(|| slave.to_owned())).or_insert_with(|| known_as(state, slave));
-        if *known != slave && is_name(slave) {
-            names.push((at, known.clone()));
+        let spelling =
+            spellings.entry(uuid(slave).unwrap_or_else(|| slave.to_owned())).or_insert_with(|| known_as(state, slave));
+        if *spelling != slave && is_name(slave) {
+            corrections.push((at, spelling.clone()));
         }
     }
-    if names.is_empty() {
+    if corrections.is_empty() {
         return None;
     }
+
     let mut all: Vec<Report> = reports.reports().iter().map(|sent| Report::from(&sent.report)).collect();
-    for (at, name) in names {
+    for (at, name) in corrections {
         all[at].slave = name;
     }
     Some(all.into())

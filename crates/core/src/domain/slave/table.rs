@@ -204,6 +204,7 @@ impl Slaves {
         self.prefetch_slots(&slots.filter_map(Slot::number).collect::<SmallVec<[usize; PREFETCHED]>>());
     }
 
+    /// Prefetches the slaves in these slots. `black_box` keeps the compiler from removing the reads.
     fn prefetch_slots(&self, numbers: &[usize]) {
         let slaves: SmallVec<[&Slave; PREFETCHED]> =
             numbers.iter().filter_map(|number| self.slots.get(*number)).map(|slave| &**slave).collect();

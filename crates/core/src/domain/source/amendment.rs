@@ -22,10 +22,16 @@ pub struct Amendment {
     pub removed_meters: Vec<Name>,
 }
 
+/// Returns the items that are new or have changed, and the keys of those that were removed.
 fn difference<T: Clone + PartialEq>(old: &[T], new: &[T], key: fn(&T) -> &Name) -> (Vec<T>, Vec<Name>) {
-    let mut old: BTreeMap<&Name, &T> = old.iter().map(|item| (key(item), item)).collect();
-    let put = new.iter().filter(|item| old.remove(key(item)) != Some(item)).cloned().collect();
-    (put, old.into_keys().cloned().collect())
+    let mut unmatched: BTreeMap<&Name, &T> = old.iter().map(|item| (key(item), item)).collect();
+    let mut put = Vec::new();
+    for item in new {
+        if unmatched.remove(key(item)) != Some(item) {
+            put.push(item.clone());
+        }
+    }
+    (put, unmatched.into_keys().cloned().collect())
 }
 
 fn patched<T: Clone>(old: &[T], put: &[T], removed: &[Name], key: fn(&T) -> &Name) -> Vec<T> {
@@ -64,7 +70,7 @@ impl Description {
 }
 
 /// What one reading says about the features of a source.
-pub struct Observed<'a> {
+pub struct FeatureObservation<'a> {
     pub description: &'a Description,
     /// The features that have a value.
     pub counted: BTreeSet<&'a Name>,
@@ -74,28 +80,20 @@ pub struct Observed<'a> {
     pub has_all_dates: bool,
 }
 
-impl Observed<'_> {
+impl FeatureObservation<'_> {
     /// Adds what the source already knows and this reading does not contradict. Also returns the number of this reading's
     /// features that exceed the limits. Bound features are never among them.
+    ///
+    /// For example, the source has the features A and B with their expiry dates, and a reading shows only A, without a
+    /// date. A keeps its dates, unless all of them have passed. B stays listed until 30 days after it was last read.
     #[must_use]
-    pub fn merged_with(&self, known: &Source, now: Moment) -> (Description, usize) {
-        let mut old_licenses = known.description.licenses_by_meter();
+    pub fn merged_with(&self, source: &Source, now: Moment) -> (Description, usize) {
+        let mut old_licenses = source.description.licenses_by_meter();
         let mut new_licenses = self.description.licenses_by_meter();
-        let is_recent =
-            |name: &Name| known.series.get(name).is_some_and(|series| series.at.plus_ms(MISSING_FEATURE_MS) > now);
-        let missing = known
-            .description
-            .meters
-            .iter()
-            .filter(|meter| !self.counted.contains(&meter.name) && is_recent(&meter.name));
-        let meters: BTreeMap<&Name, &Meter> =
-            self.description.meters.iter().chain(missing).map(|meter| (&meter.name, meter)).collect();
-        let mut meters = Vec::from_iter(meters.into_values());
-        meters.sort_by_key(|meter| (!self.bound.contains(&meter.name), !self.counted.contains(&meter.name)));
 
         let mut merged = Description::default();
         let mut omitted = 0;
-        for meter in meters {
+        for meter in self.meters_by_priority(source, now) {
             let is_counted = self.counted.contains(&meter.name);
             let old = old_licenses.remove(&meter.name).unwrap_or_default();
             let new = new_licenses.remove(&meter.name).unwrap_or_default();
@@ -118,6 +116,23 @@ impl Observed<'_> {
         (merged, omitted)
     }
 
+    /// Returns the meters of this reading, and those that it lacks but that were read recently. Bound features come
+    /// first, followed by those that have a value.
+    fn meters_by_priority<'s>(&'s self, source: &'s Source, now: Moment) -> Vec<&'s Meter> {
+        let is_recent =
+            |name: &Name| source.series.get(name).is_some_and(|series| series.at.plus_ms(MISSING_FEATURE_MS) > now);
+        let old_meters = source.description.meters.iter();
+        let missing = old_meters.filter(|meter| !self.counted.contains(&meter.name) && is_recent(&meter.name));
+        let by_name: BTreeMap<&Name, &Meter> =
+            self.description.meters.iter().chain(missing).map(|meter| (&meter.name, meter)).collect();
+
+        let mut meters = Vec::from_iter(by_name.into_values());
+        meters.sort_by_key(|meter| (!self.bound.contains(&meter.name), !self.counted.contains(&meter.name)));
+        meters
+    }
+
+    /// Returns true if the new licenses add nothing to the old ones: each has no date, or is already known and comes from
+    /// a reading that may lack other dates.
     fn says_less(&self, new: &[&SourceLicense], old: &[&SourceLicense]) -> bool {
         let known: BTreeSet<&Name> = old.iter().map(|license| &license.id).collect();
         new.iter().all(|license| is_undated(license) || (!self.has_all_dates && known.contains(&license.id)))

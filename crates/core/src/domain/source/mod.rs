@@ -214,7 +214,7 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &SourceCommand) -> R
             if let Some(holders) = holders
                 && state.rules.has_seat_bindings()
                 && let Some(description) =
-                    description.as_ref().or(state.sources.get(source).map(|known| &known.description))
+                    description.as_ref().or(state.sources.get(source).map(|stored| &stored.description))
             {
                 holders.check()?;
                 events.extend(binding::counts(state, source, description, reading, holders));
@@ -277,8 +277,8 @@ fn amend(state: &State, source: Name, description: &Arc<Description>, max_items:
     check_description(state, &source, description, max_items)?;
     let event = match state.sources.get(&source) {
         None => SourceEvent::Described { source, description: Arc::clone(description) },
-        Some(known) => {
-            SourceEvent::Amended { source, amendment: Box::new(Amendment::between(&known.description, description)) }
+        Some(stored) => {
+            SourceEvent::Amended { source, amendment: Box::new(Amendment::between(&stored.description, description)) }
         }
     };
     Ok(vec![Event::Source(event)])
@@ -293,8 +293,8 @@ fn check_reading(state: &State, reading: &Reading) -> Result<(), Refusal> {
     check_text("problem", &reading.problem, MAX_NAME_CHARS)?;
     check_count("meters", reading.values.len(), Limits::of(state.rules).meters_per_source)?;
     reading.values.iter().try_for_each(|(meter, _)| check_text("meter", meter, MAX_TEXT_CHARS))?;
-    let away = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
-    check_range("days between the source's date and the cluster's", away.into(), 0, MAX_ZONE_DAYS.into())
+    let days_apart = reading.day.map_or(0, |day| day.0.abs_diff(state.calendar.today.0));
+    check_range("days between the source's date and the cluster's", days_apart.into(), 0, MAX_ZONE_DAYS.into())
 }
 
 fn check_description(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
@@ -328,14 +328,14 @@ fn check_total_items(state: &State, name: &Name, description: &Description, max_
     let size_of = |source: &Source| size(&source.description, source.series.len());
 
     // The history of a meter outlasts its removal from the description.
-    let known = state.sources.get(name);
-    let kept = known.iter().flat_map(|known| &known.series).filter(|(_, series)| series.is_kept(state.now));
+    let stored = state.sources.get(name);
+    let kept = stored.iter().flat_map(|stored| &stored.series).filter(|(_, series)| series.is_kept(state.now));
     let described = description.meters.iter().map(|meter| &meter.name);
     let series: BTreeSet<&Name> = kept.map(|(name, _)| name).chain(described).collect();
     let own = size(description, series.len());
 
     // Scoped accounts may have exceeded `max_items`, which must not block a renewal on another source.
-    if state.rules.has_account_limits() && known.is_some_and(|known| own <= size_of(known)) {
+    if state.rules.has_account_limits() && stored.is_some_and(|stored| own <= size_of(stored)) {
         return Ok(());
     }
 
@@ -349,6 +349,7 @@ pub(super) fn evolve(state: &mut State, event: &SourceEvent) {
     let today = state.calendar.today;
     let keeps_peaks = state.rules.keeps_source_counter_peaks();
     let source = Arc::make_mut(state.sources.entry(event.source().clone()).or_default());
+
     match event {
         SourceEvent::Described { description, .. } => source.described(Arc::clone(description), state.rules, now),
         SourceEvent::Amended { amendment, .. } => {
@@ -419,15 +420,15 @@ impl Source {
 }
 
 /// Corrects timestamps after cluster time was set back, and drops the values of days that are now in the future.
-pub(super) fn time_back(state: &mut State, right: impl Fn(Moment) -> Moment) {
+pub(super) fn time_back(state: &mut State, correct: impl Fn(Moment) -> Moment) {
     let last = Day(state.calendar.today.0 + MAX_ZONE_DAYS);
     for (name, mut shared) in state.sources.clone() {
         let source = Arc::make_mut(&mut shared);
-        source.tried = right(source.tried);
-        source.read = source.read.map(&right);
-        Arc::make_mut(&mut source.survey).began = right(source.survey.began);
+        source.tried = correct(source.tried);
+        source.read = source.read.map(&correct);
+        Arc::make_mut(&mut source.survey).began = correct(source.survey.began);
         for series in source.series.values_mut() {
-            series.at = right(series.at);
+            series.at = correct(series.at);
             Arc::make_mut(&mut series.days).retain(|one| one.day <= last);
         }
         state.sources.insert(name, shared);

@@ -113,29 +113,30 @@ impl Survey {
     /// Returns true if the source has a reading that began later, as happens when one of two agents is slow.
     #[must_use]
     pub fn is_outdated(&self, state: &State, source: &Name) -> bool {
-        state.sources.get(source).is_some_and(|known| known.survey.began > state.now.minus_ms(self.age_ms))
+        state.sources.get(source).is_some_and(|stored| stored.survey.began > state.now.minus_ms(self.age_ms))
     }
 }
 
 pub(in crate::domain) fn decide(state: &State, source: &Name, reading: &Reading, survey: &Survey) -> Vec<Event> {
-    let known = state.sources.get(source).cloned().unwrap_or_default();
+    let stored = state.sources.get(source).cloned().unwrap_or_default();
     let began = state.now.minus_ms(survey.age_ms);
     let mut values: BTreeMap<Name, u64> = reading.values.iter().cloned().collect();
     let counts = assessment::assess(state, source, &values, survey);
 
     // Only described features are stored, because the limits of a source apply to its description.
-    let described: BTreeSet<&Name> = known.description.meters.iter().map(|meter| &meter.name).collect();
+    let described: BTreeSet<&Name> = stored.description.meters.iter().map(|meter| &meter.name).collect();
     values.retain(|name, _| described.contains(name));
-    let of_all: usize = state.sources.values().map(|other| other.survey.holders.len()).sum();
-    let room = MAX_HOLDERS.saturating_sub(of_all - known.survey.holders.len());
+
+    let all_holders: usize = state.sources.values().map(|other| other.survey.holders.len()).sum();
+    let room = MAX_HOLDERS.saturating_sub(all_holders - stored.survey.holders.len());
     let holders = survey.holders.iter().filter(|((feature, _), _)| values.contains_key(feature)).take(room);
     let holders = holders.map(|(key, seats)| (key.clone(), *seats)).collect();
 
     let changes = SurveyChanges {
         began,
         reading: Reading { values: Vec::new(), ..reading.clone() },
-        values: changes(&known.survey.values, &values),
-        holders: changes(&known.survey.holders, &holders),
+        values: changes(&stored.survey.values, &values),
+        holders: changes(&stored.survey.holders, &holders),
     };
     let surveyed = Event::Source(SourceEvent::Surveyed { source: source.clone(), changes: Box::new(changes) });
     [surveyed].into_iter().chain(counts).collect()

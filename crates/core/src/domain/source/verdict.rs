@@ -48,19 +48,26 @@ impl Verdict {
         check_count("warning counts of a source", self.warnings.len(), MAX_VERDICT_ITEMS)?;
         check_count("messages of a source", self.messages.len(), MAX_VERDICT_ITEMS)?;
         check_count("estimated meters of a source", self.estimated.len(), MAX_VERDICT_ITEMS)?;
-        for names in [self.warnings.iter().map(|one| &one.meter).collect(), Vec::from_iter(&self.estimated)] {
-            // Each name becomes a series of a metric.
-            let mut seen = BTreeSet::new();
-            for name in names {
-                check_text("meter", name, MAX_TEXT_CHARS)?;
-                if name.is_empty() || !seen.insert(name) {
-                    return Err(Refusal::BadName { what: "meter".into(), name: shortened(name) });
-                }
-            }
-        }
-        self.messages.iter().try_for_each(|message| {
+
+        check_meter_names(self.warnings.iter().map(|warnings| &warnings.meter))?;
+        check_meter_names(self.estimated.iter())?;
+
+        for message in &self.messages {
             check_text("severity", &message.severity, MAX_NAME_CHARS)?;
-            check_text("message", &message.text, MAX_TEXT_CHARS)
-        })
+            check_text("message", &message.text, MAX_TEXT_CHARS)?;
+        }
+        Ok(())
     }
+}
+
+/// Refuses invalid and duplicate names, because each name becomes a series of a metric.
+fn check_meter_names<'a>(names: impl Iterator<Item = &'a Name>) -> Result<(), Refusal> {
+    let mut seen = BTreeSet::new();
+    for name in names {
+        check_text("meter", name, MAX_TEXT_CHARS)?;
+        if name.is_empty() || !seen.insert(name) {
+            return Err(Refusal::BadName { what: "meter".into(), name: shortened(name) });
+        }
+    }
+    Ok(())
 }

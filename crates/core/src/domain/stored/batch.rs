@@ -1,4 +1,7 @@
 //! The stored layout of a log entry: a stamp, followed by intents.
+//!
+//! An entry begins with one byte for its format. The stamp and each intent are then preceded by their length, in four
+//! little-endian bytes.
 
 use bytes::Bytes;
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::sha256::{Hash, Hasher};
 use crate::codec::{self, Malformed};
 use crate::domain::account::license::AccountLicense;
-use crate::domain::account::locks::Begun;
+use crate::domain::account::locks::LockOutStart;
 use crate::domain::account::oidc::OidcEvent;
 use crate::domain::account::state::Accounts;
 use crate::domain::account::tokens::Tokens;
@@ -89,8 +89,8 @@ enum Chunk {
     RevokedSeries(Vec<(Format, Name)>),
     Issues(Vec<(Format, Name, u64)>),
     /// The user, address and start time of each lockout.
-    LockOuts(Vec<(Name, Name, Begun)>),
-    /// The time at which each user was last unlocked.
+    LockOuts(Vec<(Name, Name, LockOutStart)>),
+    /// The journal position at which each user was last unlocked.
     Unlocked(Vec<(Name, u64)>),
     /// Ids of the administrator resets that have already been performed.
     AdminResets(Vec<Hash>),
@@ -427,26 +427,19 @@ impl Loader {
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), Malformed> {
         let format = if bytes.first() == Some(&UPGRADED_FORMAT) { UPGRADED_FORMAT } else { CHUNK_FORMAT };
         let chunk = codec::decode(format, bytes)?;
-        match (chunk, &mut self.state, self.ended) {
-            (Chunk::Frame(frame), none @ None, false) => {
+
+        match (chunk, &mut self.state) {
+            (Chunk::Frame(frame), empty @ None) => {
                 known_rules(frame.rules)?;
-                *none = Some(*frame);
+                *empty = Some(*frame);
             }
-            (Chunk::End, Some(state), false) => {
-                // Derived data is not stored. It depends on several chunks, so it is rebuilt after the last one.
-                seat::finish_loading(state);
-                state.accounts.seats_taken = license::count_taken_seats(state);
-                state.pools.patterns = Patterns::of(&state.pools.by_slave);
-                state.pools.violating = warning::violating_pools(state);
-                state.pools.has_warnings = warning::has_warnings(state);
-                state.licensing.features = warning::known_features(state);
-                state.licensing.active_stacks = stack::active(state);
+            (Chunk::End, Some(state)) if !self.ended => {
+                rebuild_derived_data(state);
                 self.ended = true;
             }
-            (_, None, _) | (Chunk::Frame(_), Some(_), _) | (_, Some(_), true) => {
-                return Err(Malformed::Value("checkpoint chunk is out of order".to_owned()));
-            }
-            (chunk, Some(state), false) => load(state, chunk),
+            (Chunk::Frame(_), Some(_)) | (_, None) => return Err(out_of_order()),
+            (_, Some(_)) if self.ended => return Err(out_of_order()),
+            (chunk, Some(state)) => load(state, chunk),
         }
         Ok(())
     }
@@ -461,6 +454,21 @@ impl Loader {
             Some(_) | None => Err(Malformed::Value("the checkpoint is truncated".to_owned())),
         }
     }
+}
+
+fn out_of_order() -> Malformed {
+    Malformed::Value("checkpoint chunk is out of order".to_owned())
+}
+
+/// Rebuilds the data that is not stored. It depends on several chunks, so this must follow the last one.
+fn rebuild_derived_data(state: &mut State) {
+    seat::finish_loading(state);
+    state.accounts.seats_taken = license::count_taken_seats(state);
+    state.pools.patterns = Patterns::of(&state.pools.by_slave);
+    state.pools.violating = warning::violating_pools(state);
+    state.pools.has_warnings = warning::has_warnings(state);
+    state.licensing.features = warning::known_features(state);
+    state.licensing.active_stacks = stack::active(state);
 }
 
 /// Loads a chunk's entries, and rebuilds the indexes derived from them.
@@ -478,8 +486,12 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::ReportIds(ids) => ids.into_iter().for_each(|(at, id)| state.report_ids.insert(id, at)),
         Chunk::Tokens(tokens) => tokens.into_iter().for_each(|token| state.accounts.tokens.insert(token)),
         Chunk::TokenUse(uses) => uses.into_iter().for_each(|(id, at)| state.accounts.tokens.set_last_used(id, at)),
-        Chunk::ExpiredTokens(all) => all.into_iter().for_each(|one| state.accounts.expired_tokens.insert(one.0, one.1)),
-        Chunk::ExpiredLogins(all) => all.into_iter().for_each(|one| state.accounts.expired_logins.insert(one.0, one.1)),
+        Chunk::ExpiredTokens(tokens) => {
+            tokens.into_iter().for_each(|(at, hash)| state.accounts.expired_tokens.insert(at, hash));
+        }
+        Chunk::ExpiredLogins(logins) => {
+            logins.into_iter().for_each(|(at, hash)| state.accounts.expired_logins.insert(at, hash));
+        }
         Chunk::Intents(intents) => {
             intents.into_iter().for_each(|(seq, at, id)| state.replies.intents.insert(seq, at, id));
         }

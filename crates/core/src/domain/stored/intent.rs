@@ -13,7 +13,7 @@ use crate::domain::usage::batch::{BATCH_FORMAT, ReportBatch};
 
 /// A borrowed [`Intent`]. The fields must stay in the same order, so that both have the same encoding.
 #[derive(Serialize)]
-struct Parts<'a> {
+struct IntentRef<'a> {
     id: IntentId,
     actor: &'a Actor,
     key: Option<&'a IdempotencyKey>,
@@ -50,7 +50,8 @@ impl Intent {
             };
             return codec::with_written(write, Bytes::copy_from_slice);
         }
-        let parts = Parts { id, actor, key, command };
+
+        let parts = IntentRef { id, actor, key, command };
         // Version 0.1 cannot decode an origin, and bulk records do not store one.
         let keeps_origin = rules.has_record_details() && command.kind().class() == Class::Audit;
         Bytes::from(match origin {
@@ -77,6 +78,7 @@ impl Intent {
             }
             _ => codec::decode(INTENT_FORMAT, bytes)?,
         };
+
         // A build that does not support the new rules must stop here, before it applies anything under them.
         if let Command::UpgradeRules { rules } = intent.command {
             known_rules(rules)?;

@@ -129,11 +129,11 @@ impl<'a> BatchCounter<'_, 'a> {
             }
         }
 
-        let found = state.slaves.find(counted.slot, report.slave);
+        let lookup = state.slaves.find(counted.slot, report.slave);
         if let Some(admission) = &mut self.admission {
-            admission.admit(found.slave.map(Arc::as_ref), &report, bytes)?;
+            admission.admit(lookup.slave.map(Arc::as_ref), &report, bytes)?;
         }
-        let closed = self.mark_counted(found, &report);
+        let closed = self.mark_counted(lookup, &report);
 
         counted.status = ReportStatus::Late(sent.day);
         counted.bytes = bytes;

@@ -2,6 +2,14 @@
 //!
 //! The log and the journal use the same encoding for reports and their results. A report is encoded when it is read
 //! from the socket, and stays encoded until its response is sent.
+//!
+//! A report has these parts, of which those in brackets are present only if its flags say so:
+//!
+//! ```text
+//! flags, slave, [sequence], [epoch, report id, pool], [time], [gauges], [number of rows], rows
+//! ```
+//!
+//! Its result follows as `[status], [pool], stack, bytes, [disallowed bytes]`, and shares the report's flags.
 
 use std::fmt;
 
@@ -46,24 +54,26 @@ fn has(flags: u8, flag: u8) -> bool {
     flags & flag != 0
 }
 
-fn flag(is: bool, flag: u8) -> u8 {
-    if is { flag } else { 0 }
+fn flag(is_set: bool, flag: u8) -> u8 {
+    if is_set { flag } else { 0 }
 }
 
 impl<'a> ReportRef<'a> {
-    fn write<'w>(&self, more: u8, to: &mut Writer<'w, '_>)
+    fn write<'w>(&self, result_flags: u8, to: &mut Writer<'w, '_>)
     where
         'a: 'w,
     {
         let names = [self.epoch, self.report_id, self.pool];
         let has_names = names.iter().any(|name| !name.is_empty());
         to.byte(
-            more | flag(self.sequence.is_some(), SEQUENCE)
+            result_flags
+                | flag(self.sequence.is_some(), SEQUENCE)
                 | flag(has_names, NAMES)
                 | flag(self.time.is_some(), TIME)
                 | flag(!self.levels.is_empty(), LEVELS)
                 | flag(self.rows.len() == 1, LONE_ROW),
         );
+
         to.bytes(self.slave.as_bytes());
         if let Some(sequence) = self.sequence {
             to.number(sequence);
@@ -81,6 +91,7 @@ impl<'a> ReportRef<'a> {
                 to.number(*value);
             }
         }
+
         if self.rows.len() != 1 {
             to.number(self.rows.len() as u64);
         }
@@ -98,12 +109,14 @@ impl<'a> ReportRef<'a> {
         (self.epoch, self.report_id, self.pool) =
             if has(flags, NAMES) { (from.coded()?, from.coded()?, from.coded()?) } else { Default::default() };
         self.time = if has(flags, TIME) { Some(Moment(from.number()?)) } else { None };
+
         self.levels.clear();
         if has(flags, LEVELS) {
             for _ in 0..from.number()? {
                 self.levels.push((from.coded()?, from.number()?));
             }
         }
+
         self.rows = if has(flags, LONE_ROW) {
             RowRefs::One(read_row(from)?)
         } else {
@@ -126,8 +139,10 @@ fn read_row<'a>(from: &mut Reader<'a>) -> Option<RowRef<'a>> {
 impl<'a> CountedReport<'a> {
     fn write<'w>(&'w self, to: &mut Writer<'w, '_>) {
         let accepted = self.status == ReportStatus::Accepted;
-        let more = flag(accepted, ACCEPTED) | flag(self.pool.is_some(), POOL) | flag(self.disallowed > 0, DISALLOWED);
-        self.report.write(more, to);
+        let result_flags =
+            flag(accepted, ACCEPTED) | flag(self.pool.is_some(), POOL) | flag(self.disallowed > 0, DISALLOWED);
+        self.report.write(result_flags, to);
+
         if !accepted {
             codec::with_encoded(RECORD_FORMAT, &self.status, |status| to.bytes(status));
         }
@@ -234,8 +249,13 @@ impl ReportBatch {
 
     /// Returns the reporting slave if the batch contains exactly one report.
     pub(in crate::domain) fn only_slave(&self) -> Option<&str> {
+        if self.len() != 1 {
+            return None;
+        }
+
         let mut from = Reader::new(&self.0.bytes);
-        (self.len() == 1 && from.byte().is_some()).then(|| from.text())?
+        let _flags = from.byte()?;
+        from.text()
     }
 
     /// Decodes the reports, leaving their results at the default values.
@@ -291,14 +311,14 @@ impl<'de> Deserialize<'de> for ReportBatch {
 
 /// The result shared by all reports in a batch, if all were counted unchanged, on the current day and in the same pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Uniform {
+struct UniformResult {
     pool: Option<PoolUid>,
     /// The pool's stack.
     stack: Name,
 }
 
-impl Uniform {
-    fn from_reports(reports: &[CountedReport<'_>]) -> Option<Uniform> {
+impl UniformResult {
+    fn from_reports(reports: &[CountedReport<'_>]) -> Option<UniformResult> {
         let first = reports.first()?;
         // A report with several rows may have been squashed, but a report with a single row never is.
         let is_uniform = |counted: &CountedReport<'_>| {
@@ -307,7 +327,7 @@ impl Uniform {
                 && counted.disallowed == 0
                 && matches!(counted.report.rows, RowRefs::One(_))
         };
-        reports.iter().all(is_uniform).then(|| Uniform { pool: first.pool, stack: first.stack.clone() })
+        reports.iter().all(is_uniform).then(|| UniformResult { pool: first.pool, stack: first.stack.clone() })
     }
 
     /// Reads a report as it was sent, and gives it the result that all reports in the batch share.
@@ -328,10 +348,10 @@ impl Uniform {
     }
 
     /// Reads the output of `put`, and also returns the remaining bytes.
-    fn take(bytes: &[u8]) -> Option<(Uniform, &[u8])> {
+    fn take(bytes: &[u8]) -> Option<(UniformResult, &[u8])> {
         let mut from = Reader::new(bytes);
         let pool = from.number()?.checked_sub(1).map(PoolUid::try_from).transpose().ok()?;
-        Some((Uniform { pool, stack: from.text()?.into() }, from.rest()))
+        Some((UniformResult { pool, stack: from.text()?.into() }, from.rest()))
     }
 }
 
@@ -341,7 +361,7 @@ pub struct CountedBatch {
     /// The encoded reports. If the result is uniform, they are copied unchanged from the intent. Otherwise, each report
     /// is followed by its result.
     written: EncodedReports,
-    uniform: Option<Uniform>,
+    uniform: Option<UniformResult>,
     /// The position of each report's slave in the slave table, if known.
     slots: Vec<Slot>,
 }
@@ -350,7 +370,7 @@ impl CountedBatch {
     /// Encodes the results of `reports`.
     #[must_use]
     pub fn new(reports: &ReportBatch, counted: &[CountedReport<'_>]) -> CountedBatch {
-        let uniform = Uniform::from_reports(counted);
+        let uniform = UniformResult::from_reports(counted);
         let written = if uniform.is_some() { reports.0.clone() } else { encode_each(counted) };
         CountedBatch { written, uniform, slots: counted.iter().map(|counted| counted.slot).collect() }
     }
@@ -380,21 +400,24 @@ impl CountedBatch {
 
     /// Appends the part of an encoded record that follows the header.
     pub(in crate::domain) fn put(&self, to: &mut Vec<u8>) {
-        self.uniform.iter().for_each(|uniform| uniform.put(to));
+        if let Some(uniform) = &self.uniform {
+            uniform.put(to);
+        }
         self.written.put(to);
     }
 
     /// Reads the output of `put`, which follows the header in a record of the given format.
     pub(in crate::domain) fn take(format: u8, bytes: &[u8]) -> Result<CountedBatch, Malformed> {
         let (uniform, rest) = if format == UNIFORM_FORMAT {
-            Uniform::take(bytes).map(|(uniform, rest)| (Some(uniform), rest)).ok_or_else(malformed)?
+            UniformResult::take(bytes).map(|(uniform, rest)| (Some(uniform), rest)).ok_or_else(malformed)?
         } else {
             (None, bytes)
         };
+
         let batch = CountedBatch { written: EncodedReports::take(rest)?, uniform, slots: Vec::new() };
         // No valid intent exceeds this limit. Without the check, a corrupt count could cause a huge allocation.
-        let reads = batch.written.count <= MAX_REPORTS_PER_INTENT && batch.read().is_some();
-        if reads { Ok(batch) } else { Err(malformed()) }
+        let is_valid = batch.written.count <= MAX_REPORTS_PER_INTENT && batch.read().is_some();
+        if is_valid { Ok(batch) } else { Err(malformed()) }
     }
 }
 

@@ -91,6 +91,7 @@ pub(super) fn final_totals_event((day, totals): (&Day, &DayTotals)) -> Event {
     Event::DaySettled { day: *day, totals: Box::new(totals.clone()) }
 }
 
+/// Applies [`Event::DayClosed`]: issues the day's warnings, stores its totals, and starts the next day.
 pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     let horizon = closed.calendar.today.back(MAX_WINDOW_DAYS + 1);
     for (pool, used) in &closed.totals.pools {
@@ -104,17 +105,10 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
         }
     }
     forget_before(state, horizon);
+
     state.usage.days.insert(closed.day, closed.totals.clone());
-    let oldest = closed.calendar.today.back(state.settings.retention_days);
-    // Keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
-    let kept = if state.rules.retains_days_by_count() { state.settings.retention_days as usize } else { 0 };
-    while state.usage.days.len() > kept
-        && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
-    {
-        if let Some(totals) = state.usage.days.remove(&day) {
-            volume::archive(state, day, &totals);
-        }
-    }
+    archive_old_days(state, closed.calendar.today);
+
     state.usage.today = DayTotals::default();
     if state.rules.keeps_late_quotas() {
         late::keep_quotas(state, &closed.calendar);
@@ -124,21 +118,39 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
         state.licensing.removed_today = Arc::default();
         stack::refresh_quotas(state);
     }
+
     if state.rules.keeps_deleted_pools() {
         let first = state.accounting.volume.first().into_iter().fold(first_kept(state), Day::min);
         state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
     }
 }
 
+/// Moves the days whose retention period has ended into the archive.
+fn archive_old_days(state: &mut State, today: Day) {
+    let oldest = today.back(state.settings.retention_days);
+    // Keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
+    let min_days = if state.rules.retains_days_by_count() { state.settings.retention_days as usize } else { 0 };
+    while state.usage.days.len() > min_days
+        && let Some(day) = state.usage.days.get_min().map(|(day, _)| *day).filter(|day| *day < oldest)
+    {
+        if let Some(totals) = state.usage.days.remove(&day) {
+            volume::archive(state, day, &totals);
+        }
+    }
+}
+
 /// Drops warnings that are outside every warning window, and deleted pools that no warning or retained day refers to.
 fn forget_before(state: &mut State, horizon: Day) {
-    let stale = |over: &[Day]| over.first().is_some_and(|day| *day < horizon);
+    let has_stale_days = |days: &[Day]| days.first().is_some_and(|day| *day < horizon);
     let is_needed = |uid: &PoolUid| state.pools.names.contains_key(uid) || state.pools.deleted_on.contains_key(uid);
+
     let pools: Vec<PoolUid> = state
         .pools
         .histories
         .iter()
-        .filter(|(uid, history)| stale(&history.over_days) || (history.over_days.is_empty() && !is_needed(uid)))
+        .filter(|(uid, history)| {
+            has_stale_days(&history.over_days) || (history.over_days.is_empty() && !is_needed(uid))
+        })
         .map(|(uid, _)| *uid)
         .collect();
     for uid in pools {
@@ -148,11 +160,12 @@ fn forget_before(state: &mut State, horizon: Day) {
             state.pools.histories.remove(&uid);
         }
     }
+
     let stacks: Vec<Name> =
-        state.pools.stack_over_days.iter().filter(|(_, over)| stale(over)).map(|(id, _)| id.clone()).collect();
+        state.pools.stack_over_days.iter().filter(|(_, days)| has_stale_days(days)).map(|(id, _)| id.clone()).collect();
     for id in stacks {
-        if let Some(over) = state.pools.stack_over_days.get_mut(&id) {
-            over.retain(|day| *day >= horizon);
+        if let Some(days) = state.pools.stack_over_days.get_mut(&id) {
+            days.retain(|day| *day >= horizon);
         }
     }
 }
@@ -206,6 +219,7 @@ impl<'a> PoolUsage<'a> {
         let today = state.calendar.today;
         state.usage.today.bytes += bytes;
         state.usage.today.reports += reports;
+
         let Some((uid, stack)) = pool.zip(stack) else {
             state.usage.today.unpooled_bytes += bytes;
             return;

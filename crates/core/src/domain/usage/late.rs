@@ -64,14 +64,17 @@ pub(super) fn count(state: &mut State, day: Day, pool: Option<PoolUid>, stack: &
     if bytes == 0 {
         return;
     }
+
     let (pool_quota, stack_quota) = quotas(state, day, uid, stack);
     let totals = state.usage.days.entry(day).or_default();
     let used = totals.pools.entry(uid).or_insert(DayUse { used_bytes: 0, quota_bytes: pool_quota });
     used.used_bytes += bytes;
     let pool_over = used.is_over();
+
     let used = totals.stacks.entry(stack.into()).or_insert(DayUse { used_bytes: 0, quota_bytes: stack_quota });
     used.used_bytes += bytes;
     let stack_over = used.is_over();
+
     if pool_over {
         warn_pool(state, uid, day);
     }
@@ -88,6 +91,7 @@ fn quotas(state: &State, day: Day, uid: PoolUid, stack: &str) -> (u64, u64) {
         Some(quotas) => quotas.stacks.get(stack).copied().unwrap_or(0),
         None => state.licensing.stacks.get(stack).map_or(0, |stack| stack.quota_bytes),
     };
+
     let pool_quota = kept.and_then(|quotas| quotas.pools.get(&uid).copied()).or_else(|| {
         let pool = state.pools.by_name.get(state.pools.names.get(&uid)?)?;
         // Only a `MAX` pool needs these sums, and computing them scans all pools.

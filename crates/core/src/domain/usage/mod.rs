@@ -32,7 +32,7 @@ use shape::{check_shape, disallowed, shorten, sum};
 use super::account::scope;
 use super::account::user::Actor;
 use super::accounting::forgotten;
-use super::engine::record::{Decided, Outcome};
+use super::engine::record::{Decision, Outcome};
 use super::event::Event;
 use super::fair_use::reports::{Admission, MAX_IDS};
 use super::limits::Limits;
@@ -40,13 +40,12 @@ use super::name::{Name, Set, SlaveId};
 use super::pool::{Pool, PoolUid};
 use super::refusal::Refusal;
 use super::rules::Rules;
-use super::slave::pending::{PendingCount, PendingCounts};
+use super::slave::pending::{PendingCount, PendingCounts, PendingEpochs};
 use super::slave::spelling::respelled;
 use super::slave::table::{PREFETCHED, SlaveLookup};
 use super::slave::transient::is_transient;
 use super::slave::{
-    Epochs, MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus,
-    Slave,
+    MAX_REPORT_IDS_BEFORE_RULES_8, MAX_REPORTS_PER_INTENT, REPORT_ID_MEMORY_MS, ReportRefusal, ReportStatus, Slave,
 };
 use super::state::State;
 use super::time::{Day, Moment};
@@ -65,6 +64,7 @@ struct BatchCounter<'s, 'a> {
     pending: PendingCounts<'a>,
     /// True if the intent has several reports. A single report needs no tracking.
     has_several_reports: bool,
+    /// The hashes of the report ids that this intent has counted.
     ids: BTreeSet<u64>,
     /// Total bytes by day. The list stays short, because only reports for recent days are accepted.
     bytes: Vec<(Day, u64)>,
@@ -102,7 +102,7 @@ pub(super) fn count_reports<'a>(
     state: &State,
     actor: &Actor,
     reports: &'a ReportBatch,
-) -> Result<Decided<'a>, Refusal> {
+) -> Result<Decision<'a>, Refusal> {
     if reports.len() > MAX_REPORTS_PER_INTENT {
         return Err(Refusal::TooMany { what: "reports".into(), limit: MAX_REPORTS_PER_INTENT as u64 });
     }
@@ -120,7 +120,7 @@ pub(super) fn count_reports<'a>(
 
     // In the common case there are no other events, so the record can keep the compact batch encoding.
     if closed.is_empty() && !reports.is_empty() {
-        return Ok(Decided { outcome: Outcome::Counted(CountedBatch::new(reports, &counted)), reports: counted });
+        return Ok(Decision { outcome: Outcome::Counted(CountedBatch::new(reports, &counted)), reports: counted });
     }
     Ok(events(&counted, closed).into())
 }
@@ -180,14 +180,14 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     /// close the excess ones.
     #[inline]
     fn count_report(&mut self, counted: &mut CountedReport<'a>) -> Vec<Event> {
-        let found = self.state.slaves.find(counted.slot, counted.report.slave);
+        let lookup = self.state.slaves.find(counted.slot, counted.report.slave);
 
         let mut closed = Vec::new();
-        let status = match self.day_and_bytes(found, &counted.report) {
+        let status = match self.day_and_bytes(lookup, &counted.report) {
             Err(refusal) => ReportStatus::Refused(refusal),
             Ok(None) => ReportStatus::Duplicate,
             Ok(Some((day, bytes))) => {
-                closed = self.mark_counted(found, &counted.report);
+                closed = self.mark_counted(lookup, &counted.report);
                 if let Some(pool) = self.pool_for(&counted.report, day, bytes) {
                     counted.pool = Some(pool.uid);
                     counted.stack = pool.stack.clone();
@@ -211,26 +211,26 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
 
         counted.report.time = None;
         counted.status = status;
-        counted.slot = found.slot;
+        counted.slot = lookup.slot;
         closed
     }
 
     /// Returns the day that a report is counted on and its size in bytes, or `None` if it has already been counted.
     fn day_and_bytes(
         &mut self,
-        found: SlaveLookup<'_>,
+        lookup: SlaveLookup<'_>,
         report: &ReportRef<'a>,
     ) -> Result<Option<(Day, u64)>, ReportRefusal> {
         if self.own_slave.as_ref().is_some_and(|own| !scope::allows(self.state, own, report.slave)) {
             return Err(ReportRefusal::NotYourSlave);
         }
-        check_shape(found.slave.is_some(), report)?;
-        if found.slave.is_none() && self.state.rules.has_strict_names() && matches!(report.slave.trim(), "." | "..") {
+        check_shape(lookup.slave.is_some(), report)?;
+        if lookup.slave.is_none() && self.state.rules.has_strict_names() && matches!(report.slave.trim(), "." | "..") {
             return Err(ReportRefusal::Malformed);
         }
 
         // Detect duplicates before checking the age and the limits, which must not refuse a report that was counted.
-        if self.is_duplicate(found, report)? {
+        if self.is_duplicate(lookup, report)? {
             return Ok(None);
         }
 
@@ -243,7 +243,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         let bytes = sum(&report.rows).ok_or(ReportRefusal::Overflow)?;
         self.bytes_on(day).checked_add(bytes).ok_or(ReportRefusal::Overflow)?;
         if let Some(admission) = &mut self.admission {
-            admission.admit(found.slave.map(Arc::as_ref), report, bytes)?;
+            admission.admit(lookup.slave.map(Arc::as_ref), report, bytes)?;
         }
         Ok(Some((day, bytes)))
     }
@@ -260,24 +260,25 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         self.state.usage.days.get(&day).map_or(0, |totals| totals.bytes)
     }
 
-    fn is_duplicate(&self, found: SlaveLookup<'_>, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
+    fn is_duplicate(&self, lookup: SlaveLookup<'_>, report: &ReportRef<'_>) -> Result<bool, ReportRefusal> {
         let Some(sequence) = report.sequence else { return self.is_duplicate_id(report) };
 
-        let status = match (self.pending.get(report.slave, found.slot), found.slave) {
+        let status = match (self.pending.get(report.slave, lookup.slot), lookup.slave) {
             (Some(PendingCount::Epochs(pending)), _) => {
-                sequence::status(&pending.0, &pending.1, &report.epoch, sequence)
+                sequence::status(&pending.open, &pending.closed, &report.epoch, sequence)
             }
-            (Some(PendingCount::UpTo(highest)), Some(known))
-                if known.is_latest(&report.epoch) && sequence <= *highest =>
+            (Some(PendingCount::UpTo(highest)), Some(stored_slave))
+                if stored_slave.is_latest(&report.epoch) && sequence <= *highest =>
             {
-                let stored = sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence);
+                let stored =
+                    sequence::status(&stored_slave.epochs, &stored_slave.closed_epochs, &report.epoch, sequence);
                 // If the sequence number is above the highest one in the state, it was counted earlier in this intent.
                 // A lower number may still fill an old gap.
-                let is_pending = known.epochs.last().is_some_and(|latest| sequence > latest.highest);
+                let is_pending = stored_slave.epochs.last().is_some_and(|latest| sequence > latest.highest);
                 if is_pending { SequenceStatus::Counted } else { stored }
             }
-            (Some(PendingCount::UpTo(_)) | None, Some(known)) => {
-                sequence::status(&known.epochs, &known.closed_epochs, &report.epoch, sequence)
+            (Some(PendingCount::UpTo(_)) | None, Some(stored_slave)) => {
+                sequence::status(&stored_slave.epochs, &stored_slave.closed_epochs, &report.epoch, sequence)
             }
             (Some(PendingCount::UpTo(_)) | None, None) => SequenceStatus::New,
         };
@@ -302,10 +303,10 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             return Ok(true);
         }
 
-        let within = |time: &Moment| {
+        let is_recent = |time: &Moment| {
             time.plus_ms(REPORT_ID_MEMORY_MS) > state.now && *time <= state.now.plus_ms(REPORT_ID_MEMORY_MS)
         };
-        if !report.time.as_ref().is_some_and(within) {
+        if !report.time.as_ref().is_some_and(is_recent) {
             return Err(ReportRefusal::TimeRequired);
         }
 
@@ -350,15 +351,15 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     /// Marks a report as counted, so that a duplicate later in the same intent is detected. If the slave now has too
     /// many sequence gaps or epochs, returns the events that close the excess ones.
     #[inline]
-    fn mark_counted(&mut self, found: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
+    fn mark_counted(&mut self, lookup: SlaveLookup<'_>, report: &ReportRef<'a>) -> Vec<Event> {
         let slave = report.slave;
         let Some(sequence) = report.sequence else {
             self.ids.insert(id_hash(slave, &report.report_id));
             return Vec::new();
         };
 
-        let before = self.pending.get(slave, found.slot);
-        if let Some(latest) = found.slave.and_then(|known| known.epochs.last())
+        let before = self.pending.get(slave, lookup.slot);
+        if let Some(latest) = lookup.slave.and_then(|stored_slave| stored_slave.epochs.last())
             && latest.is(&report.epoch)
             && let Some(highest) = match before {
                 Some(PendingCount::UpTo(highest)) => Some(*highest),
@@ -370,7 +371,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
             // A report is usually the next one in the latest epoch. It then adds neither a gap nor an epoch, so nothing
             // needs to be closed.
             if self.has_several_reports {
-                self.pending.put(slave, found.slot, PendingCount::UpTo(sequence));
+                self.pending.put(slave, lookup.slot, PendingCount::UpTo(sequence));
             }
             return Vec::new();
         }
@@ -379,29 +380,32 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         let mut pending = match before {
             Some(PendingCount::Epochs(pending)) => pending.clone(),
             Some(PendingCount::UpTo(_)) | None => {
-                let known = found.slave.map(|known| (known.epochs.clone(), known.closed_epochs.clone()));
-                let (mut epochs, closed_epochs) = known.unwrap_or_default();
+                let mut epochs = match lookup.slave {
+                    Some(stored) => PendingEpochs { open: stored.epochs.clone(), closed: stored.closed_epochs.clone() },
+                    None => PendingEpochs::default(),
+                };
                 if let Some(PendingCount::UpTo(highest)) = before
-                    && let Some(latest) = epochs.last_mut()
+                    && let Some(latest) = epochs.open.last_mut()
                 {
                     latest.highest = *highest;
                     latest.last = self.state.now;
                 }
-                Box::new((epochs, closed_epochs))
+                Box::new(epochs)
             }
         };
 
-        sequence::mark_counted(&mut pending.0, &report.epoch, sequence, self.state.now);
+        sequence::mark_counted(&mut pending.open, &report.epoch, sequence, self.state.now);
         let closed = close_surplus(report, &mut pending, Limits::of(self.state.rules).open_epochs);
         if self.has_several_reports {
-            self.pending.put(slave, found.slot, PendingCount::Epochs(pending));
+            self.pending.put(slave, lookup.slot, PendingCount::Epochs(pending));
         }
         closed
     }
 }
 
 /// Closes a slave's sequence gaps and epochs until it no longer has too many of either.
-fn close_surplus(report: &ReportRef<'_>, (epochs, closed): &mut (Epochs, Vec<u64>), max_epochs: usize) -> Vec<Event> {
+fn close_surplus(report: &ReportRef<'_>, pending: &mut PendingEpochs, max_epochs: usize) -> Vec<Event> {
+    let PendingEpochs { open: epochs, closed } = pending;
     let slave = SlaveId::from(report.slave);
     let mut events = Vec::new();
     while let Some(surplus) = sequence::surplus(epochs, max_epochs) {

@@ -112,10 +112,12 @@ fn steps_after(
     day: Day,
     pool: Option<PoolUid>,
 ) -> Option<Vec<(Day, Option<PoolUid>)>> {
-    let same = before.last().is_some_and(|(_, last)| *last == pool);
-    if same {
+    let is_unchanged = before.last().is_some_and(|(_, last)| *last == pool);
+    if is_unchanged {
         return None;
     }
+
+    // Only the last move of a day counts, and it may undo an earlier move of that day.
     let mut steps = before.to_vec();
     if steps.last().is_some_and(|(from, _)| *from >= day) {
         steps.pop();
@@ -123,6 +125,8 @@ fn steps_after(
     if steps.last().is_none_or(|(_, last)| *last != pool) {
         steps.push((day, pool));
     }
+
+    // A step is stale once the next one began before the longest warning window.
     let horizon = day.back(MAX_WINDOW_DAYS);
     let stale = steps.windows(2).take_while(|pair| pair[1].0 <= horizon).count();
     let surplus = steps.len().saturating_sub(MAX_STEPS);
@@ -154,21 +158,23 @@ impl Histories {
         let Some(steps) = steps_after(before, day, pool) else {
             return number.expect("a history that does not change exists");
         };
+
         if let Some(number) = number {
             self.release(number);
         }
-        if let Some(&known) = self.numbers.get(&steps)
-            && let Some(placement) = self.by_number.get_mut(&known)
+        if let Some(&shared_number) = self.numbers.get(&steps)
+            && let Some(placement) = self.by_number.get_mut(&shared_number)
         {
             placement.slaves += 1;
-            return known;
+            return shared_number;
         }
-        let fresh = self.next;
+
+        let new_number = self.next;
         self.next += 1;
-        self.numbers.insert(steps.clone(), fresh);
-        self.by_number.insert(fresh, Placement { steps, slaves: 1 });
+        self.numbers.insert(steps.clone(), new_number);
+        self.by_number.insert(new_number, Placement { steps, slaves: 1 });
         debug_assert!(self.is_consistent(), "each entry of the index is a history");
-        fresh
+        new_number
     }
 
     /// Releases one slave's reference to a history, and deletes the history if no other slave shares it.

@@ -54,9 +54,9 @@ impl ReportIds {
     }
 
     /// Adjusts all timestamps that are later than `after`. This takes about a second for a million ids.
-    pub(in crate::domain) fn redate(&mut self, after: Moment, date: impl Fn(Moment) -> Moment) {
+    pub(in crate::domain) fn redate(&mut self, after: Moment, correct: impl Fn(Moment) -> Moment) {
         let wrong: Vec<(Moment, u64)> = self.by_time.iter().rev().take_while(|(at, _)| *at > after).copied().collect();
-        wrong.into_iter().for_each(|(at, id)| self.insert(id, date(at)));
+        wrong.into_iter().for_each(|(at, id)| self.insert(id, correct(at)));
     }
 
     /// Returns true if the index has as many entries as there are ids.

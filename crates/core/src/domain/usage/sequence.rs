@@ -1,5 +1,9 @@
 //! Tracks which sequence numbers in a slave's epoch have been counted, by storing the highest one and the gaps below
 //! it.
+//!
+//! A slave numbers its reports within an *epoch*. After the reports 0, 1, 5 and 3, the highest number is 5, and 2 and 4
+//! are missing. Report 2 is then new, and report 3 is a duplicate. If there are too many gaps, the oldest is *closed*,
+//! and its numbers are refused from then on.
 
 use crate::codec::intern::interned;
 use crate::codec::sha256::sha256;
@@ -51,10 +55,10 @@ pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> Se
         return SequenceStatus::New;
     };
 
-    let holds = |range: &Range| (range.first..=range.last).contains(&sequence);
-    if sequence > epoch.highest || epoch.missing.iter().any(holds) {
+    let has_sequence = |range: &Range| (range.first..=range.last).contains(&sequence);
+    if sequence > epoch.highest || epoch.missing.iter().any(has_sequence) {
         SequenceStatus::New
-    } else if epoch.closed.iter().any(holds) || epoch.closed_to.is_some_and(|closed| sequence <= closed) {
+    } else if epoch.closed.iter().any(has_sequence) || epoch.closed_to.is_some_and(|closed| sequence <= closed) {
         SequenceStatus::Refused(ReportRefusal::GapClosed)
     } else {
         SequenceStatus::Counted

@@ -11,14 +11,16 @@ use crate::domain::slave::{
 
 /// Checks a report against the size limits. A known slave's name is skipped, because it was checked on first use.
 pub(in crate::domain) fn check_shape(is_known: bool, report: &ReportRef<'_>) -> Result<(), ReportRefusal> {
-    let short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
+    let is_short = |name: CodedText<'_>| name.len() <= MAX_ROW_NAME_BYTES;
     let is_short_label =
         |label: CodedText<'_>| label.len() <= MAX_NAME_CHARS || label.chars().count() <= MAX_NAME_CHARS;
-    let row = |row: &RowRef<'_>| [row.sourcetype, row.host, row.source, row.index].into_iter().all(short);
+    let has_short_names =
+        |row: &RowRef<'_>| [row.sourcetype, row.host, row.source, row.index].into_iter().all(is_short);
+
     let is_valid = (is_known || is_name(report.slave))
         && report.rows.len() <= MAX_ROWS_PER_REPORT
         && report.levels.len() <= MAX_LEVELS_PER_REPORT
-        && report.rows.iter().all(row)
+        && report.rows.iter().all(has_short_names)
         && report.levels.iter().all(|(name, _)| is_name(name))
         && [report.epoch, report.report_id, report.pool].into_iter().all(is_short_label);
     if !is_valid {
@@ -57,11 +59,13 @@ pub(in crate::domain) fn squash<'a>(rows: &mut RowRefs<'a>, threshold: u32) {
     if rows.len() <= threshold {
         return;
     }
+
     let tuple = |row: &RowRef<'a>| [row.source, row.sourcetype, row.host, row.index].map(CodedText::text);
     let tuples: BTreeSet<_> = rows.iter().map(tuple).collect();
     if tuples.len() <= threshold {
         return;
     }
+
     let mut sums: BTreeMap<(&'a str, &'a str), u64> = BTreeMap::new();
     for row in rows.iter() {
         *sums.entry((row.sourcetype.text(), row.index.text())).or_default() += row.bytes;

@@ -270,7 +270,9 @@ impl Oidc {
             OidcEvent::PersonSet { user, identity } => {
                 self.vouchers.remove(user);
                 self.set_person(user, identity.as_ref());
-                identity.iter().for_each(|identity| _ = self.bans.remove(identity));
+                if let Some(identity) = identity {
+                    self.bans.remove(identity);
+                }
             }
             OidcEvent::TrustMarked { user, rules } => replace(&mut self.intended, user, rules),
             OidcEvent::Vouched { user, voucher } => _ = self.vouchers.insert(user.clone(), voucher.clone()),
@@ -326,8 +328,8 @@ fn replace<T: Ord + Clone>(all: &mut Map<Name, Set<T>>, name: &Name, items: &[T]
     }
 }
 
-fn is_subset<T: Ord + Clone>(items: &[T], of: &Set<T>) -> bool {
-    items.iter().all(|item| of.contains(item))
+fn is_subset<T: Ord + Clone>(items: &[T], superset: &Set<T>) -> bool {
+    items.iter().all(|item| superset.contains(item))
 }
 
 fn check_claim(what: &str, text: &str) -> Result<(), Refusal> {
@@ -369,11 +371,13 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     }
     check_count("group links", &oidc.links, name, links.len())?;
     links.iter().try_for_each(GroupLink::check)?;
+
     let before = oidc.links_of(name);
     let after: Set<GroupLink> = links.iter().cloned().collect();
     if before == after {
         return Ok(Vec::new());
     }
+
     let removed: Set<Name> =
         before.iter().filter(|link| !after.contains(*link)).map(|link| link.provider.clone()).collect();
     let remaining = people::Links::new(&after);
@@ -404,5 +408,8 @@ pub(super) fn check_token(state: &State, user: &Name, kind: TokenKind, ttl_ms: u
     if kind != TokenKind::Restricted {
         return check_not_personal(state, user);
     }
-    state.accounts.oidc.person(user).map_or(Ok(()), |_| check_range("ttl_ms", ttl_ms, 1_000, MAX_PERSONAL_TOKEN_MS))
+    if state.accounts.oidc.person(user).is_none() {
+        return Ok(());
+    }
+    check_range("ttl_ms", ttl_ms, 1_000, MAX_PERSONAL_TOKEN_MS)
 }

@@ -1,4 +1,7 @@
 //! The life cycle of a person's identity: what admits it, and how it is attached, moved and banned (since rules version 9).
+//!
+//! A *person* is a user who signs in through an identity provider. A *link* admits the people in one of the provider's
+//! groups, and a *voucher* lists the groups that a person was in at their last sign-in.
 
 use super::{Fingerprint, GroupLink, Identity, MAX_PERSONAL_TOKEN_MS, OidcEvent, OidcRefusal, check_claim};
 use crate::domain::account::find_user;
@@ -68,6 +71,7 @@ pub(super) fn check_not_banned(state: &State, identity: &Identity) -> Result<(),
     if !state.rules.guards_accounts() {
         return Ok(());
     }
+
     let oidc = &state.accounts.oidc;
     let is_same = |other: &Identity| {
         other.subject == identity.subject && (other.issuer == identity.issuer || other.provider == identity.provider)
@@ -88,6 +92,7 @@ pub(super) fn attach(state: &State, intent: &Intent, name: &Name, identity: &Ide
     check_name("provider", &identity.provider)?;
     check_claim("issuer", &identity.issuer)?;
     check_claim("subject", &identity.subject)?;
+
     match oidc.account_of(identity) {
         Some(user) if user == name => return Ok(Vec::new()),
         Some(user) => return Err(OidcRefusal::IdentityInUse { user: user.clone() }.into()),

@@ -48,14 +48,14 @@ pub enum Holder {
 pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result<Vec<Event>, Refusal> {
     check_claim("subject", &request.identity.subject)?;
     match &request.holder {
-        Holder::Job(rule) => job(state, &intent.actor.user, request, rule),
-        Holder::Person(groups) => person(state, intent, request, groups),
+        Holder::Job(rule) => sign_in_job(state, &intent.actor.user, request, rule),
+        Holder::Person(groups) => sign_in_person(state, intent, request, groups),
         Holder::DescribedJob { rule, claims, seat_types } => {
             check_range("seat types", seat_types.len() as u64, 0, MAX_ANNOUNCED_TYPES)?;
             seat_types.iter().try_for_each(|name| check_text("seat type", name, MAX_NAME_CHARS))?;
 
             let user = intent.actor.user.clone();
-            let mut events = job(state, &user, request, rule)?;
+            let mut events = sign_in_job(state, &user, request, rule)?;
             if state.rules.tracks_access() {
                 let claims = Vec::from_iter(claims.iter().copied().collect::<Set<Fingerprint>>());
                 let token = state.accounts.next_token;
@@ -70,15 +70,17 @@ fn signed_in(user: &Name, request: &SignIn) -> Event {
     OidcEvent::SignedIn { user: user.clone(), identity: request.identity.clone() }.into()
 }
 
-fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result<Vec<Event>, Refusal> {
+fn sign_in_job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result<Vec<Event>, Refusal> {
     let is_trusted = rule.provider == request.identity.provider && state.accounts.oidc.rules_of(user).contains(rule);
     if !is_trusted || live_user(state, user).is_none() {
         return Err(OidcRefusal::NotTrusted { user: user.clone() }.into());
     }
+
     let tokens = &state.accounts.tokens;
     if tokens.with_hash(&request.hash).is_some() {
         return Err(Refusal::BadName { what: "token hash".into(), name: Name::default() });
     }
+
     let mut events = vec![signed_in(user, request)];
     if tokens.job_logins_of(user) >= MAX_JOB_LOGINS_PER_USER {
         let oldest = tokens
@@ -88,6 +90,7 @@ fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result
     } else if tokens.len() >= MAX_TOKENS_FOR_JOBS {
         return Err(Refusal::TooMany { what: "tokens".into(), limit: MAX_TOKENS_FOR_JOBS as u64 });
     }
+
     let token = Token {
         id: state.accounts.next_token,
         version: 1,
@@ -104,7 +107,7 @@ fn job(state: &State, user: &Name, request: &SignIn, rule: &TrustRule) -> Result
 
 /// Signs a person in, creating their account if necessary, and sets their membership of all linked groups. A person who
 /// is no longer in any of them gets no login, and loses their tokens.
-fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> Result<Vec<Event>, Refusal> {
+fn sign_in_person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> Result<Vec<Event>, Refusal> {
     let oidc = &state.accounts.oidc;
     let user = &intent.actor.user;
     let identity = &request.identity;
@@ -115,7 +118,7 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     let linked: Set<Name> = linked.map(|(group, _)| group.clone()).collect();
 
     let mut events = match oidc.account_of(identity) {
-        Some(known) if known == user => Vec::new(),
+        Some(account) if account == user => Vec::new(),
         Some(_) => return Err(OidcRefusal::NotTrusted { user: user.clone() }.into()),
         None if linked.is_empty() => return Err(OidcRefusal::NoLinkedGroup.into()),
         None => {
@@ -129,14 +132,7 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     events.extend(memberships(state, user, &linked)?);
 
     if linked.is_empty() {
-        let ids: Vec<u64> = state.accounts.tokens.of_user(user).map(|token| token.id).collect();
-        if !ids.is_empty() {
-            events.push(Event::TokensEnded { ids });
-        }
-        if let Some(last) = oidc.vouchers.get(user).filter(|last| !last.groups.is_empty()) {
-            let voucher = Voucher { at: last.at, groups: Vec::new() };
-            events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
-        }
+        events.extend(revoke_access(state, user));
         return if events.is_empty() { Err(OidcRefusal::NoLinkedGroup.into()) } else { Ok(events) };
     }
 
@@ -146,13 +142,14 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     if live_user(&after, user).is_none() {
         return Err(OidcRefusal::NotTrusted { user: user.clone() }.into());
     }
+
     if state.rules.tracks_access() {
         let voucher = Voucher { at: state.now, groups: groups.iter().map(|group| Fingerprint::of(&[group])).collect() };
         events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
     }
 
-    let groups = after.accounts.user_groups.of_user(user).count();
-    check_range("groups of a user", groups as u64, 0, MAX_GROUPS_PER_USER as u64)?;
+    let group_count = after.accounts.user_groups.of_user(user).count();
+    check_range("groups of a user", group_count as u64, 0, MAX_GROUPS_PER_USER as u64)?;
 
     let label = &identity.provider;
     let ttl_ms = state.settings.session_ms;
@@ -160,6 +157,21 @@ fn person(state: &State, intent: &Intent, request: &SignIn, groups: &[Name]) -> 
     events.push(signed_in(user, request));
     events.extend(create_token(&after, intent, &login)?);
     Ok(events)
+}
+
+/// Returns the events that revoke a person's tokens, and clear the groups that their provider has vouched for.
+fn revoke_access(state: &State, user: &Name) -> Vec<Event> {
+    let mut events = Vec::new();
+    let ids: Vec<u64> = state.accounts.tokens.of_user(user).map(|token| token.id).collect();
+    if !ids.is_empty() {
+        events.push(Event::TokensEnded { ids });
+    }
+
+    if let Some(last) = state.accounts.oidc.vouchers.get(user).filter(|last| !last.groups.is_empty()) {
+        let voucher = Voucher { at: last.at, groups: Vec::new() };
+        events.push(OidcEvent::Vouched { user: user.clone(), voucher }.into());
+    }
+    events
 }
 
 /// Returns an account without a password or roles. Names change hands, so an existing account is never taken over.

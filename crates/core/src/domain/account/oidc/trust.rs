@@ -90,10 +90,13 @@ impl TrustRule {
         if self.claims.keys().all(|name| COMMON_CLAIMS.contains(&name.trim_start_matches('/'))) {
             return Err(OidcRefusal::NoClaims.into());
         }
+
         check_range("claims", self.claims.len() as u64, 1, MAX_CLAIMS as u64)?;
-        self.claims
-            .iter()
-            .try_for_each(|(name, value)| check_claim("claim", name).and(check_claim("claim value", value)))
+        for (name, value) in &self.claims {
+            check_claim("claim", name)?;
+            check_claim("claim value", value)?;
+        }
+        Ok(())
     }
 }
 
@@ -138,7 +141,7 @@ pub(super) fn set(
     Ok(events)
 }
 
-/// Ends the logins that no remaining rule admits, and their waiting.
+/// Ends the logins that no remaining rule admits, and the queue entries that they have created.
 fn end_logins(state: &State, user: &Name, before: &Set<TrustRule>, after: &Set<TrustRule>) -> Vec<Event> {
     let removed: Set<Name> = before.iter().filter(|rule| !after.contains(*rule)).map(TrustRule::label).collect();
     if removed.is_empty() {
@@ -157,7 +160,7 @@ fn end_logins(state: &State, user: &Name, before: &Set<TrustRule>, after: &Set<T
         return Vec::new();
     }
 
-    let waiting =
-        end_waiting(state, user, |seat| derived.asker_of(seat).is_some_and(|login| ids.binary_search(&login).is_ok()));
+    let has_lost_login = |seat: u64| derived.asker_of(seat).is_some_and(|login| ids.binary_search(&login).is_ok());
+    let waiting = end_waiting(state, user, has_lost_login);
     [Event::TokensEnded { ids }].into_iter().chain(waiting).collect()
 }

@@ -1,4 +1,7 @@
 //! The license data that is included in a seat proof.
+//!
+//! A session's *cover* is a sequence of *stages*, each a set of licenses. A proof lists the first stage as its
+//! licenses, and the later stages as their renewals.
 
 use super::held_by_others;
 use super::holds::Amount;
@@ -32,29 +35,35 @@ pub struct Basis<'a> {
 pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let covers = &state.seats.covers;
     let seat_type = &session.seat_type;
-    let whole = of_whole_type(state, session);
-    if !state.rules.has_covers() || whole.licenses.iter().all(|license| license.program().is_none()) {
-        return whole;
+    let whole_type = of_whole_type(state, session);
+    if !state.rules.has_covers() || whole_type.licenses.iter().all(|license| license.program().is_none()) {
+        return whole_type;
     }
+
     let offers = Offers::new(state, seat_type);
     let stages = Planner::new(&offers, &covers.holds, session).keep(covers.stages_of(session.id));
     let Some((first, later)) = stages.split_first() else {
         // Verifiers accept any numbers in a seat's later proofs. Only a seat that has ended stops a running program.
         let held = held_by_others(state, &covers.holds, session).plus(Amount { seats: 1, workers: session.workers });
-        return Basis { renewals: Vec::new(), held, ends: state.now, ..whole };
+        return Basis { renewals: Vec::new(), held, ends: state.now, ..whole_type };
     };
-    let of_stage = |stage: &Stage| -> Vec<&'a License> {
+
+    let licenses_of = |stage: &Stage| -> Vec<&'a License> {
         stage.iter().filter_map(|(id, _)| state.licensing.licenses.get(id).map(AsRef::as_ref)).collect()
     };
-    let mut licenses = of_stage(first);
-    let mut renewals: Vec<&License> = later.iter().flat_map(of_stage).collect();
+    let mut licenses = licenses_of(first);
+    let mut renewals: Vec<&License> = later.iter().flat_map(licenses_of).collect();
     renewals.sort_by_key(|license| license.id);
     renewals.dedup_by_key(|license| license.id);
     renewals.retain(|license| !first.iter().any(|(id, _)| *id == license.id));
-    let cover_ends = of_stage(later.last().unwrap_or(first)).into_iter().map(verified_until).min();
+
+    // A stage ends with the first of its licenses. The proof must state that time if a listed license lasts longer.
+    let cover_ends = licenses_of(later.last().unwrap_or(first)).into_iter().map(verified_until).min();
     let until = cover_ends.filter(|at| licenses.iter().chain(&renewals).any(|license| verified_until(license) > *at));
+
     // A license without sites is always listed, so that the program can tell its user to remove it.
-    licenses.extend(whole.licenses.into_iter().filter(|license| license.program().is_none()));
+    licenses.extend(whole_type.licenses.into_iter().filter(|license| license.program().is_none()));
+
     Basis {
         licenses,
         renewals,
@@ -73,6 +82,7 @@ fn of_whole_type<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let grace_ms = licenses.iter().filter_map(|license| Some(license.program()?.grace_ms)).min().unwrap_or(0);
     let renewals = of_type(state, seat_type, LicenseStatus::NotYetValid)
         .filter(|license| license.is_trusted(state) && license.starts <= session.ends.plus_ms(grace_ms));
+
     Basis {
         licenses,
         renewals: renewals.collect(),

@@ -1,4 +1,7 @@
 //! Tracks the seats and workers of each license that are set aside for seat proofs (*holds*).
+//!
+//! A *live* proof is renewed with its session's lease. A *saved* proof belongs to a borrowed seat, and has a fixed end.
+//! A hold lasts until the proofs of both kinds have ended.
 
 use serde::{Deserialize, Serialize};
 
@@ -88,8 +91,10 @@ impl Holds {
         if hold == old {
             return;
         }
+
         self.remove(&key);
-        self.used.insert((key.0.clone(), key.2), self.used(&key.0, key.2).plus(hold.amount));
+        let (seat_type, _, license) = &key;
+        self.used.insert((seat_type.clone(), *license), self.used(seat_type, *license).plus(hold.amount));
         self.deadlines.insert((hold.until(), key.clone()));
         self.active.insert(key, hold);
     }
@@ -97,12 +102,14 @@ impl Holds {
     pub(super) fn remove(&mut self, key: &HoldKey) -> Option<Hold> {
         let hold = self.active.remove(key)?;
         self.deadlines.remove(&(hold.until(), key.clone()));
-        let used = self.used(&key.0, key.2).minus(hold.amount);
-        let license = (key.0.clone(), key.2);
+
+        let (seat_type, _, license) = key;
+        let used = self.used(seat_type, *license).minus(hold.amount);
+        let used_key = (seat_type.clone(), *license);
         if used == Amount::default() {
-            self.used.remove(&license);
+            self.used.remove(&used_key);
         } else {
-            self.used.insert(license, used);
+            self.used.insert(used_key, used);
         }
         Some(hold)
     }
@@ -120,6 +127,7 @@ impl Holds {
             if let Some(hold) = self.remove(&key).filter(|hold| hold.saved_until > Moment(0)) {
                 self.ended.insert((hold.saved_until, key), Hold { live_until: Moment(0), ..hold });
             }
+
             if self.ended.len() > MAX_ENDED_HOLDS
                 && let Some((oldest, _)) = self.ended.get_min().cloned()
             {

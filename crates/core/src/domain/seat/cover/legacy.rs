@@ -1,4 +1,6 @@
 //! How seats that were granted under older rules get their covers.
+//!
+//! A *cover* assigns specific licenses to a session, and sets a part of each aside (a *hold*) for the session's proofs.
 
 use std::sync::Arc;
 
@@ -11,6 +13,8 @@ pub(in crate::domain) fn cover_existing(state: &mut State) {
     let now = state.now;
     let seats = Arc::clone(&state.seats);
     let seat_types = program_types(state);
+
+    // Saved proofs get their holds before any session does, because they cannot be revoked.
     for seat_type in &seat_types {
         let offers = Offers::new(state, seat_type);
         let holds = &mut covers_mut(state).holds;
@@ -28,5 +32,6 @@ pub(in crate::domain) fn cover_existing(state: &mut State) {
             }
         }
     }
+
     replan_types(state, &seat_types);
 }

@@ -84,13 +84,17 @@ impl Covers {
     /// Assigns these stages to a session. Its previous licenses stay held until the proofs that list them have expired.
     fn assign(&mut self, offers: &Offers, session: &Session, stages: Vec<Stage>) {
         for (key, hold) in self.holds.of_session(&session.seat_type, session.id) {
-            if stages.iter().flatten().any(|(license, _)| *license == key.2) {
+            let (_, _, held_license) = key;
+            if stages.iter().flatten().any(|(license, _)| *license == held_license) {
                 continue;
             }
+
             // If the license is exceeded, keeping the hold would only cost another session its cover, too.
-            let rest_ms = if offers.is_exceeded(&self.holds, key.2) { 0 } else { MAX_PROOF_LEASE_MS + hold.grace_ms };
+            let is_exceeded = offers.is_exceeded(&self.holds, held_license);
+            let rest_ms = if is_exceeded { 0 } else { MAX_PROOF_LEASE_MS + hold.grace_ms };
             self.holds.end_live(key, hold.live_until.min(offers.now.plus_ms(rest_ms)));
         }
+
         let grace_ms = stages.first().and_then(|stage| offers.terms(stage)).map_or(0, |terms| terms.grace_ms);
         let saved_until = if session.borrowed { session.ends } else { Moment(0) };
         for &(license, amount) in stages.iter().flatten() {
@@ -98,6 +102,7 @@ impl Covers {
             let hold = Hold { amount, series, grace_ms, live_until: NEVER, saved_until };
             self.holds.add((session.seat_type.clone(), session.id, license), hold);
         }
+
         self.holds.expire(offers.now);
         if self.stages.get(&session.id) != Some(&stages) {
             self.stages.insert(session.id, stages);
@@ -105,6 +110,7 @@ impl Covers {
     }
 }
 
+/// Returns the covers for a change, after freeing the holds that have ended.
 fn covers_mut(state: &mut State) -> &mut Covers {
     let covers = &mut Arc::make_mut(&mut state.seats).covers;
     covers.holds.expire(state.now);
@@ -151,6 +157,7 @@ pub(super) fn session_changed(state: &mut State, event: &SeatEvent) {
         }
         _other => return,
     };
+
     let Some(session) = state.seats.sessions.get(&id).cloned() else { return };
     let offers = Offers::new(state, &session.seat_type);
     covers_mut(state).replan(&offers, &session);
@@ -169,12 +176,14 @@ pub(in crate::domain) fn time_back(state: &mut State) {
     if !state.rules.has_covers() {
         return;
     }
+
     let now = state.now;
     let holds = &mut covers_mut(state).holds;
     holds.revive(now);
     for (key, hold) in holds.active.clone().into_iter().filter(|(_, hold)| hold.live_until != NEVER) {
         holds.end_live(key, hold.live_until.min(now.plus_ms(MAX_PROOF_LEASE_MS + hold.grace_ms)));
     }
+
     let seat_types = program_types(state);
     replan_types(state, &seat_types);
 }
@@ -185,7 +194,7 @@ fn program_types(state: &State) -> BTreeSet<Name> {
 
 /// Covers all sessions of these types. Borrowed seats come first, and then the oldest.
 fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
-    follow_issues(state);
+    move_holds_to_new_revisions(state);
     let offers: BTreeMap<&Name, Offers> = seat_types.iter().map(|name| (name, Offers::new(state, name))).collect();
     let mut sessions: Vec<Arc<Session>> =
         state.seats.sessions.values().filter(|session| seat_types.contains(&session.seat_type)).cloned().collect();
@@ -208,22 +217,28 @@ fn replan_types(state: &mut State, seat_types: &BTreeSet<Name>) {
 }
 
 /// Moves holds from superseded revisions to the revisions that replaced them.
-fn follow_issues(state: &mut State) {
+fn move_holds_to_new_revisions(state: &mut State) {
     let numbered = program_licenses(state).filter(|license| license.is_numbered());
     let newest: BTreeMap<Name, LicenseId> =
         numbered.filter_map(|license| Some((license.series()?, license.id))).collect();
+
     let covers = covers_mut(state);
     for (key, hold) in &covers.holds.active.clone() {
         let (seat_type, id, old) = key.clone();
         let Some(&new) = newest.get(&hold.series).filter(|new| **new != old) else { continue };
         covers.holds.remove(key);
         covers.holds.add((seat_type, id, new), hold.clone());
+
         let Some(stages) = covers.stages.get_mut(&id) else { continue };
         // One revision may replace several licenses of a stage. In that case, the session's cover is recomputed.
         if stages.iter().flatten().any(|(license, _)| *license == new) {
             stages.clear();
         }
-        stages.iter_mut().flatten().filter(|(license, _)| *license == old).for_each(|share| share.0 = new);
+        for (license, _) in stages.iter_mut().flatten() {
+            if *license == old {
+                *license = new;
+            }
+        }
     }
 }
 
@@ -241,13 +256,15 @@ pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> 
     let mut holds = covers.holds.clone();
     let mut ends = wanted;
     holds.expire(state.now);
+
     // A shorter borrow may be planned differently, and the event has to lead to the plan that was checked here.
     loop {
         let planner = Planner { ends, borrowed: true, ..Planner::new(&offers, &holds, session) };
         let stages = planner.plan(covers.stages_of(session.id));
-        let [Some(first), Some(last)] = [stages.first(), stages.last()].map(|stage| offers.terms(stage?)) else {
-            return Err(no_room(state, &holds, session));
-        };
+        let first = stages.first().and_then(|stage| offers.terms(stage));
+        let last = stages.last().and_then(|stage| offers.terms(stage));
+        let (Some(first), Some(last)) = (first, last) else { return Err(no_room(state, &holds, session)) };
+
         if state.now.plus_ms(first.borrow_ms) < ends {
             return Err(Refusal::BorrowBeyondLicense { seat_type: seat_type.clone(), longest_ms: first.borrow_ms });
         }
@@ -273,9 +290,11 @@ fn no_room(state: &State, holds: &Holds, session: &Session) -> Refusal {
     let (count, workers) =
         state.seats.types.get(&seat_type).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let free = workers.saturating_sub(held.workers);
+
     if held.seats < count && free < session.workers {
         return Refusal::NoWorkersLeft { seat_type, asked: session.workers, free, workers };
     }
+
     let waiting = state.seats.tally(&seat_type).waiting;
     Refusal::NoSeatLeft { seat_type, count, held: held.seats, kept: 0, waiting }
 }

@@ -1,4 +1,15 @@
 //! Chooses the licenses that cover a session, and the licenses that take over when those expire.
+//!
+//! A session's *cover* is a sequence of *stages*. Each stage takes one seat and the session's workers from licenses
+//! that have *room*, which is the part that is not held for other sessions. A cover is planned in three steps:
+//!
+//! 1. Keep the stages that are still valid. If there are none, fill one from the best licenses that are valid now.
+//! 2. If the seat is borrowed for longer than that stage allows, look for other licenses.
+//! 3. Append stages until the cover lasts as long as the session's proofs, or until no license has room.
+//!
+//! For example, a seat with 6 workers is borrowed until day 20. The best license, A, has room for a seat and 4 workers,
+//! and B has room for 8 workers. Both end on day 10, when the renewal C begins with the same features. The first stage
+//! takes the seat and 4 workers from A, and 2 workers from B. The second takes the seat and all 6 workers from C.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +38,7 @@ pub(super) struct Terms {
 }
 
 impl Terms {
-    fn and(self, other: &Terms) -> Terms {
+    fn intersect(self, other: &Terms) -> Terms {
         Terms {
             starts: self.starts.max(other.starts),
             ends: self.ends.min(other.ends),
@@ -68,6 +79,7 @@ impl Offer {
             grace_ms: program.grace_ms,
             borrow_ms: program.borrow_ms,
         };
+
         let is_usable = terms.ends > state.now && license.is_trusted(state);
         is_usable.then(|| Offer { series: license.series().unwrap_or_default(), amount, terms })
     }
@@ -87,6 +99,7 @@ impl Offers {
         let licenses = state.licensing.licenses.values();
         let by_id: BTreeMap<LicenseId, Offer> =
             licenses.filter_map(|license| Some((license.id, Offer::new(state, license, seat_type)?))).collect();
+
         let mut best_first: Vec<LicenseId> = by_id.keys().copied().collect();
         best_first.sort_by_key(|id| {
             let Terms { ends, features, releases_until, borrow_ms, .. } = &by_id[id].terms;
@@ -97,9 +110,12 @@ impl Offers {
 
     /// Returns the terms of a stage, or `None` if one of its licenses has expired or is gone.
     pub(super) fn terms(&self, stage: &Stage) -> Option<Terms> {
-        let mut all = stage.iter().map(|(id, _)| Some(&self.by_id.get(id)?.terms));
-        let first = all.next()??.clone();
-        all.try_fold(first, |terms, other| Some(terms.and(other?)))
+        let ((first, _), others) = stage.split_first()?;
+        let mut terms = self.by_id.get(first)?.terms.clone();
+        for (id, _) in others {
+            terms = terms.intersect(&self.by_id.get(id)?.terms);
+        }
+        Some(terms)
     }
 
     /// Returns true if the holds on a license exceed what it grants. This happens when a smaller revision replaces it,
@@ -115,6 +131,7 @@ impl Offers {
 pub(super) struct Planner<'a> {
     pub(super) offers: &'a Offers,
     pub(super) holds: &'a Holds,
+    /// The session's id.
     pub(super) id: u64,
     pub(super) workers: u64,
     /// When the session ends.
@@ -124,17 +141,21 @@ pub(super) struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     pub(super) const fn new(offers: &'a Offers, holds: &'a Holds, session: &Session) -> Planner<'a> {
-        let id = session.id;
-        let workers = session.workers;
-        let ends = session.ends;
-        let borrowed = session.borrowed;
-        Planner { offers, holds, id, workers, ends, borrowed }
+        Planner {
+            offers,
+            holds,
+            id: session.id,
+            workers: session.workers,
+            ends: session.ends,
+            borrowed: session.borrowed,
+        }
     }
 
     /// Returns the part of a cover that is still valid, beginning with the current stage.
     pub(super) fn keep(&self, stages: &[Stage]) -> Vec<Stage> {
         let fits = |stage: &Stage| !stage.iter().any(|(id, _)| self.offers.is_exceeded(self.holds, *id));
         let mut rest = stages.iter().skip_while(|stage| !(self.is_current(stage) && fits(stage)));
+
         let mut kept = Vec::from_iter(rest.next().cloned());
         for next in rest {
             if !(fits(next) && self.can_follow(&kept, next)) {
@@ -154,6 +175,7 @@ impl<'a> Planner<'a> {
             stages.extend(self.fill(|terms| terms.is_valid_at(now)));
         }
         let Some(first) = stages.first().and_then(|stage| self.offers.terms(stage)) else { return stages };
+
         // Prefer a license that allows borrowing over a trial that does not, even if it has fewer features.
         let lends = |terms: &Terms| terms.is_valid_at(now) && self.allows_borrow(terms);
         if !self.allows_borrow(&first)
@@ -163,6 +185,7 @@ impl<'a> Planner<'a> {
         {
             stages = vec![stage];
         }
+
         let needed_until = if self.borrowed { self.ends } else { self.ends.plus_ms(first.grace_ms) };
         while let Some(last) = stages.last().and_then(|stage| self.offers.terms(stage))
             && last.ends < needed_until
@@ -177,8 +200,11 @@ impl<'a> Planner<'a> {
     pub(super) fn fill(&self, is_suitable: impl Fn(&Terms) -> bool) -> Option<Stage> {
         let suitable = self.offers.best_first.iter().filter(|id| is_suitable(&self.offers.by_id[*id].terms));
         let mut rooms: Vec<(LicenseId, Amount)> = suitable.map(|id| (*id, self.room(*id))).collect();
+
+        // The best license that has a free seat moves to the front, because the first one provides the seat.
         let with_seat = rooms.iter().position(|(_, room)| room.seats > 0)?;
         rooms[..=with_seat].rotate_right(1);
+
         let mut missing = Amount { seats: 1, workers: self.workers };
         let mut stage = Stage::new();
         for (id, room) in rooms {
@@ -196,6 +222,7 @@ impl<'a> Planner<'a> {
         if self.offers.is_exceeded(self.holds, license) {
             return Amount::default();
         }
+
         let seat_type = &self.offers.seat_type;
         let own = self.holds.active.get(&(seat_type.clone(), self.id, license)).map(|hold| hold.amount);
         self.offers.by_id[&license].amount.plus(own.unwrap_or_default()).minus(self.holds.used(seat_type, license))
@@ -207,12 +234,13 @@ impl<'a> Planner<'a> {
         // A session that holds two valid licenses occupies two seats, so keep the overlap short.
         let is_due = |from: Moment| from.max(now).plus_ms(MAX_PROOF_LEASE_MS) >= last.ends;
         let continues = |terms: &Terms| {
-            let is_equal = terms.includes(last, now) && self.allows_borrow(terms);
-            terms.is_valid_at(last.ends) && is_equal && (self.borrowed || is_due(terms.starts))
+            let is_as_good = terms.includes(last, now) && self.allows_borrow(terms);
+            terms.is_valid_at(last.ends) && is_as_good && (self.borrowed || is_due(terms.starts))
         };
         if let Some(next) = self.fill(continues).filter(|next| self.can_follow(stages, next)) {
             return Some(next);
         }
+
         // Rather than stop the program, continue with reduced terms, which appear in its next proof.
         self.fill(|terms| !self.borrowed && is_due(now) && terms.starts <= now && terms.ends > last.ends)
     }
@@ -222,6 +250,7 @@ impl<'a> Planner<'a> {
     fn can_follow(&self, stages: &[Stage], next: &Stage) -> bool {
         let last = stages.last().and_then(|stage| self.offers.terms(stage));
         let Some((last, terms)) = last.zip(self.offers.terms(next)) else { return false };
+
         // Verifiers skip each renewal that does not cover their release. They must not skip only a part of a stage.
         let is_split = stages.iter().chain([next]).any(|stage| stage.len() > 1);
         let mut earlier = stages.iter().filter_map(|stage| self.offers.terms(stage));

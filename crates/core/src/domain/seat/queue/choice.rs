@@ -1,4 +1,7 @@
-//! Chooses the next job.
+//! Chooses the next job of a queue.
+//!
+//! Each waiting user *offers* one job. Users are in the same *class* if they have the same reservations and group
+//! limits. Limits count *tokens*: one for each worker of a bound type, and otherwise one for each seat.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,6 +41,10 @@ pub(super) struct Grant<'a> {
 ///
 /// A job that cannot start keeps what it needs from later jobs: the room in its groups' limits, its reservations and,
 /// unless it waits at a limit, the free seats. All offers of one class therefore wait behind the first of that class.
+///
+/// For example, 3 unreserved seats are free, and the offers of three classes need 2, 4 and 1. The first job's group has
+/// room for only 1 token, so that job is passed. The second lacks only seats, and becomes `first`. The third would fit,
+/// but must leave the free seats to the second, so nothing is granted.
 pub(super) fn choose<'a>(seats: &'a Seats, definition: &SeatType, now: Moment) -> Choice<'a> {
     let seat_type = &definition.name;
     let mut choice = Choice::default();
@@ -62,7 +69,8 @@ pub(super) fn choose<'a>(seats: &'a Seats, definition: &SeatType, now: Moment) -
         // The first job may take any free seat. A later one may only take seats that are reserved for it alone.
         let owners: Vec<Principal> =
             class.iter().filter(|owner| !choice.kept_reservations.contains(owner)).cloned().collect();
-        if (choice.first.is_none() || tokens <= bound_queue::reserved_for(seats, seat_type, &owners))
+        let may_take_seats = choice.first.is_none() || tokens <= bound_queue::reserved_for(seats, seat_type, &owners);
+        if may_take_seats
             && let Ok(allocation) =
                 checkout::allocate(seats, definition, &owners, current_need(seats, definition, entry), now)
         {

@@ -1,4 +1,5 @@
-//! Keeps the offers of each queue sorted.
+//! Keeps the offers of each queue sorted. A user's *offer* is the one job with which they compete for the next seat,
+//! and their *place* is its sort key together with whether it may start.
 //!
 //! Everything here is derived from the stored state, and a node that loads a checkpoint computes the same index. A
 //! change to a job or a session only recomputes the place of its user. A change of rules, limits, reservations,
@@ -139,6 +140,7 @@ impl Line {
         self.list(user, new);
     }
 
+    /// Removes a user's place from `offers`, `oversized` and `passable`.
     fn unlist(&mut self, user: &Name, place: &Place) {
         if let Standing::Offering(class) = &place.standing
             && let Some(keys) = self.offers.get_mut(class)
@@ -156,6 +158,7 @@ impl Line {
         }
     }
 
+    /// Reverses [`Line::unlist`].
     fn list(&mut self, user: &Name, place: Place) {
         if let Standing::Offering(class) = place.standing {
             self.offers.entry(class).or_default().insert(place.key);
@@ -238,6 +241,8 @@ pub(in crate::domain::seat) fn entry_left(seats: &mut Seats, entry: &QueueEntry)
     } else if turns::is_chosen(seats, entry) {
         seats.sharing.turns.entry(key.clone()).or_default().chosen = None;
     }
+
+    // A dismissal is complete once the user has no job left that it applies to.
     if seats.sharing.dismissals.get(&key).is_some_and(|dismissal| oldest.is_none_or(|id| id > dismissal.last_id)) {
         seats.sharing.dismissals.remove(&key);
     }

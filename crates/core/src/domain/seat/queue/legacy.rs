@@ -63,7 +63,7 @@ impl Index {
 
 /// Returns the next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next_step(seats: &Seats, definition: &SeatType, now: Moment) -> Option<SeatEvent> {
-    // A reading may be wrong, so it never ends an entry.
+    // A reading of a bound type may be wrong, so an entry that seems too large is passed instead of ended.
     let seat_type = &definition.name;
     let can_be_passed = seats.evidence.types.contains_key(seat_type);
     let ids = if can_be_passed { bound_candidates(seats, seat_type) } else { candidates(seats, seat_type) };
@@ -104,8 +104,11 @@ fn bound_candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
     // The very first request passes nobody, and may fit after all if the server's reservations have shrunk.
     let first = seats.legacy_index.first(seat_type).map(|(_, id)| id);
     let is_reserved = |entry: &&QueueEntry| entry.need.least <= reserved_for(seats, seat_type, &entry.principals);
-    let others = bound_head(seats, seat_type).into_iter().chain(firsts_of_owners(seats, seat_type).filter(is_reserved));
-    first.into_iter().chain(others.map(|entry| entry.id)).collect()
+    let head = bound_head(seats, seat_type);
+    let with_reservation = firsts_of_owners(seats, seat_type).filter(is_reserved);
+
+    let others = head.into_iter().chain(with_reservation).map(|entry| entry.id);
+    first.into_iter().chain(others).collect()
 }
 
 /// Returns the request that the unreserved seats of a bound type are kept for.
@@ -115,6 +118,7 @@ pub(super) fn bound_head<'a>(seats: &'a Seats, seat_type: &'a Name) -> Option<&'
     fitting.chain(firsts_of_owners(seats, seat_type)).min_by_key(|entry| (entry.rank, entry.id))
 }
 
+/// Returns [`first_of_owner`] for each reservation of a type.
 fn firsts_of_owners<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Iterator<Item = &'a QueueEntry> {
     let capacity = capacity(seats, seat_type);
     seats.reservations_of(seat_type).filter_map(move |(owner, _)| first_of_owner(seats, seat_type, owner, capacity))
@@ -152,15 +156,15 @@ pub(in crate::domain::seat) fn allocate(
 pub(in crate::domain::seat) fn allocate_behind_queue(
     seats: &Seats,
     definition: &SeatType,
-    who: &[Principal],
+    principals: &[Principal],
     need: Need,
     rank: u8,
     now: Moment,
 ) -> Result<Allocation, Refusal> {
-    let allocation = checkout::allocate(seats, definition, who, need, now)?;
+    let allocation = checkout::allocate(seats, definition, principals, need, now)?;
 
     // A lower rank is served first.
-    if let Some(waiting_rank) = first_waiting_rank(seats, &definition.name, who, &allocation)
+    if let Some(waiting_rank) = first_waiting_rank(seats, &definition.name, principals, &allocation)
         && waiting_rank <= rank
     {
         return Err(checkout::no_seat(seats, definition));
@@ -169,7 +173,12 @@ pub(in crate::domain::seat) fn allocate_behind_queue(
 }
 
 /// Returns the rank of the first waiting client that competes for this allocation.
-fn first_waiting_rank(seats: &Seats, seat_type: &Name, who: &[Principal], allocation: &Allocation) -> Option<u8> {
+fn first_waiting_rank(
+    seats: &Seats,
+    seat_type: &Name,
+    principals: &[Principal],
+    allocation: &Allocation,
+) -> Option<u8> {
     if !seats.evidence.types.contains_key(seat_type) {
         let first = match &allocation.reservation {
             Some(principal) => seats.legacy_index.first_of(seat_type, principal),
@@ -178,15 +187,19 @@ fn first_waiting_rank(seats: &Seats, seat_type: &Name, who: &[Principal], alloca
         return first.map(|(rank, _)| rank);
     }
 
-    if allocation.workers > reserved_for(seats, seat_type, who) {
+    // A job of a bound type competes with the head of the queue, unless its own reservations are enough for it.
+    if allocation.workers > reserved_for(seats, seat_type, principals) {
         return bound_head(seats, seat_type).map(|entry| entry.rank);
     }
+
     let capacity = capacity(seats, seat_type);
-    let owners =
-        seats.reservations_of(seat_type).filter(|(owner, reservation)| who.contains(owner) && reservation.left() > 0);
+    let owners = seats
+        .reservations_of(seat_type)
+        .filter(|(owner, reservation)| principals.contains(owner) && reservation.left() > 0);
     owners.filter_map(|(owner, _)| first_of_owner(seats, seat_type, owner, capacity)).map(|entry| entry.rank).min()
 }
 
+/// Returns an entry's one-based position in its queue.
 pub(super) fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
     let Index { queue, blocks, .. } = &seats.legacy_index;
     let key = |rank, id| (entry.seat_type.clone(), rank, id);

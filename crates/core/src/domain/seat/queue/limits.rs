@@ -1,4 +1,6 @@
 //! What the current rules and limits forbid a waiting job to do. Only held seats count against a limit here.
+//!
+//! Limits count *tokens*. A job of a bound type holds one for each worker, and any other job holds one.
 
 use std::fmt;
 
@@ -76,8 +78,8 @@ pub(super) fn restriction(seats: &Seats, entry: &QueueEntry) -> Option<WaitReaso
         return None;
     }
 
-    let who = seats.principals_of(entry);
-    if !seats.rules_of(&entry.seat_type).admits(&who) {
+    let principals = seats.principals_of(entry);
+    if !seats.rules_of(&entry.seat_type).admits(&principals) {
         return Some(WaitReason::NotAllowed);
     }
 
@@ -88,7 +90,7 @@ pub(super) fn restriction(seats: &Seats, entry: &QueueEntry) -> Option<WaitReaso
     } else if is_address_full(seats, entry) {
         Limiter::Address(entry.address.clone())
     } else {
-        Limiter::Principal(who.into_iter().find(is_full)?)
+        Limiter::Principal(principals.into_iter().find(is_full)?)
     };
     Some(WaitReason::Limit(limiter))
 }

@@ -114,10 +114,10 @@ fn next_step(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> 
 
     // The fair order changes whenever a job ends. Once seats are kept for a request, it must stay first, or they would
     // have been idle for nothing. It is not chosen earlier, so that a newcomer can still get the next free seat.
-    let is_open = seats.sharing.order_of(seat_type) == Order::Fair && !turns::is_chosen(seats, first);
+    let can_be_chosen = seats.sharing.order_of(seat_type) == Order::Fair && !turns::is_chosen(seats, first);
     let smallest = Need { least: 1, most: 1 };
     let keeps_seats = || checkout::allocate(seats, definition, &seats.principals_of(first), smallest, now).is_ok();
-    (is_open && keeps_seats()).then_some(SeatEvent::Chosen { id: first.id })
+    (can_be_chosen && keeps_seats()).then_some(SeatEvent::Chosen { id: first.id })
 }
 
 /// Returns the request that the free seats go to next, or are kept for.

@@ -23,17 +23,17 @@ pub(in crate::domain::seat) fn allocate(
     can_wait: bool,
     now: Moment,
 ) -> Result<Allocation, Refusal> {
-    let who = &request.principals;
+    let principals = &request.principals;
     // A request that is too large for the type is refused for that reason, which no limit can change.
     if request.need.least <= checkout::max_workers(seats, definition) {
         check_limits(seats, request)?;
     }
 
-    let allocation = checkout::allocate(seats, definition, who, request.need, now);
+    let allocation = checkout::allocate(seats, definition, principals, request.need, now);
     if allocation.is_ok() && would_be_next(seats, definition, request, now) {
         return allocation;
     }
-    if let Some(group) = choose(seats, definition, now).closed_group(who) {
+    if let Some(group) = choose(seats, definition, now).closed_group(principals) {
         return Err(limit_refusal(seats, request, group));
     }
 
@@ -51,8 +51,8 @@ fn check_limits(seats: &Seats, request: &QueueEntry) -> Result<(), Refusal> {
     let is_too_small = |owner: &&Principal| seats.sharing.limit_of(seat_type, owner).is_some_and(|max| max < tokens);
     let is_full = |owner: &&Principal| limits::room(seats, seat_type, owner).is_some_and(|room| room < tokens);
 
-    let who = &request.principals;
-    match who.iter().find(is_too_small).or_else(|| who.iter().find(is_full)) {
+    let principals = &request.principals;
+    match principals.iter().find(is_too_small).or_else(|| principals.iter().find(is_full)) {
         Some(principal) => Err(limit_refusal(seats, request, principal)),
         None => Ok(()),
     }

@@ -1,4 +1,7 @@
 //! The job that a waiting user offers to the queue, and its place in the order.
+//!
+//! Each user competes with one job at a time. In the *fair* order, the user who holds the fewest tokens comes first
+//! within a priority, and users who hold equally many take turns.
 
 use std::sync::Arc;
 
@@ -63,22 +66,23 @@ pub(super) struct Place {
 /// Computes the place of the user whose oldest job is `oldest`.
 pub(super) fn place(seats: &Seats, waiter: &Waiter, oldest: &QueueEntry) -> Place {
     let QueueEntry { seat_type, user, .. } = oldest;
-    let who = seats.principals_of(oldest);
+    let principals = seats.principals_of(oldest);
     let rules = seats.rules_of(seat_type);
     let turn = seats.sharing.turns.get(&(seat_type.clone(), user.clone())).copied().unwrap_or_default();
-    let capacity = capacity(seats, seat_type, &who);
+    let capacity = capacity(seats, seat_type, &principals);
 
     // A job at its user's own limit is not skipped, or the user's smaller jobs could keep it waiting forever.
-    let max_tokens = who.iter().filter_map(|owner| seats.sharing.limit_of(seat_type, owner)).fold(capacity, u64::min);
-    let job = if rules.admits(&who) { next_job(seats, waiter, turn.chosen, max_tokens) } else { None };
+    let max_tokens =
+        principals.iter().filter_map(|owner| seats.sharing.limit_of(seat_type, owner)).fold(capacity, u64::min);
+    let job = if rules.admits(&principals) { next_job(seats, waiter, turn.chosen, max_tokens) } else { None };
     let standing = match job {
         Some(job) if limits::is_at_own_limit(seats, job) => Standing::Restricted,
-        Some(_) => Standing::Offering(class_of(seats, seat_type, &who)),
+        Some(_) => Standing::Offering(class_of(seats, seat_type, &principals)),
         None if limits::is_restricted(seats, oldest) => Standing::Restricted,
         None => Standing::TooLarge,
     };
 
-    let mut key = Key { rank: rules.rank(&who), id: job.unwrap_or(oldest).id, ..Key::default() };
+    let mut key = Key { rank: rules.rank(&principals), id: job.unwrap_or(oldest).id, ..Key::default() };
     let mut passable_since = None;
     if seats.sharing.order_of(seat_type) == Order::Fair {
         key.held_tokens = limits::held_tokens(seats, seat_type, &Principal::User(user.clone()));
@@ -97,8 +101,12 @@ pub(super) fn place(seats: &Seats, waiter: &Waiter, oldest: &QueueEntry) -> Plac
 }
 
 /// Returns the most tokens that one job of a user with these principals could get if nobody held any.
-pub(super) fn capacity(seats: &Seats, seat_type: &Name, who: &[Principal]) -> u64 {
-    if seats.evidence.types.contains_key(seat_type) { bound_queue::capacity(seats, seat_type)(who) } else { u64::MAX }
+pub(super) fn capacity(seats: &Seats, seat_type: &Name, principals: &[Principal]) -> u64 {
+    if seats.evidence.types.contains_key(seat_type) {
+        bound_queue::capacity(seats, seat_type)(principals)
+    } else {
+        u64::MAX
+    }
 }
 
 /// Returns the user's chosen job, or else their oldest, skipping those that are too large or whose address is full.
@@ -108,18 +116,21 @@ fn next_job<'a>(seats: &'a Seats, waiter: &Waiter, chosen: Option<u64>, max_toke
     let has_room = |entry: &&QueueEntry| !limits::is_address_full(seats, entry);
 
     let preferred = chosen.into_iter().chain(waiter.jobs.get_min().copied()).filter_map(entry_of);
-    preferred.filter(is_small_enough).find(has_room).or_else(|| {
-        let firsts = waiter.first_of_each_lane().filter_map(entry_of);
-        firsts.take_while(is_small_enough).filter(has_room).min_by_key(|entry| entry.id)
-    })
+    if let Some(job) = preferred.filter(is_small_enough).find(has_room) {
+        return Some(job);
+    }
+
+    // Jobs of the same size and address form a lane, so only the first of each lane needs to be checked.
+    let firsts = waiter.first_of_each_lane().filter_map(entry_of);
+    firsts.take_while(is_small_enough).filter(has_room).min_by_key(|entry| entry.id)
 }
 
-fn class_of(seats: &Seats, seat_type: &Name, who: &[Principal]) -> Class {
+fn class_of(seats: &Seats, seat_type: &Name, principals: &[Principal]) -> Class {
     let matters = |principal: &&Principal| {
         let reservation = seats.reservations.get(&(seat_type.clone(), (*principal).clone()));
         let is_group = matches!(principal, Principal::Group(_));
         reservation.is_some_and(|reservation| reservation.seats > 0)
             || (is_group && seats.sharing.limit_of(seat_type, principal).is_some())
     };
-    who.iter().filter(matters).cloned().collect()
+    principals.iter().filter(matters).cloned().collect()
 }

@@ -3,6 +3,8 @@
 //! A client that is far back polls only now and then, so a job that is about to start must have a low position. Jobs
 //! that wait at a limit, or are not allowed, therefore do not count for those that pass them. The fair order depends on
 //! which jobs end first, so it is estimated in rounds: every user's first job, then every user's second, and so on.
+//!
+//! For example, if Ann has 3 jobs and is ahead of Bob, who has 2, her positions are 1, 3 and 5, and his are 2 and 4.
 
 use super::choice::{Choice, choose};
 use super::index::{Line, Waiter, block_of};
@@ -79,7 +81,8 @@ fn all_arrived_before(seats: &Seats, line: &Line, rank: u8, entry: &QueueEntry) 
     let in_earlier_blocks: u64 = line.blocks.range(..(rank, block)).map(|(_, count)| u64::from(*count)).sum();
 
     let has_one_rank = seats.rules_of(&entry.seat_type).priorities.is_empty();
-    let has_rank = |user: &Name| has_one_rank || line.waiters.get(user).is_some_and(|it| it.place.key.rank == rank);
+    let has_rank =
+        |user: &Name| has_one_rank || line.waiters.get(user).is_some_and(|waiter| waiter.place.key.rank == rank);
     let in_own_block = seats.queue_entries.range(block..entry.id).map(|(_, other)| other);
     let in_own_block = in_own_block.filter(|other| other.seat_type == entry.seat_type && has_rank(&other.user));
     in_earlier_blocks + in_own_block.count() as u64
@@ -103,9 +106,12 @@ pub fn in_order<'a>(seats: &'a Seats, seat_type: &Name) -> Vec<&'a QueueEntry> {
         let is_passed = obstacle(&choice, user, waiter).is_some();
         let key = &waiter.place.key;
         for (round, id) in (0_u64..).zip(&waiter.jobs) {
-            jobs.push(((is_passed, key.rank, if is_fair { round } else { *id }, key), *id));
+            let within_rank = if is_fair { round } else { *id };
+            let sort_key = (is_passed, key.rank, within_rank, key);
+            jobs.push((sort_key, *id));
         }
     }
+
     jobs.sort_unstable();
     jobs.into_iter().filter_map(|(_, id)| seats.queue_entries.get(&id)).map(|entry| &**entry).collect()
 }

@@ -49,8 +49,8 @@ pub fn wait_reason(seats: &Seats, entry: &QueueEntry, now: Moment) -> WaitReason
         Some(_) | None => {}
     }
 
-    let who = seats.principals_of(entry);
-    if limits::tokens_of(seats, entry) > offer::capacity(seats, seat_type, &who) {
+    let principals = seats.principals_of(entry);
+    if limits::tokens_of(seats, entry) > offer::capacity(seats, seat_type, &principals) {
         return WaitReason::TooLarge;
     }
 
@@ -66,17 +66,18 @@ pub fn wait_reason(seats: &Seats, entry: &QueueEntry, now: Moment) -> WaitReason
     if choice.first.is_some_and(|first| first.id == entry.id) {
         return shortage(seats, definition, entry, now);
     }
-    match choice.closed_group(&who) {
+    match choice.closed_group(&principals) {
         Some(group) => WaitReason::Limit(Limiter::Principal(group.clone())),
         None => WaitReason::OthersAhead,
     }
 }
 
-/// Returns why the first job of a queue does not fit.
+/// Returns why the first job of a queue does not fit. It tries the job on a copy of the seats, first with no seats
+/// withheld, and then also with none reserved.
 fn shortage(seats: &Seats, definition: &SeatType, entry: &QueueEntry, now: Moment) -> WaitReason {
-    let who = seats.principals_of(entry);
+    let principals = seats.principals_of(entry);
     let need = current_need(seats, definition, entry);
-    let fits = |seats: &Seats| checkout::allocate(seats, definition, &who, need, now).is_ok();
+    let fits = |seats: &Seats| checkout::allocate(seats, definition, &principals, need, now).is_ok();
 
     let mut relaxed = evidence::without_withheld(seats, &definition.name).unwrap_or_else(|| seats.clone());
     if fits(&relaxed) && !fits(seats) {

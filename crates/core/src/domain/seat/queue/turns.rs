@@ -33,18 +33,21 @@ pub(in crate::domain::seat) fn count_pass(seats: &mut Seats, session: &Session) 
     let Some(line) = seats.index.lines.get(seat_type).filter(|line| !line.passable.is_empty()) else { return };
 
     let rank = seats.rules_of(seat_type).rank(&seats.index.principals(user));
-    let Some((passed_rank, passed_since, passed)) = line.passable.get_next(&(rank, 0, Name::default())).cloned() else {
+    let Some((passed_rank, passed_since, passed_user)) = line.passable.get_next(&(rank, 0, Name::default())).cloned()
+    else {
         return;
     };
+
+    // A user who was not waiting counts as the latest arrival.
     let since = if line.waiters.contains_key(user) {
         seats.sharing.turns.get(&(seat_type.clone(), user.clone())).map_or(0, |turn| turn.since)
     } else {
         u64::MAX
     };
 
-    if passed_rank == rank && (passed_since, &passed) < (since, user) {
-        seats.sharing.turns.entry((seat_type.clone(), passed.clone())).or_default().passes += 1;
-        index::update_place(seats, seat_type, &passed);
+    if passed_rank == rank && (passed_since, &passed_user) < (since, user) {
+        seats.sharing.turns.entry((seat_type.clone(), passed_user.clone())).or_default().passes += 1;
+        index::update_place(seats, seat_type, &passed_user);
     }
 }
 
