@@ -11,27 +11,31 @@ use crate::domain::state::State;
 
 /// Returns the name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
 #[must_use]
-pub fn about(record: &Record, state: &State) -> Option<String> {
+pub fn subject_name(record: &Record, state: &State) -> Option<String> {
     match &record.outcome {
         // A move ends with the pool that the slaves go to.
-        Outcome::Done(events) if record.kind == CommandKind::MoveSlaves => of_event(events.last()?, state),
-        Outcome::Done(events) => events.iter().find_map(|event| of_event(event, state)),
+        Outcome::Done(events) if record.kind == CommandKind::MoveSlaves => event_subject(events.last()?, state),
+        Outcome::Done(events) => events.iter().find_map(|event| event_subject(event, state)),
         Outcome::Counted(batch) => batch.reports().first().map(|counted| label(state, counted.report.slave).to_owned()),
         Outcome::Refused(_) => {
-            let asked = &record.details.as_ref()?.refused_request.as_ref()?.object;
-            let name = from_hex(asked).map_or_else(|| label(state, asked).to_owned(), |id| license(state, &id));
-            Some(name).filter(|name| !name.is_empty())
+            // A refusal has no events, so the name comes from the request. It may be the id of a license or a slave.
+            let object = &record.details.as_ref()?.refused_request.as_ref()?.object;
+            let name = match from_hex(object) {
+                Some(id) => license_name(state, &id),
+                None => label(state, object).to_owned(),
+            };
+            (!name.is_empty()).then_some(name)
         }
         Outcome::Repeated { .. } => None,
     }
 }
 
 /// Returns a license's label if it is installed, or a prefix of its id otherwise.
-fn license(state: &State, id: &LicenseId) -> String {
+fn license_name(state: &State, id: &LicenseId) -> String {
     state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
 }
 
-fn of_event(event: &Event, state: &State) -> Option<String> {
+fn event_subject(event: &Event, state: &State) -> Option<String> {
     let (relation, object) = *event.objects().first()?;
     if relation != Relation::Main {
         return None;
@@ -54,7 +58,7 @@ fn of_event(event: &Event, state: &State) -> Option<String> {
         | Object::Jobs(name)
         | Object::NewSeat(_, name) => Some(name.as_str().to_owned()),
         Object::Slave(id) => Some(label(state, id).to_owned()),
-        Object::License(id) => Some(license(state, id)),
+        Object::License(id) => Some(license_name(state, id)),
         Object::Policy(policy) => Some(policy.name().to_owned()),
         Object::Day(day) => Some(day.to_string()),
         Object::Seat(id) => Some(format!("seat {id}")),

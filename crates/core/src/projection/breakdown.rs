@@ -1,4 +1,8 @@
 //! A day's usage by pool, stack, slave or dimension, and comparisons between days.
+//!
+//! The figures come from two places. Days within the retention period are *retained* with all their details. Older days
+//! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks also include *adjustments*, which
+//! correct a day's usage after it was reported.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -73,7 +77,7 @@ pub struct Breakdown<'a> {
     pub pools: Option<&'a [PoolUid]>,
 }
 
-fn bare(name: &str, bytes: u64) -> Row<'_> {
+fn row_without_quota(name: &str, bytes: u64) -> Row<'_> {
     Row { used_bytes: Reverse(bytes), name: name.into(), quota_bytes: None }
 }
 
@@ -148,43 +152,50 @@ impl<'a> Breakdown<'a> {
     /// Returns all bytes of a day with these totals.
     #[must_use]
     pub fn bytes(self, totals: &DayTotals) -> u64 {
-        let of_pools = |pools: &[PoolUid]| {
-            pools.iter().filter_map(|uid| Some(totals.pools.get(uid)?.used_bytes)).fold(0, u64::saturating_add)
-        };
-        self.pools.map_or(totals.bytes, of_pools)
+        let Some(pools) = self.pools else { return totals.bytes };
+        pools.iter().filter_map(|uid| totals.pools.get(uid)).map(|used| used.used_bytes).fold(0, u64::saturating_add)
     }
 
     /// Returns the quota of the newest of the pools that had usage on a day, and whether any of them exceeded its quota.
     #[must_use]
     pub fn quota(self, totals: &DayTotals) -> Option<(u64, bool)> {
         let mut used = self.pools?.iter().filter_map(|uid| totals.pools.get(uid));
-        Some((used.clone().next_back()?.quota_bytes, used.any(|used| used.is_over())))
+        let newest = used.clone().next_back()?;
+        Some((newest.quota_bytes, used.any(|used| used.is_over())))
     }
 
     /// Returns the pools whose usage is split by slave or sourcetype.
     fn split_pools(self) -> Option<&'a [PoolUid]> {
-        self.pools.filter(|_| self.by != By::Pool)
+        if self.by == By::Pool { None } else { self.pools }
     }
 
     /// Returns the rows for the given pools. Usage that cannot be attributed to a name goes into [`OTHER`].
     fn rows_in_pools(self, day: Day, totals: &DayTotals, pools: &[PoolUid]) -> impl Iterator<Item = Row<'a>> + use<'a> {
-        let closed = (day != self.state.calendar.today).then_some(day);
+        let closed_day = (day != self.state.calendar.today).then_some(day);
         let mut names: Vec<(&Name, u64)> = Vec::new();
         for &uid in pools.iter().filter(|uid| totals.pools.contains_key(*uid)) {
-            match (self.by, closed) {
+            match (self.by, closed_day) {
                 (By::Slave, None) => names.extend(pools::slaves_used_of(self.state, uid, None)),
                 (By::Slave, Some(day)) => names.extend(self.usage.pools.slaves(day, uid)),
-                _ => names.extend(self.usage.pools.sourcetypes(closed, uid)),
+                _ => names.extend(self.usage.pools.sourcetypes(closed_day, uid)),
             }
         }
+
+        // A name can occur in several pools, but gets only one row.
         if pools.len() > 1 {
             let mut sums: BTreeMap<&Name, u64> = BTreeMap::new();
-            names.drain(..).for_each(|(name, bytes)| *sums.entry(name).or_default() += bytes);
+            for (name, bytes) in names.drain(..) {
+                *sums.entry(name).or_default() += bytes;
+            }
             names.extend(sums);
         }
+
         names.retain(|(name, _)| *name != OTHER);
         let rest = names.iter().fold(self.bytes(totals), |rest, (_, bytes)| rest.saturating_sub(*bytes));
-        let rows = names.into_iter().map(|(name, bytes)| bare(name, bytes)).chain([bare(OTHER, rest)]);
+        let rows = names
+            .into_iter()
+            .map(|(name, bytes)| row_without_quota(name, bytes))
+            .chain([row_without_quota(OTHER, rest)]);
         rows.filter(|row| row.used_bytes.0 > 0)
     }
 
@@ -204,31 +215,35 @@ impl<'a> Breakdown<'a> {
             name,
             quota_bytes: has_quotas.then_some(used.quota_bytes),
         };
+
         match self.by {
             By::Pool => {
-                // Both are ordered by number.
-                let mut known = self.state.pools.histories.iter().peekable();
+                // The totals and the histories are both ordered by uid, so one pass over each finds all names.
+                let mut histories = self.state.pools.histories.iter().peekable();
                 let is_included = move |uid: &PoolUid| self.pools.is_none_or(|pools| pools.binary_search(uid).is_ok());
                 Box::new(totals.pools.iter().filter(move |(uid, _)| is_included(uid)).map(move |(uid, used)| {
-                    while known.next_if(|(number, _)| *number < uid).is_some() {}
-                    let name = known.next_if(|(number, _)| *number == uid).map(|(_, pool)| pool.name.as_str());
+                    while histories.next_if(|(other_uid, _)| *other_uid < uid).is_some() {}
+                    let name =
+                        histories.next_if(|(other_uid, _)| *other_uid == uid).map(|(_, pool)| pool.name.as_str());
                     with_quota(name.map_or_else(|| format!("#{uid}").into(), Cow::from), used)
                 }))
             }
             By::Stack => Box::new(totals.stacks.iter().map(move |(id, used)| with_quota(id.as_str().into(), used))),
             By::Slave if day == self.state.calendar.today => {
-                let all = self.state.slaves.values().map(move |slave| bare(&slave.id, slave.used.on(day)));
+                let all = self.state.slaves.values().map(move |slave| row_without_quota(&slave.id, slave.used.on(day)));
                 Box::new(all.filter(|row| row.used_bytes.0 > 0))
             }
             By::Slave => match self.usage.slaves.on(day) {
                 Some(slaves) => Box::new(
-                    slaves.iter().map(move |(id, bytes)| bare(if id == COMBINED { OTHER } else { id }, *bytes)),
+                    slaves
+                        .iter()
+                        .map(move |(id, bytes)| row_without_quota(if id == COMBINED { OTHER } else { id }, *bytes)),
                 ),
-                None => Box::new((totals.bytes > 0).then(|| bare(OTHER, totals.bytes)).into_iter()),
+                None => Box::new((totals.bytes > 0).then(|| row_without_quota(OTHER, totals.bytes)).into_iter()),
             },
             By::Dimension(dimension) => {
                 let names = self.usage.names(day, dimension).into_iter().flatten();
-                Box::new(names.map(move |(name, bytes)| bare(name, *bytes)))
+                Box::new(names.map(move |(name, bytes)| row_without_quota(name, *bytes)))
             }
         }
     }
@@ -239,26 +254,30 @@ impl<'a> Breakdown<'a> {
         if self.split_pools().is_some() {
             return self.usage.pools.since().unwrap_or(Day(self.state.calendar.today.0 + 1));
         }
+
         let has_rows = |day: Day| match self.by {
             By::Pool | By::Stack => true,
             By::Slave => self.usage.slaves.on(day).is_some(),
             By::Dimension(dimension) => self.usage.names(day, dimension).is_some(),
         };
+
+        // Look for the latest day that had usage but has no rows, first among the retained days.
         let days = &self.state.usage.days;
-        let lost = days.iter().rev().find(|(day, totals)| totals.bytes > 0 && !has_rows(**day));
-        if let Some((day, _)) = lost {
+        let last_gap = days.iter().rev().find(|(day, totals)| totals.bytes > 0 && !has_rows(**day));
+        if let Some((day, _)) = last_gap {
             return Day(day.0 + 1);
         }
 
-        let retained = days.keys().next().copied().unwrap_or(self.state.calendar.today);
+        let first_retained = days.keys().next().copied().unwrap_or(self.state.calendar.today);
         if !self.is_archived() {
-            return retained;
+            return first_retained;
         }
 
-        let first = adjustment::first_day(self.state).min(retained);
+        // The retained days are complete, so continue with the archive.
+        let first = adjustment::first_day(self.state).min(first_retained);
         let was_used = |day: Day| self.state.accounting.volume.on(day).any(|volume| volume.bytes() > 0);
-        let lost = (first.0..retained.0).rfind(|day| !has_rows(Day(*day)) && was_used(Day(*day)));
-        lost.map_or(first, |day| Day(day + 1))
+        let last_gap = (first.0..first_retained.0).rfind(|day| !has_rows(Day(*day)) && was_used(Day(*day)));
+        last_gap.map_or(first, |day| Day(day + 1))
     }
 
     /// Returns true if a row [`OTHER`] may stand for names that are not kept.
@@ -271,7 +290,7 @@ impl<'a> Breakdown<'a> {
     /// Returns the names whose usage differs most between two retained days, with their bytes on each day. A name is
     /// omitted if it may be part of [`OTHER`] on either day.
     #[must_use]
-    pub fn largest_changes(self, days: [Day; 2], most: usize) -> Vec<(String, [u64; 2])> {
+    pub fn largest_changes(self, days: [Day; 2], limit: usize) -> Vec<(String, [u64; 2])> {
         let totals = days.map(|day| self.totals(day).unwrap_or_default());
         let mut names: BTreeMap<Cow<'_, str>, [u64; 2]> = BTreeMap::new();
         for (nth, (day, totals)) in days.into_iter().zip(&totals).enumerate() {
@@ -280,10 +299,14 @@ impl<'a> Breakdown<'a> {
                 *sum = sum.saturating_add(row.used_bytes.0);
             }
         }
-        let other = names.get(OTHER).copied().filter(|_| self.has_other()).unwrap_or_default();
+
+        // If a day has a row for other names, a name without bytes on that day may be hidden in it.
+        let other = if self.has_other() { names.get(OTHER).copied().unwrap_or_default() } else { [0; 2] };
         let is_known = |bytes: &[u64; 2]| bytes.iter().zip(other).all(|(bytes, other)| *bytes > 0 || other == 0);
         let changed = names.into_iter().filter(|(_, bytes)| bytes[0] != bytes[1] && is_known(bytes));
-        let largest = smallest(changed.map(|(name, bytes)| (Reverse(bytes[0].abs_diff(bytes[1])), name, bytes)), most);
+
+        let by_difference = changed.map(|(name, bytes)| (Reverse(bytes[0].abs_diff(bytes[1])), name, bytes));
+        let largest = smallest(by_difference, limit);
         largest.into_iter().map(|(_, name, bytes)| (name.into_owned(), bytes)).collect()
     }
 }

@@ -1,4 +1,7 @@
 //! Compares the entitlements of two states, in order to preview the effect of a write.
+//!
+//! For each kind of object, a function such as `stacks` reduces a state to a table, with a row for each object and a
+//! column for each field. [`between`] names the columns, and compares the tables of both states cell by cell.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +40,8 @@ pub struct Change<'a> {
     pub after: Option<Value<'a>>,
 }
 
-/// The objects of one kind with the values of their fields, by name and, because labels may be alike, by license.
+/// The objects of one kind, with the values of their fields. The key is the object's name. For a license it also has
+/// the id, because labels are not unique.
 type Objects<'a, const FIELDS: usize> = BTreeMap<(&'a str, Option<&'a LicenseId>), [Value<'a>; FIELDS]>;
 
 /// Returns all differences. Pools come last, because there may be thousands.
@@ -61,10 +65,14 @@ fn compare<'a, const FIELDS: usize>(
 ) -> impl Iterator<Item = Change<'a>> {
     let keys: BTreeSet<_> = before.keys().chain(after.keys()).copied().collect();
     keys.into_iter().flat_map(move |key @ (name, license)| {
-        let objects = [before.get(&key).copied(), after.get(&key).copied()];
-        fields.into_iter().enumerate().filter_map(move |(nth, field)| {
-            let [before, after] = objects.map(|values| values.map(|values| values[nth]));
-            let is_trivial = nth > 0 && matches!(before.xor(after), Some(Value::Flag(false) | Value::Number(0)));
+        let old_row = before.get(&key).copied();
+        let new_row = after.get(&key).copied();
+        fields.into_iter().enumerate().filter_map(move |(column, field)| {
+            let before = old_row.map(|row| row[column]);
+            let after = new_row.map(|row| row[column]);
+
+            // `xor` yields a value only if the object exists in just one of the states.
+            let is_trivial = column > 0 && matches!(before.xor(after), Some(Value::Flag(false) | Value::Number(0)));
             (before != after && !is_trivial).then_some(Change { kind, name, license, field, before, after })
         })
     })
@@ -76,14 +84,16 @@ fn switched<'a>(
     field: &'static str,
     [before, after]: [BTreeSet<&'a Name>; 2],
 ) -> impl Iterator<Item = Change<'a>> {
-    (&before ^ &after).into_iter().map(move |name| {
+    let in_only_one = &before ^ &after;
+    in_only_one.into_iter().map(move |name| {
         let [before, after] = [&before, &after].map(|names| Some(Value::Flag(names.contains(name))));
         Change { kind, name, license: None, field, before, after }
     })
 }
 
 fn active_group(state: &State) -> BTreeSet<&Name> {
-    Some(&state.licensing.active_group).into_iter().filter(|group| !group.is_empty()).collect()
+    let group = &state.licensing.active_group;
+    if group.is_empty() { BTreeSet::new() } else { BTreeSet::from([group]) }
 }
 
 fn licenses(state: &State) -> Objects<'_, 1> {

@@ -10,7 +10,8 @@ use crate::domain::time::Day;
 /// Returns the state of a day's volume, which late reports can still add to.
 #[must_use]
 pub fn of_volume(state: &State, day: Day) -> DayState {
-    match of_measured(state, day, volume::exists(state, day) && !late_usage::has_refusal(state, day)) {
+    let is_whole = volume::exists(state, day) && !late_usage::has_refusal(state, day);
+    match of_measured(state, day, is_whole) {
         DayState::Final if day >= state.calendar.oldest() => DayState::Provisional,
         other => other,
     }

@@ -71,7 +71,7 @@ pub struct StackDay {
 }
 
 /// The daily usage in a period.
-pub struct Past<'a> {
+pub struct PastDemand<'a> {
     pub state: &'a State,
     pub period: Period,
     pub records: Records,
@@ -83,14 +83,14 @@ pub struct Past<'a> {
     pub missing_data: Vec<Shortfall<'a>>,
 }
 
-impl<'a> Past<'a> {
+impl<'a> PastDemand<'a> {
     #[must_use]
-    pub fn new(state: &'a State, period: Period) -> Past<'a> {
+    pub fn new(state: &'a State, period: Period) -> PastDemand<'a> {
         let records = Records::new(state, period);
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
         let missing_data = missing_data::in_period(state, period).collect();
-        Past { state, period, records, stacks, seats: seat_days(state, period), seat_time, missing_data }
+        PastDemand { state, period, records, stacks, seats: seat_days(state, period), seat_time, missing_data }
     }
 
     /// Returns the milliseconds at each number of held seats.
@@ -111,34 +111,37 @@ impl<'a> Past<'a> {
     }
 }
 
+/// Returns the daily volume of each stack. All lists have the same days, so one index addresses a day in each of them.
 fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
+    // Every stack starts out with an idle entry for each day that has data.
     let has_data = |day: &Day| volume::exists(state, *day) || adjustment::changes(state, *day, *day).next().is_some();
-    let idle =
+    let idle_day =
         |day| StackDay { day, is_known: day_state::of_volume(state, day) != DayState::Unknown, ..StackDay::default() };
-    let idle: Vec<StackDay> = period.recent_days(state).filter(has_data).map(idle).collect();
+    let idle: Vec<StackDay> = period.recent_days(state).filter(has_data).map(idle_day).collect();
     let mut stacks: BTreeMap<_, _> = state.licensing.stacks.keys().map(|id| (id.clone(), idle.clone())).collect();
     let max_pools: Vec<&Pool> = state.pools.by_name.values().filter(|pool| pool.quota == Quota::Max).collect();
 
-    for (nth, &StackDay { day, .. }) in idle.iter().enumerate() {
+    for (index, &StackDay { day, .. }) in idle.iter().enumerate() {
+        // Whether a day was over quota depends on what was reported, so it is decided before the adjustments.
         let mut volume = volume::on(state, day).unwrap_or_default();
         for (id, used) in &volume.stacks {
-            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth].is_over = used.is_over();
+            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].is_over = used.is_over();
         }
 
         adjustment::apply(state, day, &mut volume);
         for (id, used) in &volume.stacks {
-            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[nth].bytes = used.used_bytes;
+            stacks.entry(id.clone()).or_insert_with(|| idle.clone())[index].bytes = used.used_bytes;
         }
 
         for pool in &max_pools {
             if let Some(days) = stacks.get_mut(&pool.stack) {
-                days[nth].max_pool_bytes = volume.bytes_of(Some(pool.uid));
+                days[index].max_pool_bytes = volume.bytes_of(Some(pool.uid));
             }
         }
 
         for (id, days) in &mut stacks {
             if state.licensing.stacks.get(id).is_some_and(|stack| stack.group == state.licensing.active_group) {
-                days[nth].unpooled = volume.unpooled_bytes;
+                days[index].unpooled = volume.unpooled_bytes;
             }
         }
     }
@@ -183,10 +186,13 @@ fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {
 #[must_use]
 pub fn percentile(weighted: &[(u64, u64)], percent: u8) -> Option<u64> {
     let total: u128 = weighted.iter().map(|(_, weight)| u128::from(*weight)).sum();
-    let mut covered = 0;
-    let reached = weighted.iter().find(|(_, weight)| {
-        covered += u128::from(*weight);
-        covered * 100 >= total * u128::from(percent)
-    });
-    reached.map(|(value, _)| *value)
+
+    let mut covered: u128 = 0;
+    for &(value, weight) in weighted {
+        covered += u128::from(weight);
+        if covered * 100 >= total * u128::from(percent) {
+            return Some(value);
+        }
+    }
+    None
 }

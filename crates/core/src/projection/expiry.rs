@@ -1,4 +1,8 @@
 //! The effect of a license's expiry, taking all other installed licenses into account.
+//!
+//! For each [`Allowance`] that a license grants, the amount of all licenses just before its end is compared with the
+//! amount at its end. For example, licenses A and B grant 10 and 5 seats, so the expiry of A is a loss from 15 to 5. If
+//! a renewal of 10 seats starts when A ends, there is no loss. If it starts a week later, the loss is shown until then.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -16,7 +20,7 @@ const MAX_FEATURES: usize = 5;
 /// An allowance that decreases when a license expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loss<'a> {
-    pub of: Allowance<'a>,
+    pub allowance: Allowance<'a>,
     /// The licensed amount just before the expiry.
     pub before: u64,
     /// The licensed amount after the expiry.
@@ -26,13 +30,20 @@ pub struct Loss<'a> {
 impl Loss<'_> {
     /// Describes the loss for a message.
     pub(super) fn text(self, is_past: bool) -> String {
-        let verb = match (self.of, is_past) {
-            (Allowance::Feature(_), _) => return format!("{} {}", self.of, if is_past { "ended" } else { "ends" }),
+        let verb = match (self.allowance, is_past) {
+            (Allowance::Feature(_), _) => {
+                return format!("{} {}", self.allowance, if is_past { "ended" } else { "ends" });
+            }
             (_, true) => "dropped",
             (Allowance::Quota(_), false) => "drops",
             (_, false) => "drop",
         };
-        format!("{} {verb} from {} to {}", self.of, self.of.amount(self.before), self.of.amount(self.after))
+        format!(
+            "{} {verb} from {} to {}",
+            self.allowance,
+            self.allowance.amount(self.before),
+            self.allowance.amount(self.after)
+        )
     }
 }
 
@@ -51,13 +62,13 @@ struct Timeline {
 }
 
 impl<'a> Coverage<'a> {
-    /// Visits all licenses.
+    /// Collects the grants of all installed licenses.
     #[must_use]
     pub fn new(state: &'a State) -> Coverage<'a> {
         let mut timelines: BTreeMap<_, Timeline> = BTreeMap::new();
         for license in state.licensing.licenses.values() {
-            for (of, amount) in granted(state, license) {
-                timelines.entry(of).or_default().grants.push(license.grant(amount));
+            for (allowance, amount) in granted(state, license) {
+                timelines.entry(allowance).or_default().grants.push(license.grant(amount));
             }
         }
         Coverage { state, timelines }
@@ -70,15 +81,19 @@ impl<'a> Coverage<'a> {
         if license.expires == NEVER {
             return Vec::new();
         }
+
         let ends = end_of(license.expires);
-        let losses = granted(self.state, license).into_keys().filter_map(|of| {
-            let [before, after] = [ends.minus_ms(1), ends].map(|at| self.at(of, at));
-            (after < before && self.most_since(of, ends) < before).then_some(Loss { of, before, after })
+        let losses = granted(self.state, license).into_keys().filter_map(|allowance| {
+            let before = self.amount_at(allowance, ends.minus_ms(1));
+            let after = self.amount_at(allowance, ends);
+            let is_lost = after < before && self.highest_since(allowance, ends) < before;
+            is_lost.then_some(Loss { allowance, before, after })
         });
+
         let (features, mut losses): (Vec<_>, Vec<_>) =
-            losses.partition(|loss| matches!(loss.of, Allowance::Feature(_)));
+            losses.partition(|loss| matches!(loss.allowance, Allowance::Feature(_)));
         // If a stack has no quota left, listing its lost features adds nothing.
-        if !losses.iter().any(|loss| matches!(loss.of, Allowance::Quota(_)) && loss.after == 0) {
+        if !losses.iter().any(|loss| matches!(loss.allowance, Allowance::Quota(_)) && loss.after == 0) {
             losses.extend(features.into_iter().take(MAX_FEATURES));
         }
         losses
@@ -86,26 +101,31 @@ impl<'a> Coverage<'a> {
 
     /// Returns the amount that is licensed right after a license has expired.
     #[must_use]
-    pub fn after(&self, license: &License, of: Allowance<'a>) -> u64 {
-        self.at(of, end_of(license.expires))
+    pub fn after(&self, license: &License, allowance: Allowance<'a>) -> u64 {
+        self.amount_at(allowance, end_of(license.expires))
     }
 
     /// Returns the largest licensed amount at any start date between `since` and now.
-    fn most_since(&self, of: Allowance<'a>, since: Moment) -> u64 {
-        let Some(timeline) = self.timelines.get(&of).filter(|_| since <= self.state.now) else { return 0 };
+    fn highest_since(&self, allowance: Allowance<'a>, since: Moment) -> u64 {
+        if since > self.state.now {
+            return 0;
+        }
+        let Some(timeline) = self.timelines.get(&allowance) else { return 0 };
+
         let starts = timeline.starts.get_or_init(|| {
             let begun = timeline.grants.iter().filter(|grant| grant.starts <= self.state.now);
-            begun.map(|grant| (grant.starts, self.at(of, grant.starts))).collect()
+            begun.map(|grant| (grant.starts, self.amount_at(allowance, grant.starts))).collect()
         });
         starts.iter().filter(|(at, _)| *at >= since).map(|(_, sum)| *sum).max().unwrap_or(0)
     }
 
-    fn at(&self, of: Allowance<'a>, at: Moment) -> u64 {
-        let grants = self.timelines.get(&of).map_or(&[][..], |timeline| &timeline.grants);
-        let mut each = grants.iter().map(|grant| sum_at(&[*grant], at));
-        match of {
-            Allowance::Feature(_) => each.any(|amount| amount > 0).into(),
-            Allowance::Quota(_) if self.state.licensing.active_group != POOLABLE_GROUP => each.max().unwrap_or(0),
+    /// Returns the licensed amount at a time. A feature is either 0 or 1, and quotas add up only in the poolable group.
+    fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
+        let grants = self.timelines.get(&allowance).map_or(&[][..], |timeline| &timeline.grants);
+        let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
+        match allowance {
+            Allowance::Feature(_) => amounts.any(|amount| amount > 0).into(),
+            Allowance::Quota(_) if self.state.licensing.active_group != POOLABLE_GROUP => amounts.max().unwrap_or(0),
             _adds_up => sum_at(grants, at),
         }
     }
@@ -114,13 +134,18 @@ impl<'a> Coverage<'a> {
 /// Returns the grants of a license while it is valid. A distrusted key grants nothing, and volume counts only in the
 /// active group.
 fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u64> {
-    let mut all = BTreeMap::new();
-    let mut add = |of, amount: u64| {
-        if amount > 0 && of != Allowance::Feature(RESET_FEATURE) {
-            all.entry(of).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
+    if !license.is_trusted(state) {
+        return BTreeMap::new();
+    }
+
+    let mut amounts = BTreeMap::new();
+    let mut add = |allowance, amount: u64| {
+        if amount > 0 && allowance != Allowance::Feature(RESET_FEATURE) {
+            amounts.entry(allowance).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
         }
     };
-    for term in license.terms.iter().filter(|_| license.is_trusted(state)) {
+
+    for term in &license.terms {
         match term {
             Term::Meter(meter) if meter.group == state.licensing.active_group => {
                 add(Allowance::Quota(&meter.stack), meter.quota_bytes);
@@ -140,5 +165,5 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
             Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => {}
         }
     }
-    all
+    amounts
 }

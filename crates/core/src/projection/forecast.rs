@@ -117,11 +117,12 @@ impl Quota {
     /// Returns when the quota will be used up, if that happens later today.
     fn runs_out(self, state: &State) -> Option<Moment> {
         let left = self.quota_bytes.checked_sub(self.used_bytes)?;
-        Some(state.now.plus_ms(scaled(left, HOUR_MS, self.bytes_per_hour)?)).filter(|at| *at < state.calendar.ends)
+        let at = state.now.plus_ms(scaled(left, HOUR_MS, self.bytes_per_hour)?);
+        (at < state.calendar.ends).then_some(at)
     }
 }
 
-/// `value * by / per`; `None` if `per` is 0 or the result is too large.
+/// Returns `value * by / per`, or `None` if `per` is 0 or the result is too large.
 fn scaled(value: u64, by: u64, per: u64) -> Option<u64> {
     (u128::from(value) * u128::from(by)).checked_div(per.into())?.try_into().ok()
 }
@@ -147,29 +148,31 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
     let stacks = stack_quotas(state, &usage.hours);
     let sized = pool::sized_sums(state);
     let pools = state.pools.by_name.values().filter_map(|pool| {
-        let (stack, whole) = stacks.get(&pool.stack)?;
+        let (stack, stack_quota) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
         let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
             _ if state_of(state, pool) == GateState::Closed => 0,
             Some((bytes, since)) => pace(bytes, since, state),
-            None => scaled(whole.bytes_per_hour, used_bytes, whole.used_bytes).unwrap_or_default(),
+            // Without hourly data, the pool gets its share of the stack's rate.
+            None => scaled(stack_quota.bytes_per_hour, used_bytes, stack_quota.used_bytes).unwrap_or_default(),
         };
         let quota_bytes = pool::effective_quota(state, pool, &sized);
         Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour }))
     });
     let pools: Vec<_> = pools.collect();
-    let of_stacks = stacks.values().filter_map(|&(stack, quota)| {
+
+    let stack_items = stacks.values().filter_map(|&(stack, quota)| {
         Some(Item { at: quota.runs_out(state)?, name: &stack.id, basis: Basis::Stack(quota) })
     });
-    let of_pools = pools.iter().filter_map(|&(pool, _, quota)| {
+    let pool_items = pools.iter().filter_map(|&(pool, _, quota)| {
         Some(Item { at: quota.runs_out(state)?, name: &pool.name, basis: Basis::Pool(quota) })
     });
-    let of_warnings = pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota));
+    let warning_items = pools.iter().filter_map(|&(pool, stack, quota)| warnings(state, pool, stack, quota));
 
     let mut kinds: [Vec<Item<'a>>; 5] = [
-        of_stacks.collect(),
-        of_pools.collect(),
-        of_warnings.collect(),
+        stack_items.collect(),
+        pool_items.collect(),
+        warning_items.collect(),
         seats(state).collect(),
         licenses(state).collect(),
     ];
@@ -184,18 +187,23 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
 fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
     let recent = hours.last(2, state);
     let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
+
     let active = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let quotas = active.map(|stack| {
         let used_bytes = stack.used.on(state.calendar.today);
-        let lately = recent.iter().map(|(_, volume)| volume.stacks.get(&stack.id).copied().unwrap_or_default());
-        let lately = lately.reduce(u64::saturating_add).unwrap_or(used_bytes);
-        let bytes_per_hour = pace(lately, since, state);
+        let recent_bytes = recent.iter().map(|(_, volume)| volume.stacks.get(&stack.id).copied().unwrap_or_default());
+        let recent_bytes = recent_bytes.reduce(u64::saturating_add).unwrap_or(used_bytes);
+        let bytes_per_hour = pace(recent_bytes, since, state);
         (&stack.id, (stack, Quota { quota_bytes: stack.quota_bytes, used_bytes, bytes_per_hour }))
     });
     quotas.collect()
 }
 
 /// Returns the end of the day that puts a pool in violation, if its trend continues.
+///
+/// The days with a warning are extended into the future according to the [`Trend`], and then searched for the first
+/// window that holds too many. For example, with a limit of 5 warnings in 30 days, a pool that was first over its quota
+/// yesterday and is over it again today gets its fifth warning three days from today.
 fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> Option<Item<'a>> {
     let today = state.calendar.today;
     let mut over = warning::pool_days(state, pool.uid);
@@ -254,39 +262,58 @@ fn first_violation(stack: &Stack, over: &[Day], today: Day) -> Option<Day> {
     None
 }
 
-/// Returns the seat types that have no available seats, or whose weekly peak is growing toward the licensed count.
-fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
+/// The highest number of held seats in each of the last two weeks. It is `None` for a week without any activity.
+#[derive(Default)]
+struct WeeklyPeaks {
+    last_week: Option<u64>,
+    week_before: Option<u64>,
+}
+
+fn weekly_peaks(state: &State) -> BTreeMap<&Name, WeeklyPeaks> {
     let today = state.calendar.today;
-    let mut peaks: BTreeMap<&Name, [Option<u64>; 2]> = BTreeMap::new();
+    let mut by_type: BTreeMap<&Name, WeeklyPeaks> = BTreeMap::new();
     for ((day, name), statistics) in state.seats.days.range((today.back(2 * WEEK - 1), Name::default())..) {
-        let peak = &mut peaks.entry(name).or_default()[usize::from(*day > today.back(WEEK))];
+        let peaks = by_type.entry(name).or_default();
+        let peak = if *day > today.back(WEEK) { &mut peaks.last_week } else { &mut peaks.week_before };
         *peak = Some(statistics.peak_held).max(*peak);
     }
-    state.seats.types.values().filter(|seat_type| seat_type.licensed && seat_type.count > 0).filter_map(
-        move |seat_type| {
-            let (name, count, tally) = (&seat_type.name, seat_type.count, state.seats.tally(&seat_type.name));
-            let idle = count.saturating_sub(tally.held);
-            // Idle reservations are intended, so they are a shortage only if somebody waits.
-            let is_set_aside = idle > 0 && tally.held_back >= idle && tally.waiting == 0;
-            if available(&state.seats, seat_type, state.now) == 0 && !is_set_aside {
-                return Some(Item {
-                    at: state.now,
-                    name,
-                    basis: Basis::NoSeats { count, waiting: tally.waiting, idle },
-                });
-            }
-            let [Some(peak_before), Some(peak)] = *peaks.get(name)? else { return None };
-            let days = scaled(count.saturating_sub(peak), WEEK.into(), peak.checked_sub(peak_before)?)?;
-            let basis = Basis::Seats { count, peak, peak_before };
-            (days <= HORIZON_DAYS.into()).then(|| Item { at: state.calendar.ends.plus_ms(days * DAY_MS), name, basis })
-        },
-    )
+    by_type
+}
+
+/// Returns the seat types that have no available seats, or whose weekly peak is growing toward the licensed count.
+///
+/// Growth is taken to be linear. If the peak rose from 10 to 14 of 20 seats, the other 6 last for 6 * 7 / 4 = 10 days.
+fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
+    let peaks_by_type = weekly_peaks(state);
+    let licensed = state.seats.types.values().filter(|seat_type| seat_type.licensed && seat_type.count > 0);
+    licensed.filter_map(move |seat_type| {
+        let name = &seat_type.name;
+        let count = seat_type.count;
+        let tally = state.seats.tally(name);
+
+        // Idle reservations are intended, so they are a shortage only if somebody waits.
+        let idle = count.saturating_sub(tally.held);
+        let is_set_aside = idle > 0 && tally.held_back >= idle && tally.waiting == 0;
+        if available(&state.seats, seat_type, state.now) == 0 && !is_set_aside {
+            let basis = Basis::NoSeats { count, waiting: tally.waiting, idle };
+            return Some(Item { at: state.now, name, basis });
+        }
+
+        let peaks = peaks_by_type.get(name)?;
+        let peak = peaks.last_week?;
+        let peak_before = peaks.week_before?;
+        let weekly_growth = peak.checked_sub(peak_before)?;
+        let days = scaled(count.saturating_sub(peak), WEEK.into(), weekly_growth)?;
+
+        let basis = Basis::Seats { count, peak, peak_before };
+        (days <= HORIZON_DAYS.into()).then(|| Item { at: state.calendar.ends.plus_ms(days * DAY_MS), name, basis })
+    })
 }
 
 fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let coverage = Coverage::new(state);
-    let coming =
+    let unexpired =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
-    let ending = coming.filter(move |license| !coverage.losses(license).is_empty());
+    let ending = unexpired.filter(move |license| !coverage.losses(license).is_empty());
     ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
 }

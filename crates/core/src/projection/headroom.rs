@@ -1,4 +1,7 @@
-//! What a reporter may know about the pools that its usage is counted in.
+//! The pools that a reporter's usage is counted in, and how much of their quota is used today.
+//!
+//! A reporter is an account that sends usage reports. Its scope may limit it to one slave, or to a pattern such as
+//! `web-*`. It learns nothing about the pools of slaves outside that scope.
 
 use std::collections::BTreeMap;
 
@@ -24,26 +27,33 @@ pub struct Headroom<'a> {
 }
 
 impl<'a> Headroom<'a> {
-    /// Returns the pools of these slaves and of all patterns, as far as the user's binding allows.
+    /// Returns the pools of these slaves and of all patterns, as far as the user's scope allows.
     #[must_use]
     pub fn of(state: &'a State, user: &str, slaves: Vec<String>) -> Headroom<'a> {
-        let own = scope::own_slave(state, user);
-        let prefix = own.as_deref().map_or(Some(""), pattern::prefix);
-        let only_slave = own.as_ref().filter(|own| prefix.is_none() && !own.is_empty());
+        // An account without a scope is treated like one with the pattern `*`, whose prefix is empty.
+        let user_scope = scope::own_slave(state, user);
+        let scope_prefix = user_scope.as_deref().map_or(Some(""), pattern::prefix);
+        // An account that is limited to one slave gets that slave's pool without asking for it.
+        let only_slave = user_scope.as_ref().filter(|id| scope_prefix.is_none() && !id.is_empty());
+
         let mut headroom = Headroom::default();
         for name in slaves.into_iter().chain(only_slave.map(ToString::to_string)) {
             let id = known_as(state, &name);
-            if own.as_ref().is_some_and(|own| !scope::allows(state, own, &id)) {
+            if user_scope.as_ref().is_some_and(|user_scope| !scope::allows(state, user_scope, &id)) {
                 headroom.denied.push(name);
                 continue;
             }
             let requested = state.slaves.get(&id).map_or("", |slave| &slave.requested_pool);
             headroom.slaves.insert(name, pool_of(state, &id, requested));
         }
-        if let Some(own) = prefix {
-            let prefixes = std::iter::once(own).chain(state.pools.patterns.within(own).map(Name::as_str));
-            let pool = |prefix| pool_by_pattern(state, prefix).or_else(|| pool_for_all(state));
-            headroom.patterns = prefixes.filter_map(|prefix| Some((format!("{prefix}*"), pool(prefix)?))).collect();
+
+        if let Some(scope_prefix) = scope_prefix {
+            let narrower = state.pools.patterns.within(scope_prefix).map(Name::as_str);
+            for prefix in std::iter::once(scope_prefix).chain(narrower) {
+                if let Some(pool) = pool_by_pattern(state, prefix).or_else(|| pool_for_all(state)) {
+                    headroom.patterns.insert(format!("{prefix}*"), pool);
+                }
+            }
         }
         headroom
     }
@@ -54,6 +64,7 @@ impl<'a> Headroom<'a> {
         let pools = || self.slaves.values().flatten().chain(self.patterns.values()).copied();
         // Only a `MAX` pool needs these sums, and computing them scans all pools.
         let sized = if pools().any(|pool| pool.quota == Quota::Max) { pool::sized_sums(state) } else { Map::new() };
+
         let today = state.calendar.today;
         let used = |pool: &Pool| DayUse {
             used_bytes: pool.used.on(today).saturating_add_signed(adjustment::sum(state, today, Some(pool.uid))),

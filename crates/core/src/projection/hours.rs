@@ -1,5 +1,8 @@
 //! Usage by hour of arrival. Reports are not summed individually: the current day's counters are sampled when an hour
 //! ends, and the increase is attributed to that hour. The state machine never reads this data.
+//!
+//! For example, if the day's counter stood at 40 GB before the first record after 10:00, and at 55 GB before the first
+//! record after 11:00, the hour from 10:00 had 15 GB.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,7 +50,9 @@ impl Volume {
         let mut volume = Volume::today(state);
         for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
             volume.bytes = volume.bytes.saturating_sub(report.bytes);
-            if let Some(bytes) = report.pool.and_then(|_| volume.stacks.get_mut(&*report.stack)) {
+            if report.pool.is_some()
+                && let Some(bytes) = volume.stacks.get_mut(&*report.stack)
+            {
                 *bytes = bytes.saturating_sub(report.bytes);
             }
         }
@@ -70,18 +75,32 @@ impl Volume {
 /// Usage of the last hours. It is counted since rules version 6: older checkpoints cannot hold it, so a node that
 /// restarted would know less than the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hours(Option<Arc<Counted>>);
+pub struct Hours(Option<Arc<Samples>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Counted {
+struct Samples {
     /// When counting began.
     since: Moment,
-    /// The hour and the license day of the last record. In some zones a day ends within an hour.
-    open: (Moment, Day),
-    /// The day's counters when that hour or day began.
+    /// The interval of the last record.
+    open: Interval,
+    /// The day's counters when that interval began.
     reading: Volume,
     /// The usage before that sample, by the start of its hour.
     hours: Map<Moment, Volume>,
+}
+
+/// The time between two samples. It is an hour, or a part of one in zones where a day ends within an hour.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Interval {
+    /// The start of the hour.
+    pub(super) hour: Moment,
+    pub(super) day: Day,
+}
+
+impl Interval {
+    pub(super) fn current(state: &State) -> Interval {
+        Interval { hour: start_of_hour(state.now), day: state.calendar.today }
+    }
 }
 
 pub(super) const fn start_of_hour(at: Moment) -> Moment {
@@ -91,43 +110,55 @@ pub(super) const fn start_of_hour(at: Moment) -> Moment {
 impl Hours {
     /// Processes a record. `state` is the state after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
-        let open = (start_of_hour(state.now), state.calendar.today);
-        if self.0.as_ref().map_or(state.rules.counts_usage_by_hour(), |counted| counted.open != open) {
+        let open = Interval::current(state);
+        let needs_sample = match &self.0 {
+            Some(samples) => samples.open != open,
+            None => state.rules.counts_usage_by_hour(),
+        };
+        if needs_sample {
             self.begin(open, record, state);
         }
     }
 
-    /// Begins an hour or a day with this record.
+    /// Ends the previous interval, and begins a new one with this record.
     #[cold]
-    fn begin(&mut self, open: (Moment, Day), record: &Record, state: &State) {
+    fn begin(&mut self, open: Interval, record: &Record, state: &State) {
         let reading = Volume::before(record, state);
-        let (mut since, mut hours) = (state.now, Map::<Moment, Volume>::new());
-        if let Some(last) = &self.0 {
-            (since, hours) = (since.min(last.since), last.hours.clone());
+        let mut since = state.now;
+        let mut hours = Map::<Moment, Volume>::new();
+
+        if let Some(previous) = &self.0 {
+            since = since.min(previous.since);
+            hours = previous.hours.clone();
+
+            // Closing a day resets the counters, so their final values come from the day's totals.
             let closed = closed_day(record).map(Volume::of_day);
-            hours.entry(last.open.0).or_default().add_gain(&last.reading, closed.as_ref().unwrap_or(&reading));
+            let final_reading = closed.as_ref().unwrap_or(&reading);
+            hours.entry(previous.open.hour).or_default().add_gain(&previous.reading, final_reading);
         }
+
         // Hours in the future come from a wrong clock. Old hours are dropped by count, so that a wrong clock cannot
         // delete them.
-        let kept = hours.into_iter().rev().filter(|(start, _)| *start <= open.0).take(HOURS as usize);
-        self.0 = Some(Arc::new(Counted { since, open, reading, hours: kept.collect() }));
+        let kept = hours.into_iter().rev().filter(|(start, _)| *start <= open.hour).take(HOURS as usize);
+        self.0 = Some(Arc::new(Samples { since, open, reading, hours: kept.collect() }));
     }
 
     /// Returns when counting began, or `None` if it has not.
     #[must_use]
     pub fn since(&self) -> Option<Moment> {
-        self.0.as_ref().map(|counted| counted.since)
+        self.0.as_ref().map(|samples| samples.since)
     }
 
     /// Returns the last `count` hours with their start times, ending with the current hour. Omits uncounted hours.
     #[must_use]
     pub fn last(&self, count: u64, state: &State) -> Vec<(Moment, Volume)> {
-        let Some(counted) = &self.0 else { return Vec::new() };
+        let Some(samples) = &self.0 else { return Vec::new() };
+
         let starts = (0..count).rev().map(|back| start_of_hour(state.now).minus_ms(back * HOUR_MS));
-        let hours = starts.filter(|start| *start >= start_of_hour(counted.since)).map(|start| {
-            let mut volume = counted.hours.get(&start).cloned().unwrap_or_default();
-            if start == counted.open.0 {
-                volume.add_gain(&counted.reading, &Volume::today(state));
+        let hours = starts.filter(|start| *start >= start_of_hour(samples.since)).map(|start| {
+            let mut volume = samples.hours.get(&start).cloned().unwrap_or_default();
+            if start == samples.open.hour {
+                volume.add_gain(&samples.reading, &Volume::today(state));
             }
             (start, volume)
         });

@@ -49,8 +49,8 @@ impl Shortfall<'_> {
 pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfall<'_>> {
     let period = Period { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
-    let reported = notices.flat_map(move |stored| of_notice(stored, period));
-    reported.chain(state.slaves.values().filter_map(move |slave| of_silence(state, slave, period)))
+    let reported = notices.flat_map(move |stored| notice_shortfalls(stored, period));
+    reported.chain(state.slaves.values().filter_map(move |slave| silence_shortfall(state, slave, period)))
 }
 
 /// Returns the period whose missing data needs attention.
@@ -90,7 +90,8 @@ fn unsettled_days(stored: &StoredNotice, period: Period) -> Vec<Day> {
     days.map(Day).filter(|day| !stored.settled.contains(day)).collect()
 }
 
-fn of_notice(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>> {
+/// Returns a shortfall for each run of consecutive days of a notice that are not settled.
+fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>> {
     let notice = &stored.notice;
     let reason = if notice.kind == NoticeKind::Gap { MissingReason::Gap } else { MissingReason::Unreadable };
     let shortfall = |days: &[Day]| Shortfall {
@@ -102,7 +103,7 @@ fn of_notice(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>> {
     unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
 }
 
-fn of_silence<'a>(state: &State, slave: &'a Slave, period: Period) -> Option<Shortfall<'a>> {
+fn silence_shortfall<'a>(state: &State, slave: &'a Slave, period: Period) -> Option<Shortfall<'a>> {
     if slave.last_report.plus_ms(MIN_SILENCE_MS) >= state.now || !is_silent(state, slave) {
         return None;
     }

@@ -6,33 +6,34 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::hours::{HOUR_MS, closed_day, start_of_hour};
+use super::hours::{HOUR_MS, Interval, closed_day, start_of_hour};
 use crate::domain::engine::record::Record;
 use crate::domain::pool::{Pool, PoolUid};
 use crate::domain::rules::Rules;
 use crate::domain::slave::ReportStatus;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment};
+use crate::domain::time::Moment;
 
-type Bytes = BTreeMap<PoolUid, u64>;
+type BytesByPool = BTreeMap<PoolUid, u64>;
 
 /// Recent usage by pool. It is counted since rules version 7, because older checkpoints cannot hold it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PoolHours(Option<Arc<Counted>>);
+pub struct PoolHours(Option<Arc<Samples>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Counted {
+struct Samples {
     /// When counting began.
     since: Moment,
-    /// The hour and the license day of the last record.
-    open: (Moment, Day),
-    /// The pools' counters when that hour or day began.
-    reading: Bytes,
+    /// The interval of the last record.
+    open: Interval,
+    /// The pools' counters when that interval began.
+    reading: BytesByPool,
     /// The usage before that sample, with the start of its hour. An hour in which a day ends occurs twice.
-    hours: Vec<(Moment, Bytes)>,
+    hours: Vec<(Moment, BytesByPool)>,
 }
 
-impl Counted {
+impl Samples {
+    /// Returns how much a pool's counter has grown since the last sample.
     fn gain(&self, pool: PoolUid, counter: u64) -> u64 {
         counter.saturating_sub(self.reading.get(&pool).copied().unwrap_or_default())
     }
@@ -41,33 +42,43 @@ impl Counted {
 impl PoolHours {
     /// Processes a record. `state` is the state after it.
     pub(super) fn follow(&mut self, record: &Record, state: &State) {
-        let open = (start_of_hour(state.now), state.calendar.today);
-        if self.0.as_ref().map_or(state.rules.counts_usage_by_pool(), |counted| counted.open != open) {
+        let open = Interval::current(state);
+        let needs_sample = match &self.0 {
+            Some(samples) => samples.open != open,
+            None => state.rules.counts_usage_by_pool(),
+        };
+        if needs_sample {
             self.begin(open, record, state);
         }
     }
 
-    /// Begins an hour or a day with this record.
+    /// Ends the previous interval, and begins a new one with this record.
     #[cold]
-    fn begin(&mut self, open: (Moment, Day), record: &Record, state: &State) {
-        let counters = state.pools.by_name.values().map(|pool| (pool.uid, pool.used.on(open.1)));
-        let mut reading: Bytes = counters.filter(|(_, bytes)| *bytes > 0).collect();
+    fn begin(&mut self, open: Interval, record: &Record, state: &State) {
+        // The record's own reports belong to the new interval, so they are subtracted from the sample.
+        let counters = state.pools.by_name.values().map(|pool| (pool.uid, pool.used.on(open.day)));
+        let mut reading: BytesByPool = counters.filter(|(_, bytes)| *bytes > 0).collect();
         for report in record.outcome.reports().iter().filter(|report| report.status == ReportStatus::Accepted) {
             if let Some(bytes) = report.pool.and_then(|pool| reading.get_mut(&pool)) {
                 *bytes = bytes.saturating_sub(report.bytes);
             }
         }
-        let (mut since, mut hours) = (state.now, Vec::new());
+
+        let mut since = state.now;
+        let mut hours = Vec::new();
         if let Some(last) = &self.0 {
+            // Closing a day resets the counters, so their final values come from the day's totals.
             let gains = match closed_day(record) {
                 Some(day) => day.pools.iter().map(|(&pool, used)| (pool, last.gain(pool, used.used_bytes))).collect(),
                 None => reading.iter().map(|(&pool, &bytes)| (pool, last.gain(pool, bytes))).collect(),
             };
-            (since, hours) = (since.min(last.since), last.hours.clone());
-            hours.push((last.open.0, gains));
-            hours.retain(|(start, _)| (open.0.minus_ms(HOUR_MS)..=open.0).contains(start));
+            since = since.min(last.since);
+            hours.clone_from(&last.hours);
+            hours.push((last.open.hour, gains));
+            hours.retain(|(start, _)| (open.hour.minus_ms(HOUR_MS)..=open.hour).contains(start));
         }
-        self.0 = Some(Arc::new(Counted { since, open, reading, hours }));
+
+        self.0 = Some(Arc::new(Samples { since, open, reading, hours }));
     }
 
     /// Returns true if counting has begun.
@@ -79,10 +90,13 @@ impl PoolHours {
     /// Returns a pool's usage in the current and the previous hour, and the start of that period. Returns `None` if
     /// counting has not begun.
     pub(super) fn recent(&self, pool: &Pool, state: &State) -> Option<(u64, Moment)> {
-        let (counted, from) = (self.0.as_ref()?, start_of_hour(state.now).minus_ms(HOUR_MS));
-        let open = (counted.open.0, counted.gain(pool.uid, pool.used.on(counted.open.1)));
-        let earlier = counted.hours.iter().filter_map(|(start, bytes)| Some((*start, *bytes.get(&pool.uid)?)));
+        let samples = self.0.as_ref()?;
+        let from = start_of_hour(state.now).minus_ms(HOUR_MS);
+
+        let open = (samples.open.hour, samples.gain(pool.uid, pool.used.on(samples.open.day)));
+        let earlier = samples.hours.iter().filter_map(|(start, bytes)| Some((*start, *bytes.get(&pool.uid)?)));
         let recent = earlier.chain([open]).filter(|(start, _)| *start >= from);
-        Some((recent.map(|(_, bytes)| bytes).fold(0, u64::saturating_add), from.max(counted.since)))
+        let bytes = recent.map(|(_, bytes)| bytes).fold(0, u64::saturating_add);
+        Some((bytes, from.max(samples.since)))
     }
 }

@@ -34,16 +34,16 @@ type Bytes = Map<(PoolUid, Name), u64>;
 
 /// The largest names of one kind on a closed day.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Largest {
+struct TopNames {
     bytes: Bytes,
     /// Maximum number of names per pool. If a pool has fewer, none were dropped.
     room: usize,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Closed {
-    sourcetypes: Largest,
-    slaves: Largest,
+struct ClosedDay {
+    sourcetypes: TopNames,
+    slaves: TopNames,
 }
 
 /// Usage by day, pool and name. Cloning is cheap.
@@ -55,31 +55,36 @@ pub struct PoolUsage {
     open: Bytes,
     /// Number of those sourcetypes in each pool.
     counts: Map<PoolUid, usize>,
-    closed: Map<Day, Closed>,
+    closed: Map<Day, ClosedDay>,
 }
 
-fn of_pool(bytes: &Bytes, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
+fn names_in_pool(bytes: &Bytes, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
     let from = bytes.range((pool, Name::default())..);
     from.take_while(move |((other, _), _)| *other == pool).map(|((_, name), bytes)| (name, *bytes))
 }
 
-impl Largest {
-    fn of<'a>(all: impl Iterator<Item = (PoolUid, &'a Name, u64)>, room: usize) -> Largest {
+impl TopNames {
+    /// Keeps the `room` names with the most bytes in each pool.
+    fn select<'a>(all: impl Iterator<Item = (PoolUid, &'a Name, u64)>, room: usize) -> TopNames {
         let mut pools: BTreeMap<PoolUid, Vec<_>> = BTreeMap::new();
-        all.for_each(|(pool, name, bytes)| pools.entry(pool).or_default().push((Reverse(bytes), name)));
+        for (pool, name, bytes) in all {
+            pools.entry(pool).or_default().push((Reverse(bytes), name));
+        }
+
         let kept = pools.into_iter().flat_map(|(pool, names)| {
             smallest(names, room).into_iter().map(move |(Reverse(bytes), name)| ((pool, name.clone()), bytes))
         });
-        Largest { bytes: kept.collect(), room }
+        TopNames { bytes: kept.collect(), room }
     }
 
+    /// Adds late usage. A new name is only added to a pool that has dropped none, so that its sum is complete.
     fn add_late(&mut self, pool: PoolUid, name: &str, bytes: u64) {
         let key = (pool, Name::from(name));
         if let Some(sum) = self.bytes.get_mut(&key) {
             *sum = sum.saturating_add(bytes);
         } else if is_short(name)
             && self.bytes.len() < MAX_NAMES_OF_ALL_POOLS
-            && of_pool(&self.bytes, pool).count() < self.room
+            && names_in_pool(&self.bytes, pool).count() < self.room
         {
             self.bytes.insert(key, bytes);
         }
@@ -118,7 +123,7 @@ impl PoolUsage {
     }
 
     /// Adds a row of a late report.
-    pub(super) fn add_late(&mut self, day: Day, pool: PoolUid, [slave, sourcetype]: [&str; 2], bytes: u64) {
+    pub(super) fn add_late(&mut self, day: Day, pool: PoolUid, slave: &str, sourcetype: &str, bytes: u64) {
         if let Some(closed) = self.closed.get_mut(&day) {
             closed.slaves.add_late(pool, slave, bytes);
             closed.sourcetypes.add_late(pool, sourcetype, bytes);
@@ -131,7 +136,8 @@ impl PoolUsage {
         for event in events {
             match event {
                 Event::RulesAdopted { .. } if state.rules.counts_usage_by_pool() && self.since.is_none() => {
-                    self.since = Some(Day(today.0 + u32::from(state.usage.today.bytes > 0)));
+                    // If today already has usage, tomorrow is the first day that is counted in full.
+                    self.since = Some(if state.usage.today.bytes > 0 { Day(today.0 + 1) } else { today });
                 }
                 Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),
                 Event::TimeSet { wrong: Some(_), .. } if self.is_counted() => {
@@ -143,11 +149,13 @@ impl PoolUsage {
         }
     }
 
+    /// Stores the largest names of the day that has ended, and drops the oldest days.
     fn close(&mut self, day: Day, state: &State) {
         let room = (MAX_NAMES_OF_ALL_POOLS / state.pools.by_name.len().max(1)).min(MAX_NAMES_PER_POOL);
         let open = std::mem::take(&mut self.open);
         self.counts.clear();
-        let sourcetypes = Largest::of(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
+        let sourcetypes = TopNames::select(open.iter().map(|((pool, name), bytes)| (*pool, name, *bytes)), room);
+
         let slaves = state.slaves.values().filter(|slave| slave.used.day == day).flat_map(|slave| {
             slave
                 .by_pool
@@ -155,16 +163,21 @@ impl PoolUsage {
                 .filter(|(_, bytes)| *bytes > 0)
                 .filter_map(|(pool, bytes)| Some(((*pool)?, &slave.id, *bytes)))
         });
-        let slaves =
-            if state.slaves.len() <= MAX_SEARCHED_SLAVES { Largest::of(slaves, room) } else { Largest::default() };
-        self.closed.insert(day, Closed { sourcetypes, slaves });
+        let slaves = if state.slaves.len() <= MAX_SEARCHED_SLAVES {
+            TopNames::select(slaves, room)
+        } else {
+            TopNames::default()
+        };
+        self.closed.insert(day, ClosedDay { sourcetypes, slaves });
+
         // Days that an outage skipped take late reports, too.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {
-            let empty = Largest { room, ..Largest::default() };
-            self.closed.insert(skipped, Closed { sourcetypes: empty.clone(), slaves: empty });
+            let empty = TopNames { room, ..TopNames::default() };
+            self.closed.insert(skipped, ClosedDay { sourcetypes: empty.clone(), slaves: empty });
         }
-        while let Some(oldest) =
-            self.closed.get_min().map(|(day, _)| *day).filter(|_| self.closed.len() > MAX_CLOSED_DAYS)
+
+        while self.closed.len() > MAX_CLOSED_DAYS
+            && let Some(&(oldest, _)) = self.closed.get_min()
         {
             self.closed.remove(&oldest);
             self.since = self.since.max(Some(Day(oldest.0 + 1)));
@@ -173,12 +186,15 @@ impl PoolUsage {
 
     /// Returns a pool's known sourcetypes on a closed day, or on the current day if `closed` is `None`.
     pub(super) fn sourcetypes(&self, closed: Option<Day>, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
-        let bytes = closed.map_or(Some(&self.open), |day| Some(&self.closed.get(&day)?.sourcetypes.bytes));
-        bytes.into_iter().flat_map(move |bytes| of_pool(bytes, pool))
+        let bytes = match closed {
+            Some(day) => self.closed.get(&day).map(|closed| &closed.sourcetypes.bytes),
+            None => Some(&self.open),
+        };
+        bytes.into_iter().flat_map(move |bytes| names_in_pool(bytes, pool))
     }
 
     /// Returns a pool's known slaves on a closed day.
     pub(super) fn slaves(&self, day: Day, pool: PoolUid) -> impl Iterator<Item = (&Name, u64)> {
-        self.closed.get(&day).into_iter().flat_map(move |closed| of_pool(&closed.slaves.bytes, pool))
+        self.closed.get(&day).into_iter().flat_map(move |closed| names_in_pool(&closed.slaves.bytes, pool))
     }
 }

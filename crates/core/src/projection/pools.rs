@@ -39,17 +39,19 @@ pub fn pools(state: &State) -> impl Iterator<Item = PoolView<'_>> {
 
 /// Returns views of these pools, in the same order.
 pub fn views<'a>(state: &'a State, pools: Vec<&'a Pool>) -> impl Iterator<Item = PoolView<'a>> {
-    let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
+    let sized = pool::sized_sums(state);
+    let warnings = warning::of_pools(state, &pools);
     pools.into_iter().zip(warnings).map(move |(pool, warnings)| view(state, pool, &sized, warnings))
 }
 
 /// Returns the pools that have used the largest share of their quota today, fullest first.
 #[must_use]
-pub fn fullest<'a>(state: &State, pools: &[&'a Pool], most: usize) -> Vec<&'a Pool> {
+pub fn fullest<'a>(state: &State, pools: &[&'a Pool], limit: usize) -> Vec<&'a Pool> {
     let sized = pool::sized_sums(state);
-    let part = |pool: &Pool| fullness(pool.used.on(state.calendar.today), pool::effective_quota(state, pool, &sized));
-    let fullest = smallest(pools.iter().map(|pool| Reverse(part(pool))).zip(0_usize..), most);
-    fullest.into_iter().map(|(_, at)| pools[at]).collect()
+    let used_share =
+        |pool: &Pool| fullness(pool.used.on(state.calendar.today), pool::effective_quota(state, pool, &sized));
+    let fullest = smallest(pools.iter().map(|pool| Reverse(used_share(pool))).zip(0_usize..), limit);
+    fullest.into_iter().map(|(_, index)| pools[index]).collect()
 }
 
 /// Returns the pool with this name.
@@ -63,6 +65,7 @@ fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>, warnings: 
     let over = warning::pool_days(state, pool.uid);
     let stack = state.licensing.stacks.get(&pool.stack);
     let in_violation = stack.is_some_and(|stack| warning::is_violation(stack, over.len()));
+
     PoolView {
         pool,
         quota_bytes: match pool.quota {
@@ -97,6 +100,7 @@ pub(super) fn slaves_used_of<'a>(
     // No slave has an empty id, so without `after` the range begins before all slaves.
     let after = SlaveKey::from(SlaveId::from(after.unwrap_or_default()));
     let today = state.calendar.today;
+
     state
         .placements
         .pool_users

@@ -100,9 +100,9 @@ pub fn queue_entry<'a>(state: &'a State, entry: &'a QueueEntry) -> SeatView<'a> 
     let position = queue::position(&state.seats, entry);
     let reason = queue::wait_reason(&state.seats, entry, state.now);
 
-    // How fast others return their seats says nothing about a job that they pass.
-    let is_passed = matches!(reason, WaitReason::NotAllowed | WaitReason::Limit(_) | WaitReason::TooLarge);
-    let estimate_ms = if is_passed { None } else { queue::estimate_ms(&state.seats, &entry.seat_type, position) };
+    // Other jobs overtake this one, so the rate at which seats are returned does not predict its wait.
+    let is_overtaken = matches!(reason, WaitReason::NotAllowed | WaitReason::Limit(_) | WaitReason::TooLarge);
+    let estimate_ms = if is_overtaken { None } else { queue::estimate_ms(&state.seats, &entry.seat_type, position) };
     SeatView::QueueEntry { entry, position, estimate_ms, reason }
 }
 
@@ -117,15 +117,25 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
     period.recent_days(state).filter_map(move |day| {
         let active = state.seats.days.get(&(day, seat_type.clone())).copied();
         let idle = |count| (count > 0).then_some(SeatDay { count, ..SeatDay::default() });
+
         let statistics = if state.seats.bindings.is_external(seat_type) {
+            // The seats of a bound type belong to another license server, so it has no licensed count.
             active
         } else if day == state.calendar.today && state.rules.covers_last_day() {
+            // Today is not archived yet, so its count comes from the licenses.
             let count = Entitlement::today(state).seats().remove(seat_type).unwrap_or(0);
-            let active = active.map(|statistics| SeatDay { count, ..statistics });
-            active.or_else(|| idle(count).filter(|_| state.rules.keeps_accounting()))
+            match active {
+                Some(statistics) => Some(SeatDay { count, ..statistics }),
+                None if state.rules.keeps_accounting() => idle(count),
+                None => None,
+            }
         } else {
-            active.or_else(|| idle(state.accounting.seats.on(day).last()?.types.get(seat_type)?.licensed))
+            active.or_else(|| {
+                let archived = state.accounting.seats.on(day).last()?;
+                idle(archived.types.get(seat_type)?.licensed)
+            })
         };
+
         Some((day, statistics?))
     })
 }
@@ -133,24 +143,26 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
 /// Returns the seat type and the kind of each rule, limit or reservation that names a user or group.
 #[must_use]
 pub fn mentions<'a>(state: &'a State, principal: &Principal) -> Vec<(&'a Name, &'static str)> {
-    let mut found = Vec::new();
+    let mut mentions = Vec::new();
     for (seat_type, rules) in &state.seats.rules {
         let lists = [
             ("allow", rules.allow.as_ref().is_some_and(|allow| allow.contains(principal))),
             ("deny", rules.deny.contains(principal)),
             ("priority", rules.priorities.contains_key(principal)),
         ];
-        found.extend(lists.into_iter().filter(|(_, is_named)| *is_named).map(|(kind, _)| (seat_type, kind)));
+        mentions.extend(lists.into_iter().filter(|(_, is_named)| *is_named).map(|(kind, _)| (seat_type, kind)));
     }
+
     for seat_type in state.seats.types.keys() {
         if state.seats.sharing.limit_of(seat_type, principal).is_some() {
-            found.push((seat_type, "limit"));
+            mentions.push((seat_type, "limit"));
         }
     }
+
     for ((seat_type, holder), reservation) in &state.seats.reservations {
         if holder == principal && reservation.seats > 0 {
-            found.push((seat_type, "reservation"));
+            mentions.push((seat_type, "reservation"));
         }
     }
-    found
+    mentions
 }

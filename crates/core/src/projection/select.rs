@@ -28,25 +28,27 @@ impl Search {
         if !text.is_ascii() {
             return text.to_uppercase().contains(&self.0);
         }
+
+        // ASCII text is searched without allocating, by comparing wherever the first byte occurs in either case.
         let text = text.as_bytes();
         memchr::memchr2_iter(*first, first.to_ascii_lowercase(), text)
             .any(|at| text.get(at..at + part.len()).is_some_and(|found| found.eq_ignore_ascii_case(part)))
     }
 }
 
-/// Returns the `most` smallest items, in order. No more than these are held at a time.
-pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, most: usize) -> Vec<T> {
-    let mut kept = BinaryHeap::new();
+/// Returns the `limit` smallest items, in order. No more than these are held at a time.
+pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, limit: usize) -> Vec<T> {
+    let mut heap = BinaryHeap::new();
     for item in items {
-        if kept.len() < most {
-            kept.push(item);
-        } else if let Some(mut largest) = kept.peek_mut()
+        if heap.len() < limit {
+            heap.push(item);
+        } else if let Some(mut largest) = heap.peek_mut()
             && item < *largest
         {
             *largest = item;
         }
     }
-    kept.into_sorted_vec()
+    heap.into_sorted_vec()
 }
 
 /// Returns a sort key that grows with the share of a limit that is used. Any use of a limit of 0 is the largest share.

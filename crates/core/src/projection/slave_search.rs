@@ -1,5 +1,10 @@
-//! Finds slaves by pool, status and name. A search may visit all slaves, so it does as few lookups per slave as
-//! possible.
+//! Finds slaves by pool, status and name.
+//!
+//! A slave is an instance that reports usage, and its id is called a GUID. A pool lists its members by GUID or by a
+//! pattern such as `web-*`. A catch-all pool (`members.all`) takes the slaves that no other pool of its stack lists.
+//!
+//! A search may visit all slaves, so it avoids lookups per slave. It walks them in GUID order, which lets it step
+//! through other sorted maps alongside, and it computes warnings once for all slaves with the same history of pools.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,12 +46,21 @@ pub enum SlaveOrder {
     LastReport,
 }
 
+/// A slave's position in a [`SlaveOrder`]. The label and the GUID break ties.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SortKey<'a> {
+    value: u64,
+    label: &'a Name,
+    id: &'a Name,
+}
+
+/// Slaves in ascending order of GUID.
 type Slaves<'a> = Box<dyn Iterator<Item = &'a Arc<Slave>> + 'a>;
 
 impl SlaveFilter {
     /// Returns the matching slaves, ordered by GUID and starting after `after`.
     pub fn slaves<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> impl Iterator<Item = SlaveView<'a>> {
-        self.fitting(state, after).map(|slave| self.view(state, slave))
+        self.matching(state, after).map(|slave| self.view(state, slave))
     }
 
     /// Returns the slave with this GUID, unless [`SlaveFilter::within`] hides it.
@@ -69,135 +83,210 @@ impl SlaveFilter {
         }
     }
 
-    /// Returns the first `most` matching slaves in the given order, and the total number of matches.
+    /// Returns the first `limit` matching slaves in the given order, and the total number of matches.
     #[must_use]
     pub fn sorted<'a>(
         &'a self,
         state: &'a State,
         (order, descending): (SlaveOrder, bool),
-        most: usize,
+        limit: usize,
     ) -> (Vec<SlaveView<'a>>, usize) {
-        let mut warnings = BTreeMap::new();
-        let keys = self.fitting(state, None).map(|slave| match order {
-            SlaveOrder::Label => (0, &slave.label, &slave.id),
-            SlaveOrder::Used => (slave.used.on(state.calendar.today), &slave.label, &slave.id),
-            SlaveOrder::Warnings => {
-                let count = warnings.entry(slave.placement).or_insert_with(|| warning::of_slave(state, slave).len());
-                (*count as u64, &slave.label, &slave.id)
-            }
-            SlaveOrder::LastReport => (slave.last_report.0, &slave.label, &slave.id),
-        });
+        // Slaves with the same `placement` have been in the same pools, so they have the same warnings.
+        let mut warning_counts = BTreeMap::new();
         let mut total = 0;
-        let keys = keys.inspect(|_| total += 1);
+        let keys = self.matching(state, None).map(|slave| {
+            total += 1;
+            let value = match order {
+                SlaveOrder::Label => 0,
+                SlaveOrder::Used => slave.used.on(state.calendar.today),
+                SlaveOrder::Warnings => {
+                    let count = || warning::of_slave(state, slave).len() as u64;
+                    *warning_counts.entry(slave.placement).or_insert_with(count)
+                }
+                SlaveOrder::LastReport => slave.last_report.0,
+            };
+            SortKey { value, label: &slave.label, id: &slave.id }
+        });
+
         let first = if descending {
-            smallest(keys.map(Reverse), most).into_iter().map(|Reverse(key)| key).collect()
+            smallest(keys.map(Reverse), limit).into_iter().map(|Reverse(key)| key).collect()
         } else {
-            smallest(keys, most)
+            smallest(keys, limit)
         };
-        (first.into_iter().filter_map(|(.., id)| self.one(state, id)).collect(), total)
+        let views = first.into_iter().filter_map(|key| self.one(state, key.id)).collect();
+        (views, total)
     }
 
-    fn fitting<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> Slaves<'a> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let all = state.slaves.range(from, Bound::Unbounded);
-        let in_pool: Slaves<'a> = match self.pool.as_ref().map(|name| state.pools.by_name.get(name)) {
-            None => Box::new(all),
-            Some(None) => Box::new(std::iter::empty()),
-            Some(Some(pool)) if !state.pools.patterns.is_empty() => {
-                let candidates: Slaves<'a> = if pool.members.all { Box::new(all) } else { listed(state, pool, after) };
-                let is_in_pool =
-                    |id: &str| placement::pool_in(state, &pool.stack, id).is_some_and(|own| own.uid == pool.uid);
-                Box::new(candidates.filter(move |slave| is_in_pool(&slave.id)))
-            }
-            Some(Some(pool)) if pool.members.all => {
-                let mut is_elsewhere = named_by(state, |other| other.stack == pool.stack && other.uid != pool.uid);
-                Box::new(all.filter(move |slave| !is_elsewhere(&slave.id)))
-            }
-            Some(Some(pool)) => {
-                let named = pool.members.named.range::<_, str>((from, Bound::Unbounded));
-                Box::new(named.filter_map(|id| state.slaves.get(id)))
-            }
+    fn matching<'a>(&'a self, state: &'a State, after: Option<&'a str>) -> Slaves<'a> {
+        let candidates: Slaves<'a> = match &self.pool {
+            Some(name) => in_pool(state, name, after),
+            None => Box::new(state.slaves.range(start_after(after), Bound::Unbounded)),
         };
-        let found = in_pool.filter(|slave| {
-            self.search.is_in(&slave.id) || (slave.label != slave.id && self.search.is_in(&slave.label))
+
+        let matching = candidates.filter(move |slave| {
+            self.matches_search(slave) && self.matches_names(slave) && self.is_within(state, slave)
         });
-        let names = &self.names;
-        let found = found.filter(|slave| names.is_empty() || names.contains(&slave.id) || names.contains(&slave.label));
-        let found = found.filter(move |slave| self.is_within(state, slave));
         match &self.status {
-            Some(status) => with_status(state, status, found),
-            None => Box::new(found),
+            Some(status) => with_status(state, status, matching),
+            None => Box::new(matching),
         }
+    }
+
+    fn matches_search(&self, slave: &Slave) -> bool {
+        self.search.is_in(&slave.id) || (slave.label != slave.id && self.search.is_in(&slave.label))
+    }
+
+    fn matches_names(&self, slave: &Slave) -> bool {
+        self.names.is_empty() || self.names.contains(&slave.id) || self.names.contains(&slave.label)
     }
 }
 
-/// Returns the slaves that match a GUID or pattern of a pool, ordered by GUID and starting after `after`.
-fn listed<'a>(state: &'a State, pool: &'a Pool, after: Option<&'a str>) -> Slaves<'a> {
-    // The slaves that match a pattern are adjacent, so each member is a range. A pattern sorts before the members that
-    // it covers, which are dropped.
+fn start_after(after: Option<&str>) -> Bound<&str> {
+    after.map_or(Bound::Unbounded, Bound::Excluded)
+}
+
+/// Returns the slaves that belong to the pool with this name, starting after `after`.
+fn in_pool<'a>(state: &'a State, name: &str, after: Option<&'a str>) -> Slaves<'a> {
+    let Some(pool) = state.pools.by_name.get(name) else { return Box::new(std::iter::empty()) };
+    let from = start_after(after);
+    let all = state.slaves.range(from, Bound::Unbounded);
+
+    // Once any pool has a pattern, several pools can match one slave, so each candidate has to be looked up.
+    if !state.pools.patterns.is_empty() {
+        let candidates: Slaves<'a> =
+            if pool.members.all { Box::new(all) } else { matching_members(state, pool, after) };
+        return Box::new(candidates.filter(move |slave| {
+            placement::pool_in(state, &pool.stack, &slave.id).is_some_and(|actual| actual.uid == pool.uid)
+        }));
+    }
+
+    if pool.members.all {
+        let mut is_elsewhere = listed_by(state, move |other| other.stack == pool.stack && other.uid != pool.uid);
+        return Box::new(all.filter(move |slave| !is_elsewhere(&slave.id)));
+    }
+
+    let listed = pool.members.named.range::<_, str>((from, Bound::Unbounded));
+    Box::new(listed.filter_map(|id| state.slaves.get(id)))
+}
+
+/// Returns the slaves that match a GUID or pattern of a pool, starting after `after`.
+///
+/// The slaves that match a pattern are adjacent in GUID order, so each member of the pool is one range of slaves.
+/// Members that a pattern covers are dropped, so that no slave is returned twice. For example, of `db-1`, `web-*`,
+/// `web-1` and `web-eu-*`, only `db-1` and `web-*` are read.
+fn matching_members<'a>(state: &'a State, pool: &'a Pool, after: Option<&'a str>) -> Slaves<'a> {
+    let range_start = |member: &'a str| pattern::prefix(member).unwrap_or(member);
+
+    // In this order, a pattern comes directly before the members that it covers.
     let mut members: Vec<&str> = pool.members.named.iter().map(Name::as_str).collect();
-    let start = |member: &'a str| pattern::prefix(member).unwrap_or(member);
-    members.sort_by_key(|member| (start(member), pattern::prefix(member).is_none()));
-    members.dedup_by(|next, kept| pattern::matches(kept, start(next)));
+    members.sort_by_key(|member| (range_start(member), pattern::prefix(member).is_none()));
+    members.dedup_by(|next, previous| pattern::matches(previous, range_start(next)));
+
     Box::new(members.into_iter().flat_map(move |member| {
-        let from =
-            after.filter(|after| *after >= start(member)).map_or(Bound::Included(start(member)), Bound::Excluded);
+        let from = match after {
+            Some(after) if after >= range_start(member) => Bound::Excluded(after),
+            _ => Bound::Included(range_start(member)),
+        };
         state.slaves.range(from, Bound::Unbounded).take_while(move |slave| pattern::matches(member, &slave.id))
     }))
 }
 
-/// Returns the slaves that have this status.
+/// Returns those of `slaves` that have the status with this name. A slave has the first status that applies to it:
+/// silent, orphan, violating or active.
 fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'a Arc<Slave>> + 'a) -> Slaves<'a> {
-    let reports = |slave: &&Arc<Slave>| !usage::is_silent(state, slave);
-    let (mut is_orphan, mut is_violating) = (orphans(state), violating(state));
+    let is_reporting = |slave: &&Arc<Slave>| !usage::is_silent(state, slave);
+    let mut is_orphan = orphan_predicate(state);
+    let mut is_violating = violation_predicate(state);
+
     match SlaveStatus::ALL.into_iter().find(|status| status.name() == name) {
-        Some(SlaveStatus::Silent) => Box::new(slaves.filter(move |slave| !reports(slave))),
-        Some(SlaveStatus::Orphan) => Box::new(slaves.filter(move |slave| is_orphan(&slave.id)).filter(reports)),
+        Some(SlaveStatus::Silent) => Box::new(slaves.filter(move |slave| !is_reporting(slave))),
+        Some(SlaveStatus::Orphan) => Box::new(slaves.filter(move |slave| is_orphan(&slave.id)).filter(is_reporting)),
         Some(SlaveStatus::Violating) => {
-            Box::new(slaves.filter(reports).filter(move |slave| is_violating(slave) && !is_orphan(&slave.id)))
+            Box::new(slaves.filter(is_reporting).filter(move |slave| is_violating(slave) && !is_orphan(&slave.id)))
         }
         Some(SlaveStatus::Active) => {
-            Box::new(slaves.filter(reports).filter(move |slave| !is_orphan(&slave.id) && !is_violating(slave)))
+            Box::new(slaves.filter(is_reporting).filter(move |slave| !is_orphan(&slave.id) && !is_violating(slave)))
         }
         None => Box::new(std::iter::empty()),
     }
 }
 
-/// Returns a predicate for slaves that an active pool lists. It must be called in GUID order.
-fn named_by<'a>(state: &'a State, counts: impl Fn(&Pool) -> bool + 'a) -> impl FnMut(&Name) -> bool + 'a {
-    let others = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty() && !counts(pool));
-    let others: BTreeSet<&Name> = others.map(|pool| &pool.name).collect();
-    let mut named = state.pools.by_slave.iter().peekable();
+/// Returns a predicate that is true for a GUID if at least one relevant pool lists that very GUID. Patterns and
+/// catch-all membership do not count.
+///
+/// `state.pools.by_slave` maps each listed GUID to the pools that list it. Instead of searching that map on every call,
+/// the predicate keeps a cursor in it that only moves forward. It must therefore be called with strictly ascending
+/// GUIDs, and returns false for a GUID that the cursor has passed.
+///
+/// For example, if only pool `web` is relevant, and the map is `a: {web}, b: {lab}, d: {lab, web}`:
+///
+/// ```text
+/// call  result  reason
+/// b     false   The cursor skips a. Only lab lists b.
+/// c     false   No pool lists c. The cursor stays before d.
+/// d     true    One of the pools that list d is web.
+/// a     false   The call is out of order. As the first call, it would have returned true.
+/// ```
+fn listed_by<'a>(state: &'a State, is_relevant: impl Fn(&Pool) -> bool + 'a) -> impl FnMut(&Name) -> bool + 'a {
+    let irrelevant = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty() && !is_relevant(pool));
+    let irrelevant: BTreeSet<&Name> = irrelevant.map(|pool| &pool.name).collect();
+    let mut cursor = state.pools.by_slave.iter().peekable();
+
     move |id| {
-        while named.next_if(|(slave, _)| *slave < id).is_some() {}
-        named
-            .next_if(|(slave, _)| *slave == id)
-            .is_some_and(|(_, pools)| pools.len() > others.len() || pools.iter().any(|pool| !others.contains(pool)))
+        // Skip all smaller GUIDs, and then take the entry of this one.
+        while cursor.next_if(|(listed, _)| *listed < id).is_some() {}
+        let Some((_, pools)) = cursor.next_if(|(listed, _)| *listed == id) else { return false };
+
+        // If the GUID has more pools than there are irrelevant ones, one must be relevant, and no names are compared.
+        pools.len() > irrelevant.len() || pools.iter().any(|pool| !irrelevant.contains(pool))
     }
 }
 
-/// Returns a predicate for slaves in no pool of the active group. It must be called in GUID order.
-pub(super) fn orphans(state: &State) -> impl FnMut(&Name) -> bool + '_ {
+/// Returns a predicate for orphans, which are the slaves in no pool of an active stack. It must be called with strictly
+/// ascending GUIDs.
+pub(super) fn orphan_predicate(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
-    let mut is_named = placement::pool_for_all(state).is_none().then(|| named_by(state, is_active));
-    move |id| is_named.as_mut().is_some_and(|is_named| !is_named(id) && placement::pool_by_pattern(state, id).is_none())
+    let has_catch_all = placement::pool_for_all(state).is_some();
+    let mut is_listed = if has_catch_all { None } else { Some(listed_by(state, is_active)) };
+
+    move |id| match &mut is_listed {
+        Some(is_listed) => !is_listed(id) && placement::pool_by_pattern(state, id).is_none(),
+        // A catch-all pool leaves no orphans.
+        None => false,
+    }
 }
 
-/// Returns a predicate for slaves in violation. A slave's pool is looked up only if the result depends on which active
-/// stack it belongs to.
-fn violating(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
+/// The warnings of all slaves with the same history of pools.
+#[derive(Clone, Copy)]
+struct SharedWarnings {
+    count: usize,
+    /// Whether these slaves are in violation, or `None` if that depends on their stack.
+    in_violation: Option<bool>,
+}
+
+/// Returns a predicate for slaves in violation.
+///
+/// Each stack has its own limit of warnings, but a slave's stack is only looked up if the active stacks disagree. For
+/// example, with limits of 3 and 5, only the slaves with 3 or 4 warnings need the lookup.
+fn violation_predicate(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
     let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let stacks: Vec<_> = stacks.map(|stack| (stack, warning::affects_all(state, stack))).collect();
-    let mut by_history = BTreeMap::new();
+    let mut by_history: BTreeMap<u64, SharedWarnings> = BTreeMap::new();
+
     move |slave| {
         if !state.pools.has_warnings {
             return false;
         }
-        let (warnings, agreed) = *by_history.entry(slave.placement).or_insert_with(|| {
-            let warnings = warning::of_slave(state, slave).len();
-            let violated = stacks.iter().filter(|(stack, all)| *all || warning::is_violation(stack, warnings)).count();
-            (warnings, (violated == 0 || violated == stacks.len()).then_some(violated > 0))
+
+        let warnings = *by_history.entry(slave.placement).or_insert_with(|| {
+            let count = warning::of_slave(state, slave).len();
+            let violated_stacks = stacks
+                .iter()
+                .filter(|(stack, affects_all_slaves)| *affects_all_slaves || warning::is_violation(stack, count))
+                .count();
+            let stacks_agree = violated_stacks == 0 || violated_stacks == stacks.len();
+            SharedWarnings { count, in_violation: stacks_agree.then_some(violated_stacks > 0) }
         });
-        agreed.unwrap_or_else(|| warning::is_violating(state, slave, warnings))
+        warnings.in_violation.unwrap_or_else(|| warning::is_violating(state, slave, warnings.count))
     }
 }

@@ -21,34 +21,43 @@ const MAX_SEARCHED_SLAVES: usize = 100_000;
 pub(super) const COMBINED: &str = "/";
 
 /// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out, unless they fit once the
-/// smallest transient slaves are combined.
+/// smallest transient (short-lived) slaves are combined into one entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 
 impl SlaveDays {
-    /// Copies a day that closed, from the slaves as they were then. Keeps at most this many days.
-    pub fn close(&mut self, day: Day, state: &State, most: usize) {
-        if state.slaves.len()
-            <= if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY }
-        {
+    /// Copies each slave's usage of the day that has just closed, and keeps only the latest `max_days` days.
+    pub fn close(&mut self, day: Day, state: &State, max_days: usize) {
+        let max_slaves = if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY };
+        if state.slaves.len() <= max_slaves {
+            // One slave beyond the limit is enough to show that the day has too many.
             let active = state.slaves.values().filter(|slave| slave.used.on(day) > 0).take(MAX_SLAVES_PER_DAY + 1);
             let used: Map<SlaveId, u64> = active.map(|slave| (slave.id.clone(), slave.used.on(day))).collect();
             if (1..=MAX_SLAVES_PER_DAY).contains(&used.len()) {
                 self.0.insert(day, used);
-            } else if !used.is_empty() && state.rules.has_transient_slaves() {
-                self.0.extend(largest(state, day).map(|used| (day, used)));
+            } else if used.len() > MAX_SLAVES_PER_DAY
+                && state.rules.has_transient_slaves()
+                && let Some(combined) = combine_smallest(state, day)
+            {
+                self.0.insert(day, combined);
             }
         }
-        while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|_| self.0.len() > most) {
-            self.0.remove(&day);
+
+        while self.0.len() > max_days
+            && let Some(&(oldest, _)) = self.0.get_min()
+        {
+            self.0.remove(&oldest);
         }
     }
 
     /// Retains the same days as the state. Days that have no usage but accept late reports start out empty.
     pub(super) fn keep_days_of(&mut self, state: &State) {
-        while let Some(day) = self.0.get_min().map(|(day, _)| *day).filter(|day| *day < first_kept(state)) {
-            self.0.remove(&day);
+        while let Some(&(oldest, _)) = self.0.get_min()
+            && oldest < first_kept(state)
+        {
+            self.0.remove(&oldest);
         }
+
         for (day, ..) in state.calendar.late_days() {
             if state.usage.days.get(&day).is_none_or(|totals| totals.bytes == 0) {
                 self.0.entry(day).or_default();
@@ -58,24 +67,31 @@ impl SlaveDays {
 
     /// Drops `day` and all later days, because some of their usage was moved to other dates.
     pub(super) fn forget_from(&mut self, day: Day) {
-        while let Some(last) = self.0.get_max().map(|(last, _)| *last).filter(|last| *last >= day) {
+        while let Some(&(last, _)) = self.0.get_max()
+            && last >= day
+        {
             self.0.remove(&last);
         }
     }
 
     /// Adds a late report to its day.
     pub(super) fn add_late(&mut self, day: Day, slave: &str, bytes: u64) {
-        if let Some(slaves) = self.0.get_mut(&day).filter(|_| bytes > 0) {
-            let is_combined = slaves.contains_key(COMBINED) && !slaves.contains_key(slave);
-            let sum = slaves.entry(if is_combined { COMBINED } else { slave }.into()).or_default();
-            *sum = sum.saturating_add(bytes);
-            if slaves.len() > MAX_SLAVES_PER_DAY {
-                self.0.remove(&day);
-            }
+        let Some(slaves) = self.0.get_mut(&day) else { return };
+        if bytes == 0 {
+            return;
+        }
+
+        let is_combined = slaves.contains_key(COMBINED) && !slaves.contains_key(slave);
+        let key = if is_combined { COMBINED } else { slave };
+        let sum = slaves.entry(key.into()).or_default();
+        *sum = sum.saturating_add(bytes);
+
+        if slaves.len() > MAX_SLAVES_PER_DAY {
+            self.0.remove(&day);
         }
     }
 
-    /// Bytes of a closed day by slave; `None` if they were not kept.
+    /// Returns the bytes of a closed day by slave, or `None` if they were not kept.
     #[must_use]
     pub fn on(&self, day: Day) -> Option<&Map<SlaveId, u64>> {
         self.0.get(&day)
@@ -94,11 +110,17 @@ impl SlaveDays {
 }
 
 /// Returns a day's usage with the smallest transient slaves combined, or `None` if there are too many other slaves.
-fn largest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
+fn combine_smallest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
+    // Permanent slaves rank before transient ones, and larger slaves before smaller ones.
     let active = || state.slaves.values().filter(|slave| slave.used.on(day) > 0);
     let ranked = active().map(|slave| (is_transient(state, slave), Reverse(slave.used.on(day)), &slave.id));
     let mut kept = smallest(ranked, MAX_SLAVES_PER_DAY);
-    kept.pop().filter(|(is_transient, ..)| *is_transient)?;
+
+    // The last slave makes room for the combined entry, so it has to be transient too.
+    let (is_last_transient, ..) = kept.pop()?;
+    if !is_last_transient {
+        return None;
+    }
 
     let mut used: Map<SlaveId, u64> = kept.into_iter().map(|(_, bytes, id)| (id.clone(), bytes.0)).collect();
     let total: u64 = active().map(|slave| slave.used.on(day)).sum();

@@ -75,10 +75,19 @@ impl SlaveView<'_> {
     /// Removes the names of all other pools, and the slave's usage in them.
     #[must_use]
     pub fn within(mut self, state: &State, pools: &BTreeSet<Name>) -> Self {
-        let own = self.slave.by_pool.iter().filter(|_| self.slave.used.day == state.calendar.today);
-        let own = own.filter_map(|(uid, bytes)| Some((state.pools.names.get(uid.as_ref()?)?.clone(), *bytes)));
-        self.used_by_pool = own.filter(|(name, _)| pools.contains(name)).collect();
+        self.used_by_pool.clear();
+        if self.slave.used.day == state.calendar.today {
+            for (uid, bytes) in &self.slave.by_pool {
+                if let Some(uid) = uid
+                    && let Some(name) = state.pools.names.get(uid)
+                    && pools.contains(name)
+                {
+                    self.used_by_pool.push((name.clone(), *bytes));
+                }
+            }
+        }
         self.used_by_pool.sort_unstable();
+
         self.used_bytes = self.used_by_pool.iter().map(|(_, bytes)| bytes).sum();
         self.disallowed_bytes = self.disallowed_bytes.min(self.used_bytes);
         self.pools.retain(|name| pools.contains(*name));
@@ -109,6 +118,7 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
     let active_pool = placement::pool_of(state, &slave.id, &slave.requested_pool).map(|pool| &pool.name);
     let warnings = warning::of_slave(state, slave);
     let in_violation = warning::is_violating(state, slave, warnings.len());
+
     let status = if usage::is_silent(state, slave) {
         SlaveStatus::Silent
     } else if active_pool.is_none() {
@@ -118,6 +128,7 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
     } else {
         SlaveStatus::Active
     };
+
     SlaveView {
         slave,
         used_bytes: slave.used.on(today),
@@ -160,6 +171,7 @@ pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
         let features = Features::when(state, warning::is_violating(state, slave, warnings));
         return LocalView { id: slave.id.clone(), label: slave.label.clone(), warnings, features };
     }
+
     let id = master_id(state);
     let pool = placement::pool_of(state, &id, "");
     let warnings = pool.map_or(0, |pool| warning::pool_days(state, pool.uid).len());
@@ -178,18 +190,20 @@ fn used_by_pool(state: &State, slave: &Slave) -> InlineVec<(Name, u64)> {
     if slave.used.day != state.calendar.today {
         return InlineVec::new();
     }
+
     let name = |uid: &Option<PoolUid>| {
         uid.and_then(|uid| state.pools.histories.get(&uid)).map(|history| history.name.clone()).unwrap_or_default()
     };
     let mut used: InlineVec<_> = slave.by_pool.iter().map(|(uid, bytes)| (name(uid), *bytes)).collect();
     used.sort_unstable();
+
     // A pool that was deleted and created again has a new id and the same name.
-    used.dedup_by(|next, one| {
-        let same = next.0 == one.0;
-        if same {
-            one.1 += next.1;
+    used.dedup_by(|(name, bytes), (previous_name, sum)| {
+        let is_same = name == previous_name;
+        if is_same {
+            *sum += *bytes;
         }
-        same
+        is_same
     });
     used
 }

@@ -1,4 +1,9 @@
 //! Licenses that several sources share, so that their combined usage counts against one limit.
+//!
+//! A source is another vendor's license server that an agent reads, and a meter is one of the quantities that it
+//! limits. If one license is installed on several servers, each of them reports a *copy* of it. For example, two
+//! servers that use 6 and 7 nodes of the same license for 10 each appear to be within the limit, but together they
+//! exceed it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,28 +15,31 @@ use crate::domain::source::{Meter, Source, SourceLicense};
 use crate::domain::state::State;
 
 /// A source by name, and one of its licenses.
-pub type Held<'a> = (&'a Name, &'a Source, &'a SourceLicense);
+pub type LicenseCopy<'a> = (&'a Name, &'a Source, &'a SourceLicense);
 
 /// Returns a key that is equal for the copies of a shared license, and differs for all other licenses. Copies with
 /// different terms have different keys, so that one source cannot hide what another reports.
-fn identity<'a>((name, source, license): Held<'a>) -> impl Ord + use<'a> {
+fn identity<'a>((name, source, license): LicenseCopy<'a>) -> impl Ord + use<'a> {
     let SourceLicense { id, label, kind, starts, expires, meter: _, amount, unit } = license;
-    let owner = (!SourceKind::from(source.kind.as_str()).shares_licenses(kind)).then_some(name);
+    // A license that cannot be shared has its source in the key, so it never equals that of another source.
+    let is_shareable = SourceKind::from(source.kind.as_str()).shares_licenses(kind);
+    let owner = if is_shareable { None } else { Some(name) };
     (id, owner, expires, starts, amount, unit, kind, label)
 }
 
 /// Returns the licenses of all sources, with the copies of each shared license in one group. The groups, and the copies
 /// in each, are ordered by source.
 #[must_use]
-pub fn copies(state: &State) -> Vec<Vec<Held<'_>>> {
-    let mut equal: BTreeMap<_, Vec<Held<'_>>> = BTreeMap::new();
+pub fn copies(state: &State) -> Vec<Vec<LicenseCopy<'_>>> {
+    let mut by_identity: BTreeMap<_, Vec<LicenseCopy<'_>>> = BTreeMap::new();
     for (name, source) in &state.sources {
         for license in &source.description.licenses {
-            let held: Held<'_> = (name, source, license);
-            equal.entry(identity(held)).or_default().push(held);
+            let copy: LicenseCopy<'_> = (name, source, license);
+            by_identity.entry(identity(copy)).or_default().push(copy);
         }
     }
-    let mut groups: Vec<_> = equal.into_values().collect();
+
+    let mut groups: Vec<_> = by_identity.into_values().collect();
     groups.sort_by_key(|copies| copies[0].0);
     groups
 }
@@ -46,24 +54,34 @@ pub struct Expiry<'a> {
     pub is_repeat: bool,
 }
 
+/// The features of one source that expire on the same date.
+struct Contract {
+    /// The index of the first feature in the list of expiries.
+    first: usize,
+    features: usize,
+}
+
 /// Returns the [`expiries`] of all sources.
 #[must_use]
 pub fn all_expiries(state: &State) -> Vec<Expiry<'_>> {
     let mut all = Vec::new();
     let mut seen = BTreeSet::new();
     for (name, source) in &state.sources {
-        // The index of each contract's first feature, and the number of its other features.
         let mut contracts = BTreeMap::new();
         for license in expiries(source, state.now) {
             let is_repeat = if has_features(source) {
-                contracts.entry(license.expires).and_modify(|(_, more)| *more += 1).or_insert((all.len(), 0)).1 > 0
+                let contract = contracts.entry(license.expires).or_insert(Contract { first: all.len(), features: 0 });
+                contract.features += 1;
+                contract.features > 1
             } else {
                 !seen.insert(identity((name, source, license)))
             };
             all.push(Expiry { source: name, license, label: license.label.to_string(), is_repeat });
         }
-        for (first, more) in contracts.into_values().filter(|(_, more)| *more > 0) {
-            all[first].label += &format!(" (and {more} more with this date)");
+
+        for contract in contracts.into_values().filter(|contract| contract.features > 1) {
+            let more = contract.features - 1;
+            all[contract.first].label += &format!(" (and {more} more with this date)");
         }
     }
     all
@@ -96,12 +114,14 @@ impl<'a> Sharing<'a> {
     pub fn new(state: &'a State) -> Sharing<'a> {
         let mut sharing = Sharing::default();
         for copies in copies(state).into_iter().filter(|copies| copies.len() > 1) {
-            let license = copies[0].2;
-            let Some(limit) = license.amount.filter(|_| (license.starts..license.expires).contains(&state.now)) else {
+            let (_, _, license) = copies[0];
+            let Some(limit) = license.amount else { continue };
+            if !(license.starts..license.expires).contains(&state.now) {
                 continue;
-            };
+            }
+
             // A meter with another limit has further licenses, so its usage cannot be attributed to this one.
-            let in_use = |(name, source, own): Held<'a>| {
+            let in_use = |(name, source, own): LicenseCopy<'a>| {
                 let meter = meter_named(source, &own.meter).filter(|meter| meter.limit == Some(limit))?;
                 Some((name, source, meter))
             };
@@ -109,6 +129,7 @@ impl<'a> Sharing<'a> {
             if users.len() < 2 {
                 continue;
             }
+
             let mut usage = SharedUsage { license, sources: Vec::new(), used: 0, limit, estimated: false };
             for (name, source, meter) in users {
                 usage.sources.push(name);

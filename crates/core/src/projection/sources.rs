@@ -1,4 +1,7 @@
 //! The status of sources: whether agents are polling them, which values are up to date, and when their licenses expire.
+//!
+//! A source is another vendor's license server that an agent reads. A meter is one of its measured quantities, such as
+//! the volume of a stack or the seats of a feature. Each license adds to the limit of one meter.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +45,7 @@ pub fn is_unlicensed(source: &Source, now: Moment) -> bool {
     };
     let licenses = &source.description.licenses;
     let is_known = source.problem.is_empty() || !licenses.is_empty();
-    source.verdict.unlicensed || is_known && !licenses.iter().any(is_valid)
+    source.verdict.unlicensed || (is_known && !licenses.iter().any(is_valid))
 }
 
 /// Returns the state of a source. A state that describes the server is only returned while its readings succeed.
@@ -64,36 +67,59 @@ pub fn state_of(source: &Source, now: Moment) -> SourceState {
 /// Returns a predicate for the meters that need no alert of their own, because another alert about the source has the
 /// same cause. That is true of all meters if the server is unlicensed or in violation. It is also true of a part, such
 /// as a pool, while a licensed meter that can contain it is near or over its limit in the same way.
+///
+/// For example, a stack at 95 of 100 GB covers a pool at 48 of 50 GB. It does not cover a pool at 55 of 50 GB, because
+/// that pool is over its limit and the stack is not.
 pub fn is_covered(source: &Source, now: Moment) -> impl Fn(&Meter) -> bool {
-    let all = source.verdict.violation || is_unlicensed(source, now);
+    let covers_all = source.verdict.violation || is_unlicensed(source, now);
     let licensed: BTreeSet<&Name> = source.description.licenses.iter().map(|license| &license.meter).collect();
-    // Returns the value of a meter that is near or over its limit, and whether it is over.
-    let pressure = move |meter: &Meter| {
-        let (used, limit) = current(source, meter, now).zip(meter.limit)?;
-        (u128::from(used) * 100 > u128::from(limit) * NEARLY_FULL).then_some((used, used > limit))
-    };
-    // The highest such value among the licensed meters, by unit and by whether the meter is over its limit.
-    let mut wholes: BTreeMap<(&str, bool), u64> = BTreeMap::new();
+
+    // Find the highest reading among the licensed meters, by unit and by whether the meter is over its limit.
+    let mut highest: BTreeMap<(&str, bool), u64> = BTreeMap::new();
     for meter in source.description.meters.iter().filter(|meter| licensed.contains(&meter.name)) {
-        if let Some((used, is_over)) = pressure(meter) {
-            let highest = wholes.entry((meter.unit.as_str(), is_over)).or_default();
-            *highest = used.max(*highest);
+        if let Some(reading) = high_reading(source, meter, now) {
+            let used = highest.entry((meter.unit.as_str(), reading.is_over)).or_default();
+            *used = reading.used.max(*used);
         }
     }
+
     move |meter: &Meter| {
-        let is_within_whole = |(used, is_over): (u64, bool)| {
-            [true, is_over]
-                .into_iter()
-                .any(|over| wholes.get(&(meter.unit.as_str(), over)).is_some_and(|all| *all >= used))
-        };
-        all || !licensed.contains(&meter.name) && pressure(meter).is_some_and(is_within_whole)
+        if covers_all {
+            return true;
+        }
+        if licensed.contains(&meter.name) {
+            return false;
+        }
+        let Some(part) = high_reading(source, meter, now) else { return false };
+
+        let highest_over = highest.get(&(meter.unit.as_str(), true)).copied();
+        let highest_near = highest.get(&(meter.unit.as_str(), false)).copied();
+        let whole = if part.is_over { highest_over } else { highest_over.max(highest_near) };
+        whole.is_some_and(|whole| whole >= part.used)
     }
+}
+
+/// The current value of a meter that is near or over its limit.
+struct HighReading {
+    used: u64,
+    is_over: bool,
+}
+
+fn high_reading(source: &Source, meter: &Meter, now: Moment) -> Option<HighReading> {
+    let used = current(source, meter, now)?;
+    let limit = meter.limit?;
+    let is_high = u128::from(used) * 100 > u128::from(limit) * NEARLY_FULL;
+    is_high.then_some(HighReading { used, is_over: used > limit })
 }
 
 /// Returns the highest value that a daily meter had on its latest day, if it is above the current value.
 #[must_use]
 pub fn fell_from(source: &Source, meter: &Meter, now: Moment) -> Option<u64> {
-    let used = current(source, meter, now).filter(|_| meter.daily)?;
+    if !meter.daily {
+        return None;
+    }
+
+    let used = current(source, meter, now)?;
     source.series.get(&meter.name)?.days.last().map(|day| day.used).filter(|peak| *peak > used)
 }
 
@@ -116,26 +142,36 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
 ///
 /// While a license overlaps with its early renewal, the limit is the sum of both. The end of that overlap does not
 /// count as a reduction, unless it is still ahead and recent usage would not fit afterwards.
+///
+/// For example, a license for 100 seats expires on June 30, and its renewal for 100 starts on June 1. The limit is 200
+/// in June. The expiry is only returned before June 30, and only if more than 100 seats were used recently.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
     let in_use =
         source.description.licenses_by_meter().into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
     let timelines: BTreeMap<&str, Timeline> =
         in_use.map(|(meter, all)| (meter.as_str(), Timeline::new(&all))).collect();
-    // A license file keeps the lines of features that were dropped on purpose.
-    let last_of_all = timelines.values().map(|timeline| timeline.last_expiry).max().filter(|_| has_features(source));
+
+    // A license file keeps the lines of features that were dropped on purpose, so only the file's last expiry matters.
+    let last_of_all =
+        if has_features(source) { timelines.values().map(|timeline| timeline.last_expiry).max() } else { None };
+
     source.description.licenses.iter().filter(move |license| {
         let Some(timeline) = timelines.get(license.meter.as_str()) else { return false };
         let is_recent = license.expires.plus_ms(EXPIRY_DAYS * DAY_MS) > now;
-        let later = license.expires.plus_ms(RENEWAL_MS).max(now);
-        let remaining = timeline.limit_at(later);
-        let is_renewed = || {
-            remaining >= timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts))
-                && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)))
-        };
-        license.expires != NEVER
-            && (is_recent || license.expires == last_of_all.unwrap_or(timeline.last_expiry))
-            && remaining < timeline.limit_at(license.expires.minus_ms(1))
-            && !is_renewed()
+        let is_last = license.expires == last_of_all.unwrap_or(timeline.last_expiry);
+        if license.expires == NEVER || !(is_recent || is_last) {
+            return false;
+        }
+
+        let remaining = timeline.limit_at(license.expires.plus_ms(RENEWAL_MS).max(now));
+        if remaining >= timeline.limit_at(license.expires.minus_ms(1)) {
+            return false;
+        }
+
+        let before_overlap = timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts));
+        let is_renewed = remaining >= before_overlap
+            && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)));
+        !is_renewed
     })
 }
 
@@ -160,11 +196,14 @@ impl Timeline {
             steps.extend([(license.starts, amount), (license.expires, -amount)]);
         }
         steps.sort_unstable();
+
+        // Replace each change with the running total.
         let mut limit = 0;
         for (_, step) in &mut steps {
             limit += *step;
             *step = limit;
         }
+
         Timeline { steps, last_expiry: licenses.iter().map(|license| license.expires).max().unwrap_or_default() }
     }
 

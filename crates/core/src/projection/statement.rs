@@ -76,19 +76,35 @@ pub struct PoolSum {
     pub peak_day: Option<Day>,
     pub peak_bytes: u64,
     pub days_over: u32,
-    /// The latest day that was added, with its bytes so far and whether it has been counted as over quota.
-    latest: (Day, u64, bool),
+    /// The latest day that was added. Several pools of this name can contribute to one day.
+    latest: DaySum,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct DaySum {
+    day: Day,
+    bytes: u64,
+    is_over: bool,
 }
 
 impl PoolSum {
+    /// Adds one pool's volume of a day. Days must be added in order.
     fn add(&mut self, day: Day, bytes: u64, reported: u64, is_over: bool) {
-        self.reported_bytes = self.reported_bytes.saturating_add(reported);
-        let (earlier, was_over) = if self.latest.0 == day { (self.latest.1, self.latest.2) } else { (0, false) };
-        self.latest = (day, earlier.saturating_add(bytes), was_over || is_over);
         self.bytes = self.bytes.saturating_add(bytes);
-        self.days_over += u32::from(is_over && !was_over);
-        if self.latest.1 > self.peak_bytes {
-            (self.peak_day, self.peak_bytes) = (Some(day), self.latest.1);
+        self.reported_bytes = self.reported_bytes.saturating_add(reported);
+
+        if self.latest.day != day {
+            self.latest = DaySum { day, bytes: 0, is_over: false };
+        }
+        self.latest.bytes = self.latest.bytes.saturating_add(bytes);
+
+        if is_over && !self.latest.is_over {
+            self.latest.is_over = true;
+            self.days_over += 1;
+        }
+        if self.latest.bytes > self.peak_bytes {
+            self.peak_day = Some(day);
+            self.peak_bytes = self.latest.bytes;
         }
     }
 }
@@ -97,6 +113,7 @@ impl PoolSum {
 /// successor only if `merges_deleted` is true.
 #[must_use]
 pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum> {
+    // A row is an index into `sums`. `row_of` finds a pool's row by its name and stack, and adds one if there is none.
     let mut sums: Vec<PoolSum> = Vec::new();
     let mut by_name: BTreeMap<(Name, Name, bool), usize> = BTreeMap::new();
     let mut row_of = |sums: &mut Vec<PoolSum>, uid: PoolUid| {
@@ -109,12 +126,15 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
             sums.len() - 1
         })
     };
+
+    // Existing pools get a row even if they were not used.
     let mut rows: BTreeMap<PoolUid, usize> = BTreeMap::new();
     for uid in state.pools.names.keys() {
         let row = row_of(&mut sums, *uid);
         sums[row].exists = true;
         rows.insert(*uid, row);
     }
+
     let mut unpooled = PoolSum::default();
     for day in period.recent_days(state) {
         let reported = volume::on(state, day).unwrap_or_default();
@@ -127,6 +147,7 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
             sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), used.is_over);
         }
     }
+
     sums.push(unpooled);
     sums.retain(|sum| sum.exists || sum.bytes > 0 || sum.reported_bytes > 0);
     sums.sort_by(|one, other| (other.bytes, &one.name, &one.stack).cmp(&(one.bytes, &other.name, &other.stack)));
@@ -252,9 +273,15 @@ impl SeatDays {
         let mut users = BTreeMap::new();
         let mut memberships = BTreeMap::new();
         for time in self.0.iter().filter_map(|(_, time)| time.types.get(seat_type)) {
-            time.users.iter().for_each(|(user, ms)| add(&mut users, (!user.is_empty()).then_some(user), *ms));
-            time.groups.iter().for_each(|(names, ms)| add(&mut memberships, names, *ms));
+            for (user, ms) in &time.users {
+                add(&mut users, (!user.is_empty()).then_some(user), *ms);
+            }
+            for (names, ms) in &time.groups {
+                add(&mut memberships, names, *ms);
+            }
         }
+
+        // Time is recorded for each combination of groups that a user was in, and is divided among them here.
         let mut groups = BTreeMap::new();
         for (names, ms) in memberships {
             let names: Vec<&Name> = names.iter().filter(|name| paying.is_empty() || paying.contains(*name)).collect();
@@ -262,8 +289,11 @@ impl SeatDays {
                 add(&mut groups, None, ms);
             }
             let parts = split(ms, &vec![1; names.len()]);
-            names.into_iter().zip(parts).for_each(|(name, part)| add(&mut groups, Some(name), part));
+            for (name, part) in names.into_iter().zip(parts) {
+                add(&mut groups, Some(name), part);
+            }
         }
+
         Holders { users: ranked(users), groups: ranked(groups) }
     }
 
@@ -274,8 +304,12 @@ impl SeatDays {
         let mut levels = BTreeMap::new();
         for (_, day) in &self.0 {
             let Some(time) = day.types.get(seat_type) else { continue };
-            time.levels.iter().for_each(|(held, ms)| add(&mut levels, *held, *ms));
-            add(&mut levels, 0, time.levels.iter().fold(day.ms, |idle, (_, ms)| idle.saturating_sub(*ms)));
+            let mut idle_ms = day.ms;
+            for (held, ms) in &time.levels {
+                add(&mut levels, *held, *ms);
+                idle_ms = idle_ms.saturating_sub(*ms);
+            }
+            add(&mut levels, 0, idle_ms);
         }
         levels.into_iter().filter(|(_, ms)| *ms > 0).collect()
     }
@@ -294,17 +328,25 @@ fn ranked(sums: BTreeMap<Option<&Name>, u64>) -> Vec<(Option<Name>, u64)> {
 
 /// Splits `total` in proportion to `weights` by the largest remainder method, so that the parts add up to `total`.
 /// Among equal remainders, earlier parts are rounded up first. If all weights are 0, so are all parts.
+///
+/// For example, 10 split by 1, 2 and 4 is 1.43, 2.86 and 5.71. Rounding down leaves 2 over, so the parts are 1, 3 and
+/// 6.
 #[must_use]
 pub fn split(total: u64, weights: &[u64]) -> Vec<u64> {
-    let whole: u128 = weights.iter().copied().map(u128::from).sum();
-    if whole == 0 {
+    let total_weight: u128 = weights.iter().copied().map(u128::from).sum();
+    if total_weight == 0 {
         return vec![0; weights.len()];
     }
-    let scaled = |at: usize| u128::from(total) * u128::from(weights[at]);
-    let mut parts: Vec<u64> = (0..weights.len()).map(|at| u64::try_from(scaled(at) / whole).unwrap_or(total)).collect();
-    let left = total - parts.iter().sum::<u64>();
+
+    let scaled = |index: usize| u128::from(total) * u128::from(weights[index]);
+    let mut parts: Vec<u64> =
+        (0..weights.len()).map(|index| u64::try_from(scaled(index) / total_weight).unwrap_or(total)).collect();
+
+    let left_over = total - parts.iter().sum::<u64>();
     let mut order: Vec<usize> = (0..weights.len()).collect();
-    order.sort_by_cached_key(|at| Reverse(scaled(*at) % whole));
-    order.into_iter().zip(0..left).for_each(|(at, _)| parts[at] += 1);
+    order.sort_by_cached_key(|index| Reverse(scaled(*index) % total_weight));
+    for (index, _) in order.into_iter().zip(0..left_over) {
+        parts[index] += 1;
+    }
     parts
 }

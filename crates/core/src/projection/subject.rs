@@ -32,8 +32,9 @@ impl Subject {
     pub fn new(state: &State, name: &str) -> Subject {
         let labelled = state.licensing.licenses.values().filter(|license| license.label == name);
         let node = state.nodes.by_id.iter().rev().find(|(_, node)| node.address.name == name).map(|(id, _)| *id);
-        let (id, labelled_slave) = (known_as(state, name), || state.slaves.values().find(|slave| slave.label == name));
-        let slave = state.slaves.get(&id).or_else(labelled_slave);
+        let id = known_as(state, name);
+        let slave = state.slaves.get(&id).or_else(|| state.slaves.values().find(|slave| slave.label == name));
+
         Subject {
             name: name.into(),
             is_slave: slave.is_some() || id.ends_with('*'),
@@ -61,15 +62,16 @@ impl Subject {
         {
             return true;
         }
+
         match &record.outcome {
             Outcome::Done(events) => events.iter().any(|event| self.is_in_event(event)),
             Outcome::Counted(batch) => batch
                 .reports()
                 .iter()
                 .any(|counted| self.is_in_report(counted.report.slave, counted.pool, &counted.stack)),
-            Outcome::Refused(_) => record.details.iter().flat_map(|details| &details.refused_request).any(|asked| {
-                self.is(&asked.object)
-                    || asked.numbers.iter().any(|(what, id)| what == "session" && self.is_session(*id))
+            Outcome::Refused(_) => record.details.iter().flat_map(|details| &details.refused_request).any(|request| {
+                self.is(&request.object)
+                    || request.numbers.iter().any(|(field, id)| field == "session" && self.is_session(*id))
             }),
             Outcome::Repeated { .. } => false,
         }

@@ -41,27 +41,36 @@ impl TopRow {
     }
 }
 
-/// Returns the `most` largest names of a day, the largest first.
+/// Returns the `limit` largest names of a day, the largest first.
 #[must_use]
-pub fn top(breakdown: Breakdown<'_>, day: Day, most: usize) -> Vec<TopRow> {
+pub fn top(breakdown: Breakdown<'_>, day: Day, limit: usize) -> Vec<TopRow> {
     let totals = breakdown.totals(day).unwrap_or_default();
-    let largest = smallest(breakdown.rows(day, &totals).filter(|row| row.used_bytes.0 > 0), most);
-    let places: BTreeMap<&str, usize> = largest.iter().map(|row| &*row.name).zip(0..).collect();
+    let largest = smallest(breakdown.rows(day, &totals).filter(|row| row.used_bytes.0 > 0), limit);
+    let index_by_name: BTreeMap<&str, usize> = largest.iter().map(|row| &*row.name).zip(0..).collect();
     let mut rows: Vec<TopRow> = largest
         .iter()
         .map(|row| TopRow { name: row.name.to_string(), used_bytes: row.used_bytes.0, earlier: Vec::new() })
         .collect();
+
     for earlier in (day.back(DAYS).max(breakdown.kept_from()).0..day.0).map(Day) {
         let Some(totals) = breakdown.totals(earlier) else { continue };
-        let (mut found, mut has_other) = (vec![None; rows.len()], false);
+
+        let mut bytes_by_row = vec![None; rows.len()];
+        let mut has_other = false;
         for row in breakdown.rows(earlier, &totals) {
             has_other |= breakdown.has_other() && row.name == OTHER;
-            if let Some(&place) = places.get(&*row.name) {
-                *found[place].get_or_insert(0) += row.used_bytes.0;
+            if let Some(&index) = index_by_name.get(&*row.name) {
+                *bytes_by_row[index].get_or_insert(0) += row.used_bytes.0;
             }
         }
-        for (row, bytes) in rows.iter_mut().zip(found) {
-            row.earlier.extend(bytes.or((!has_other).then_some(0)).map(|bytes| (earlier, bytes)));
+
+        for (row, bytes) in rows.iter_mut().zip(bytes_by_row) {
+            match bytes {
+                Some(bytes) => row.earlier.push((earlier, bytes)),
+                // The name may be hidden among the others, so its usage on this day is unknown.
+                None if has_other => {}
+                None => row.earlier.push((earlier, 0)),
+            }
         }
     }
     rows

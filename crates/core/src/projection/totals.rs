@@ -7,17 +7,20 @@ use super::breakdown::Breakdown;
 use super::select::smallest;
 use super::statement::{Period, add};
 
-/// Returns the bytes of a period, and the `most` largest names with their bytes, the largest first.
+/// Returns the bytes of a period, and the `limit` largest names with their bytes, the largest first.
 #[must_use]
-pub fn largest(breakdown: Breakdown<'_>, period: Period, most: usize) -> (u64, Vec<(String, u64)>) {
+pub fn largest(breakdown: Breakdown<'_>, period: Period, limit: usize) -> (u64, Vec<(String, u64)>) {
     let mut sums: BTreeMap<String, u64> = BTreeMap::new();
     let mut bytes = 0;
     for day in period.recent_days(breakdown.state) {
         let Some(totals) = breakdown.totals(day) else { continue };
         bytes = breakdown.bytes(&totals).saturating_add(bytes);
-        breakdown.rows(day, &totals).for_each(|row| add(&mut sums, row.name.into_owned(), row.used_bytes.0));
+        for row in breakdown.rows(day, &totals) {
+            add(&mut sums, row.name.into_owned(), row.used_bytes.0);
+        }
     }
 
     let used = sums.into_iter().filter(|(_, bytes)| *bytes > 0).map(|(name, bytes)| (Reverse(bytes), name));
-    (bytes, smallest(used, most).into_iter().map(|(Reverse(bytes), name)| (name, bytes)).collect())
+    let largest = smallest(used, limit).into_iter().map(|(Reverse(bytes), name)| (name, bytes)).collect();
+    (bytes, largest)
 }

@@ -1,4 +1,7 @@
 //! Rebuilds past state from the audit records alone. These are kept forever, so this works for any day in the past.
+//!
+//! The journal's other records are *bulk* records, such as usage reports and lease renewals. They are deleted after a
+//! while, so whatever depends on them is left out here.
 
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
@@ -15,12 +18,13 @@ pub struct Trail {
 }
 
 impl Trail {
-    /// Applies the next audit record. `before` sees each of its events with the state before that event.
-    pub fn apply(&mut self, record: &Record, mut before: impl FnMut(&State, &Event)) {
+    /// Applies the next audit record. `observe` sees each of its events with the state before that event.
+    pub fn apply(&mut self, record: &Record, mut observe: impl FnMut(&State, &Event)) {
         self.state.now = record.at;
         for event in record.outcome.events().iter() {
-            before(&self.state, event);
-            // Slaves appear in bulk records, and tokens and lockouts end there.
+            observe(&self.state, event);
+
+            // Bulk records create slaves, and end tokens and lockouts, so none of these can be tracked here.
             let needs_bulk = matches!(
                 event,
                 Event::SlaveEdited { .. }
@@ -31,11 +35,13 @@ impl Trail {
             if !needs_bulk {
                 evolve(&mut self.state, event);
             }
-            // The full state has counted these from their bulk records.
+
+            // This event summarizes refusals that the full state has already counted from their bulk records.
             if let Event::RefusalsCounted(counted) = event {
                 history::count_refusals(&mut self.state, counted.kind, &counted.refusal, counted.count);
             }
         }
+
         if let Outcome::Refused(refusal) = &record.outcome {
             history::count_refusals(&mut self.state, record.kind, refusal, 1);
         }

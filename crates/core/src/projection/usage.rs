@@ -1,5 +1,8 @@
 //! Usage history: totals by day and by sourcetype, host, source or index. It is built from records after they are
 //! applied, and the state machine never reads it.
+//!
+//! Updating the history's persistent maps for every row of every report would be slow. The rows of the records that are
+//! applied together are therefore collected in [`Sums`] first, which is then added to the history.
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -71,7 +74,7 @@ impl Dimension {
 
 /// Totals by day, dimension and name. Cloning is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Written", into = "Written")]
+#[serde(from = "StoredHistory", into = "StoredHistory")]
 pub struct UsageHistory {
     /// The current day.
     today: Day,
@@ -95,7 +98,7 @@ pub struct UsageHistory {
 
 /// A history as stored in checkpoints: the current day is stored like all others.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct StoredHistory {
     /// The current day.
     today: Day,
     /// Number of days that are kept.
@@ -104,16 +107,16 @@ struct Written {
     days: Map<(Day, Dimension), Map<Name, u64>>,
 }
 
-impl From<UsageHistory> for Written {
-    fn from(mut history: UsageHistory) -> Written {
-        history.put_away();
-        Written { today: history.today, retention_days: history.retention_days, days: history.days }
+impl From<UsageHistory> for StoredHistory {
+    fn from(mut history: UsageHistory) -> StoredHistory {
+        history.store_open_day();
+        StoredHistory { today: history.today, retention_days: history.retention_days, days: history.days }
     }
 }
 
-impl From<Written> for UsageHistory {
-    fn from(written: Written) -> UsageHistory {
-        let Written { today, retention_days, mut days } = written;
+impl From<StoredHistory> for UsageHistory {
+    fn from(stored: StoredHistory) -> UsageHistory {
+        let StoredHistory { today, retention_days, mut days } = stored;
         let open = Dimension::ALL.map(|dimension| days.remove(&(today, dimension)).unwrap_or_default());
         UsageHistory { today, retention_days, days, open, ..UsageHistory::default() }
     }
@@ -123,7 +126,9 @@ impl UsageHistory {
     /// Adds records, in order.
     pub fn fold<'a>(&mut self, records: impl IntoIterator<Item = &'a Record>) {
         let mut sums = Sums::default();
-        records.into_iter().for_each(|record| self.fold_record(record, &[], &mut sums));
+        for record in records {
+            self.fold_record(record, &[], &mut sums);
+        }
         self.add(&mut sums);
     }
 
@@ -131,24 +136,26 @@ impl UsageHistory {
     /// their names, and must be [added](UsageHistory::add) after the last record. `decoded` has the record's
     /// [reports](Outcome::reports) if they are decoded already; if it is empty, they are read from the record.
     pub fn fold_record(&mut self, record: &Record, decoded: &[CountedReport<'_>], sums: &mut Sums) {
+        // Each record has its own dictionary, so the numbers of the previous one are no longer valid.
         sums.dimensions.iter_mut().for_each(|sums| sums.numbers.clear());
         if decoded.is_empty() {
             record.outcome.reports().iter().for_each(|report| self.count(report, sums));
         } else {
             decoded.iter().for_each(|report| self.count(report, sums));
         }
+
         let Outcome::Done(events) = &record.outcome else { return };
         for event in events {
             match event {
                 Event::DayClosed(closed) => {
                     self.add(sums);
-                    self.open(closed.calendar.today);
+                    self.open_day(closed.calendar.today);
                 }
                 Event::ClusterInitialized { settings, calendar, .. } => {
-                    self.keep(settings);
-                    self.open(calendar.today);
+                    self.set_retention(settings);
+                    self.open_day(calendar.today);
                 }
-                Event::SettingsChanged { settings } => self.keep(settings),
+                Event::SettingsChanged { settings } => self.set_retention(settings),
                 Event::TimeSet { wrong: Some(wrong), .. } => self.redate(*wrong),
                 _other => {}
             }
@@ -161,7 +168,7 @@ impl UsageHistory {
         self.names(day, dimension).cloned().unwrap_or_default()
     }
 
-    /// Bytes of a day by name; `None` if a closed day had none, or is not kept.
+    /// Returns a day's bytes by name, or `None` if a closed day had none or is not kept.
     pub(super) fn names(&self, day: Day, dimension: Dimension) -> Option<&Map<Name, u64>> {
         if day == self.today {
             return Some(&self.open[dimension as usize]);
@@ -176,15 +183,17 @@ impl UsageHistory {
     pub fn read_counters(&mut self, record: &Record, state: &State) {
         self.hours.follow(record, state);
         self.pool_hours.follow(record, state);
+
         let Outcome::Done(events) = &record.outcome else { return };
         self.pools.follow(events, state);
         if state.rules.records_demand() {
             self.archived_indexes.get_or_insert_default();
         }
+
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
-            let most =
+            let max_days =
                 if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
-            self.slaves.close(closed.day, state, most);
+            self.slaves.close(closed.day, state, max_days);
         }
         if state.rules.keeps_slave_usage_with_totals()
             && matches!(events[..], [Event::DayClosed(_) | Event::RulesAdopted { .. }, ..])
@@ -193,12 +202,12 @@ impl UsageHistory {
         }
     }
 
-    fn keep(&mut self, settings: &Settings) {
+    fn set_retention(&mut self, settings: &Settings) {
         self.retention_days = settings.retention_days;
     }
 
     /// Moves the current day to the other days.
-    fn put_away(&mut self) {
+    fn store_open_day(&mut self) {
         for (dimension, names) in Dimension::ALL.into_iter().zip(std::mem::take(&mut self.open)) {
             if !names.is_empty() {
                 self.days.insert((self.today, dimension), names);
@@ -209,7 +218,7 @@ impl UsageHistory {
     /// Corrects the dates of days that were closed under a wrong clock.
     fn redate(&mut self, wrong: WrongDays) {
         // A day that was closed under the date of the newly opened day is wrongly dated too.
-        self.put_away();
+        self.store_open_day();
         if let Some(archive) = &mut self.archived_indexes {
             // These days are about to be merged, which happens among the retained ones.
             for (day, names) in archive.clone().range(wrong.right_date(wrong.from)..) {
@@ -227,10 +236,12 @@ impl UsageHistory {
         self.slaves.forget_from(wrong.right_date(wrong.from));
     }
 
-    fn open(&mut self, today: Day) {
-        self.put_away();
+    /// Begins a new day, and drops or archives the days beyond the retention period.
+    fn open_day(&mut self, today: Day) {
+        self.store_open_day();
         self.today = today;
         self.open = Dimension::ALL.map(|dimension| self.days.remove(&(today, dimension)).unwrap_or_default());
+
         let oldest = today.back(self.retention_days);
         // Also keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
         let kept = self.days.keys().filter(|(_, dimension)| *dimension == Dimension::Sourcetype).count();
@@ -256,14 +267,14 @@ impl UsageHistory {
         let rows = counted_report.report.rows.iter().filter(|row| row.bytes > 0);
         match counted_report.status {
             ReportStatus::Accepted => {
-                let pool = counted_report.pool.filter(|_| self.pools.is_counted());
+                let pool = if self.pools.is_counted() { counted_report.pool } else { None };
                 rows.for_each(|row| sums.add(row, pool));
             }
             ReportStatus::Late(day) => {
                 self.slaves.add_late(day, counted_report.report.slave, counted_report.bytes);
                 for row in rows {
                     if let Some(pool) = counted_report.pool {
-                        self.pools.add_late(day, pool, [counted_report.report.slave, &row.sourcetype], row.bytes);
+                        self.pools.add_late(day, pool, counted_report.report.slave, &row.sourcetype, row.bytes);
                     }
                     for dimension in Dimension::ALL {
                         add(self.days.entry((day, dimension)).or_default(), &dimension.value(row), row.bytes);
@@ -277,9 +288,15 @@ impl UsageHistory {
     /// Adds the sums of the current day's reports.
     pub fn add(&mut self, sums: &mut Sums) {
         let sourcetypes = &sums.dimensions[Dimension::Sourcetype as usize].names;
-        sums.pools.drain(..).for_each(|(pool, name, bytes)| self.pools.add(pool, &sourcetypes[name].0, bytes));
+        for sum in sums.pools.drain(..) {
+            let (sourcetype, _) = &sourcetypes[sum.sourcetype];
+            self.pools.add(sum.pool, sourcetype, sum.bytes);
+        }
+
         for (names, sums) in self.open.iter_mut().zip(&mut sums.dimensions) {
-            sums.names.drain(..).for_each(|(name, bytes)| add(names, &name, bytes));
+            for (name, bytes) in sums.names.drain(..) {
+                add(names, &name, bytes);
+            }
         }
     }
 }
@@ -288,11 +305,22 @@ impl UsageHistory {
 #[derive(Default)]
 pub struct Sums {
     dimensions: [NameSums; Dimension::ALL.len()],
-    /// Bytes by pool and the index of the sourcetype's name. A pair may occur more than once.
-    pools: SmallVec<[(PoolUid, usize, u64); 4]>,
+    /// Bytes by pool and sourcetype. A pair may occur more than once.
+    pools: SmallVec<[SourcetypeSum; 4]>,
 }
 
-/// Bytes by name. After a cache miss, a name may occur more than once, so its entries must be summed.
+/// The bytes of one sourcetype in one pool.
+struct SourcetypeSum {
+    pool: PoolUid,
+    /// An index into the names of the sourcetype dimension.
+    sourcetype: usize,
+    bytes: u64,
+}
+
+/// Bytes by name.
+///
+/// The list is never searched. A name is found by its number in the record's dictionary, or else by the hash of its
+/// text. If both caches miss, it is appended, so a name may have several entries that must be summed.
 #[derive(Default)]
 struct NameSums {
     names: Vec<(Name, u64)>,
@@ -309,10 +337,12 @@ impl Sums {
         hosts.add(row.host, row.bytes);
         sources.add(row.source, row.bytes);
         indexes.add(row.index, row.bytes);
+
         let Some(pool) = pool else { return };
-        match self.pools.iter_mut().rev().take(RECENT_PAIRS).find(|pair| (pair.0, pair.1) == (pool, sourcetype)) {
-            Some((.., sum)) => *sum = sum.saturating_add(row.bytes),
-            None => self.pools.push((pool, sourcetype, row.bytes)),
+        let mut recent = self.pools.iter_mut().rev().take(RECENT_PAIRS);
+        match recent.find(|sum| sum.pool == pool && sum.sourcetype == sourcetype) {
+            Some(sum) => sum.bytes = sum.bytes.saturating_add(row.bytes),
+            None => self.pools.push(SourcetypeSum { pool, sourcetype, bytes: row.bytes }),
         }
     }
 }
@@ -320,22 +350,23 @@ impl Sums {
 impl NameSums {
     /// Adds to a name. Returns its index.
     fn add(&mut self, name: CodedText<'_>, bytes: u64) -> usize {
-        let Some(number) = name.number() else { return self.find(&name, bytes) };
-        if let Some(at) = self.numbers.get(number).and_then(|at| usize::from(*at).checked_sub(1)) {
-            let sum = &mut self.names[at].1;
+        let Some(number) = name.number() else { return self.add_by_text(&name, bytes) };
+        if let Some(index) = self.numbers.get(number).and_then(|index| usize::from(*index).checked_sub(1)) {
+            let sum = &mut self.names[index].1;
             *sum = sum.saturating_add(bytes);
-            return at;
+            return index;
         }
-        let at = self.find(&name, bytes);
+
+        let index = self.add_by_text(&name, bytes);
         if number >= self.numbers.len() {
             self.numbers.resize(number + 1, 0);
         }
-        self.numbers[number] = u16::try_from(at + 1).unwrap_or_default();
-        at
+        self.numbers[number] = u16::try_from(index + 1).unwrap_or_default();
+        index
     }
 
     /// Adds to a name that is found by its text. Returns its index.
-    fn find(&mut self, name: &str, bytes: u64) -> usize {
+    fn add_by_text(&mut self, name: &str, bytes: u64) -> usize {
         if self.slots.is_empty() && self.names.len() >= TABLE_THRESHOLD {
             self.slots = vec![0; SLOTS];
         }
@@ -344,22 +375,26 @@ impl NameSums {
         } else {
             self.slots.get_mut((text_hash(name) >> (u64::BITS - SLOTS.ilog2())) as usize)
         };
-        let at = usize::from(slot.as_deref().copied().unwrap_or_default());
-        if let Some((known, sum)) = self.names.get_mut(at)
-            && **known == *name
+
+        // The slot may be stale or belong to another name. Without a cache, only the first name is tried.
+        let index = usize::from(slot.as_deref().copied().unwrap_or_default());
+        if let Some((candidate, sum)) = self.names.get_mut(index)
+            && **candidate == *name
         {
             *sum = sum.saturating_add(bytes);
-            return at;
+            return index;
         }
-        let at = self.names.len();
-        if let (Some(slot), Ok(at)) = (slot, u16::try_from(at)) {
-            *slot = at;
+
+        let index = self.names.len();
+        if let (Some(slot), Ok(index)) = (slot, u16::try_from(index)) {
+            *slot = index;
         }
         self.names.push((name.into(), bytes));
-        at
+        index
     }
 }
 
+/// Adds bytes to a name, or to [`OTHER`] if the name is new and the day has no room for it.
 fn add(names: &mut Map<Name, u64>, name: &str, bytes: u64) {
     if let Some(sum) = names.get_mut(name) {
         *sum = sum.saturating_add(bytes);

@@ -9,7 +9,7 @@ use quartermaster_types::api::{DayState, Sufficiency, Verdict, hours_text, neede
 use quartermaster_types::quantity::{at_least, counted, human};
 
 use super::allowance::Allowance;
-use super::demand::{Past, StackDay};
+use super::demand::{PastDemand, StackDay};
 use super::expiry::{Coverage, Loss};
 use super::missing_data;
 use crate::domain::accounting::late_usage;
@@ -38,7 +38,7 @@ struct Findings {
 }
 
 impl Findings {
-    fn verdict(self, past: &Past<'_>) -> Verdict {
+    fn verdict(self, past: &PastDemand<'_>) -> Verdict {
         let Findings { observed_days, earlier_days, short_days, peak, doubt } = self;
         let days = past.period.length(past.state);
 
@@ -62,13 +62,13 @@ impl Findings {
 /// Judges what remains of an allowance after a license has expired. `current` is its use now, if that is measured.
 #[must_use]
 pub fn of_loss<'a>(
-    past: &Past<'_>,
+    past: &PastDemand<'_>,
     coverage: &Coverage<'a>,
     license: &License,
     loss: Loss<'a>,
     current: Option<u64>,
 ) -> Verdict {
-    match loss.of {
+    match loss.allowance {
         Allowance::Quota(stack) => of_quota(past, stack, loss.after),
         // A checkout needs both, so neither is enough without the other.
         Allowance::Seats(name) | Allowance::Workers(name) => {
@@ -82,7 +82,7 @@ pub fn of_loss<'a>(
 
 /// Judges a daily quota for a stack.
 #[must_use]
-pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
+pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
     let mut findings = Findings::default();
     for day in days {
@@ -102,9 +102,9 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
         findings.peak += &format!(", or {} with the slaves that were in no pool", at_least(with_unpooled));
     }
 
-    let gated = days.iter().rfind(|one| past.records.on(one.day).iter().any(|record| record.gated.contains(stack)));
-    if let Some(one) = gated {
-        doubts.push(format!("A gate was closed on {}, so demand may have been higher", one.day));
+    let gated = days.iter().rfind(|usage| past.records.on(usage.day).iter().any(|record| record.gated.contains(stack)));
+    if let Some(usage) = gated {
+        doubts.push(format!("A gate was closed on {}, so demand may have been higher", usage.day));
     }
     if let Some(refused) = late_usage::refused(past.state, past.period.from, past.period.to).next() {
         doubts.push(format!("Late usage for {} was refused, so demand may have been higher", refused.day));
@@ -119,7 +119,7 @@ pub fn of_quota(past: &Past<'_>, stack: &str, quota: u64) -> Verdict {
 }
 
 /// Names the slaves whose data a stack lacks. A slave that was in no pool may belong to any stack.
-fn missing_data_doubt(past: &Past<'_>, stack: &str) -> Option<String> {
+fn missing_data_doubt(past: &PastDemand<'_>, stack: &str) -> Option<String> {
     let state = past.state;
     let of_stack = past.missing_data.iter().filter(|shortfall| {
         let pool = shortfall.pool(state).and_then(|uid| state.pools.histories.get(&uid));
@@ -131,7 +131,7 @@ fn missing_data_doubt(past: &Past<'_>, stack: &str) -> Option<String> {
 
 /// Names today's fixed-size pools if they leave the `MAX` pool less than it has used. That does not prove a shortage,
 /// because the slaves that caused the usage may since have moved into those very pools.
-fn fixed_pools_doubt(past: &Past<'_>, stack: &str, days: &[StackDay], quota: u64) -> Option<String> {
+fn fixed_pools_doubt(past: &PastDemand<'_>, stack: &str, days: &[StackDay], quota: u64) -> Option<String> {
     let mut fixed: Vec<(Reverse<u64>, &str)> = Vec::new();
     let mut left = quota;
     for pool in past.state.pools.by_name.values().filter(|pool| pool.stack == stack) {
@@ -167,7 +167,7 @@ pub const fn has_unmet_demand(day: &SeatDay) -> bool {
 /// Judges a number of seats and workers for a seat type. Days are counted instead of requests, so that retries do not
 /// change the result.
 #[must_use]
-pub fn of_seats(past: &Past<'_>, seat_type: &Name, seats: u64, workers: u64) -> Verdict {
+pub fn of_seats(past: &PastDemand<'_>, seat_type: &Name, seats: u64, workers: u64) -> Verdict {
     let state = past.state;
     let is_bound = state.seats.bindings.is_external(seat_type);
     let mut findings = Findings::default();
@@ -178,7 +178,7 @@ pub fn of_seats(past: &Past<'_>, seat_type: &Name, seats: u64, workers: u64) -> 
 
     for day in past.period.recent_days(state) {
         let day_state =
-            past.records.state(state, day, |record| record.types.get(seat_type).is_some_and(|it| it.is_whole));
+            past.records.state(state, day, |record| record.types.get(seat_type).is_some_and(|demand| demand.is_whole));
         findings.observed_days += u32::from(day_state != DayState::Unknown);
 
         let used = state.seats.days.get(&(day, seat_type.clone())).copied().unwrap_or_default();
@@ -189,6 +189,7 @@ pub fn of_seats(past: &Past<'_>, seat_type: &Name, seats: u64, workers: u64) -> 
                 last_full = Some(day);
             }
         }
+
         // If a type has workers at all, every seat takes one.
         let needed_workers = if workers > 0 { used.peak_workers.max(used.peak_held) } else { used.peak_workers };
         peak_seats = peak_seats.max(needed);
@@ -211,7 +212,8 @@ pub fn of_seats(past: &Past<'_>, seat_type: &Name, seats: u64, workers: u64) -> 
     findings.verdict(past)
 }
 
-fn seat_doubt(past: &Past<'_>, seat_type: &Name, unmet: &[Day], last_full: Option<Day>) -> Option<String> {
+/// Returns the strongest reason why the demand for seats may have been higher than the recorded peak.
+fn seat_doubt(past: &PastDemand<'_>, seat_type: &Name, unmet: &[Day], last_full: Option<Day>) -> Option<String> {
     if let Some(last) = unmet.last() {
         let days = counted(unmet.len() as u64, "day");
         let refused = format!("were refused or had to wait on {days}, most recently on {last}");
@@ -229,7 +231,7 @@ fn seat_doubt(past: &Past<'_>, seat_type: &Name, unmet: &[Day], last_full: Optio
 /// Judges a limit for the meter of a source's license. `is_shared` is true if other sources use the same license.
 #[must_use]
 pub fn of_meter(
-    past: &Past<'_>,
+    past: &PastDemand<'_>,
     (name, source, license): (&Name, &Source, &SourceLicense),
     limit: u64,
     is_shared: bool,
@@ -239,21 +241,24 @@ pub fn of_meter(
     let mut peak = 0;
 
     let days = source.series.get(&license.meter).into_iter().flat_map(|series| series.days.iter());
-    for one in days.filter(|one| (past.period.from..=past.period.to).contains(&one.day)) {
-        let day_state = past.records.state(state, one.day, |record| record.watched.contains(name));
+    for usage in days.filter(|usage| (past.period.from..=past.period.to).contains(&usage.day)) {
+        let day_state = past.records.state(state, usage.day, |record| record.watched.contains(name));
         findings.observed_days += u32::from(day_state != DayState::Unknown);
-        findings.short_days += u64::from(one.used > limit);
-        peak = peak.max(one.used);
-        if one.used > 0 && one.limit == Some(one.used) {
-            findings.doubt = Some(format!("The limit was reached on {}, so demand may have been higher", one.day));
+        findings.short_days += u64::from(usage.used > limit);
+        peak = peak.max(usage.used);
+        if usage.used > 0 && usage.limit == Some(usage.used) {
+            findings.doubt = Some(format!("The limit was reached on {}, so demand may have been higher", usage.day));
         }
     }
     findings.peak = format!("The highest reading was {}", needed_text(peak, &license.unit));
 
-    let reserved = holders_of(&source.survey.holders, &license.meter).filter(|(it, _)| it.holding == Holding::Reserved);
+    let reserved =
+        holders_of(&source.survey.holders, &license.meter).filter(|(holder, _)| holder.holding == Holding::Reserved);
     let with_reserved = reserved.map(|(_, seats)| seats).fold(peak, u64::saturating_add);
+
     let bound = state.seats.bindings.of_source(name).filter(|(_, bound)| bound.binding.feature == license.meter);
     let mut bound_days = bound.filter_map(|(seat_type, _)| past.seats.get(seat_type)).flatten();
+
     let doubts = [
         (bound_days.any(|day| has_unmet_demand(day)), "Jobs were refused or had to wait"),
         (with_reserved > limit.max(peak), "The server also keeps seats reserved"),

@@ -152,7 +152,7 @@ pub fn message(state: &State, id: &str) -> Option<MessageView> {
 enum Cause<'a> {
     Warned(&'a PoolHistory, Day),
     PoolOver { pool: &'a Pool, quota: u64 },
-    Warnings { pool: &'a Pool, most: usize },
+    Warnings { pool: &'a Pool, warnings: usize },
     Violating { pool: &'a Pool, slaves: u64 },
     StackOver(&'a Stack),
     Expiring(&'a License, Vec<Loss<'a>>),
@@ -162,13 +162,18 @@ enum Cause<'a> {
     GateClosed(&'a Pool),
 }
 
+/// Returns the causes in these categories, in the order of [`messages`].
 fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Item = Cause<'a>> {
-    let closed = categories.contains(&Category::LicenseWindow).then(|| closed_days(state));
-    let orphans = categories.contains(&Category::OrphanSlave).then(|| orphans(state));
-    let others = std::iter::once(state).flat_map(|state| open_day(state).chain(ending_licenses(state)));
-    let others = others.filter(|cause| categories.contains(&cause.category()));
-    let limits = categories.contains(&Category::LimitExceeded).then_some(state).into_iter().flat_map(exceeded);
-    closed.into_iter().flatten().chain(others).chain(limits.map(Cause::Exceeded)).chain(orphans.into_iter().flatten())
+    // Each part is computed only when the iterator reaches it, because a page may be full before then.
+    let if_requested = |category: Category| categories.contains(&category).then_some(state).into_iter();
+    let closed = if_requested(Category::LicenseWindow).flat_map(closed_days);
+    let current = std::iter::once(state)
+        .flat_map(|state| open_day(state).chain(ending_licenses(state)))
+        .filter(|cause| categories.contains(&cause.category()));
+    let limits = if_requested(Category::LimitExceeded).flat_map(exceeded).map(Cause::Exceeded);
+    let orphans = if_requested(Category::OrphanSlave).flat_map(orphans);
+
+    closed.chain(current).chain(limits).chain(orphans)
 }
 
 impl<'a> Cause<'a> {
@@ -215,57 +220,72 @@ impl<'a> Cause<'a> {
         let hash = if let Some(license) = self.license() {
             sha256(&[category, &license])
         } else if let Cause::Exceeded(excess) = self {
-            sha256(&[category, excess.of.labels().join(" ").as_bytes()])
+            sha256(&[category, excess.allowance.labels().join(" ").as_bytes()])
         } else {
             let day = match self {
                 Cause::Warned(_, day) => *day,
                 Cause::Orphan(_) => Day(0),
                 _of_today => state.calendar.today,
             };
+
+            // Each name is preceded by its length, so that different names never yield the same input.
             let [pool, slave, stack] = self.names().map(str::as_bytes);
             let sizes = [category, pool, slave, stack].map(|part| (part.len() as u64).to_be_bytes());
             sha256(&[&day.0.to_be_bytes(), &sizes[0], category, &sizes[1], pool, &sizes[2], slave, &sizes[3], stack])
         };
+
         std::array::from_fn(|at| hash[at])
     }
 
     fn view(self, state: &State) -> MessageView {
-        let start = state.calendar.starts[0];
+        let day_start = state.calendar.starts[0];
         let (created, description) = match self {
             Cause::Warned(history, day) => (
                 end_of(state, day),
                 format!("pool {} was over its quota on {day}: its slaves have a warning", history.name),
             ),
             Cause::PoolOver { quota, .. } => {
-                (start, format!("This pool has exceeded its configured poolsize={quota} bytes"))
+                (day_start, format!("This pool has exceeded its configured poolsize={quota} bytes"))
             }
-            Cause::Warnings { most, .. } => (start, format!("This pool contains slave(s) with {most} warnings")),
-            Cause::Violating { slaves, .. } => (start, format!("This pool contains {slaves} slave(s) in violation")),
+            Cause::Warnings { warnings, .. } => {
+                (day_start, format!("This pool contains slave(s) with {warnings} warnings"))
+            }
+            Cause::Violating { slaves, .. } => {
+                (day_start, format!("This pool contains {slaves} slave(s) in violation"))
+            }
             Cause::StackOver(stack) => {
-                (start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
+                (day_start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
             Cause::Expiring(license, ref losses) => (
                 ends_soon(license).max(license.installed),
-                ending(license, &format!("ends at {}", license.expires), losses, false),
+                expiry_text(license, &format!("ends at {}", license.expires), losses, false),
             ),
             Cause::Expired(license, ref losses) => {
-                (license.expires, ending(license, &format!("ended at {}", license.expires), losses, true))
+                (license.expires, expiry_text(license, &format!("ended at {}", license.expires), losses, true))
             }
-            Cause::Exceeded(Excess { of, used, limit }) => {
-                (start, format!("{of}: {} in use, but licenses allow {}", of.amount(used), of.amount(limit)))
-            }
+            Cause::Exceeded(Excess { allowance, used, limit }) => (
+                day_start,
+                format!(
+                    "{allowance}: {} in use, but licenses allow {}",
+                    allowance.amount(used),
+                    allowance.amount(limit)
+                ),
+            ),
             Cause::GateClosed(pool) => (
-                state.gates.today.changed_at(pool.uid).unwrap_or(start),
+                state.gates.today.changed_at(pool.uid).unwrap_or(day_start),
                 format!("the gate of pool {} is closed until {}", pool.name, state.calendar.ends),
             ),
             Cause::Orphan(id) => {
                 let (since, label) =
-                    state.slaves.get(id).map_or((start, id), |slave| (slave.first_report, &slave.label));
+                    state.slaves.get(id).map_or((day_start, id), |slave| (slave.first_report, &slave.label));
                 (since, format!("slave {label} is in no pool of the active group"))
             }
         };
-        let (id, [pool, slave, stack]) = (hex(&self.id(state)), self.names().map(Name::from));
-        let (plain, license) = (self.plain(state).unwrap_or_else(|| description.clone()), self.license());
+
+        let id = hex(&self.id(state));
+        let [pool, slave, stack] = self.names().map(Name::from);
+        let plain = self.plain(state).unwrap_or_else(|| description.clone());
+        let license = self.license();
         MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
@@ -277,8 +297,8 @@ impl<'a> Cause<'a> {
                 let usage = used_of(pool.used.on(state.calendar.today), *quota);
                 format!("pool {} is over its quota: {usage} today", pool.name)
             }
-            Cause::Warnings { pool, most } => {
-                format!("slaves of pool {} have {}", pool.name, counted(*most as u64, "warning"))
+            Cause::Warnings { pool, warnings } => {
+                format!("slaves of pool {} have {}", pool.name, counted(*warnings as u64, "warning"))
             }
             Cause::Violating { pool, slaves } => {
                 format!("pool {} has {} in violation", pool.name, counted(*slaves, "slave"))
@@ -288,17 +308,17 @@ impl<'a> Cause<'a> {
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
             Cause::Expiring(license, losses) => {
-                ending(license, &format!("expires in {}", distance(license)), losses, false)
+                expiry_text(license, &format!("expires in {}", distance(license)), losses, false)
             }
             Cause::Expired(license, losses) => {
-                ending(license, &format!("expired {} ago", distance(license)), losses, true)
+                expiry_text(license, &format!("expired {} ago", distance(license)), losses, true)
             }
             Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) | Cause::GateClosed(_) => return None,
         })
     }
 }
 
-fn ending(license: &License, when: &str, losses: &[Loss<'_>], is_past: bool) -> String {
+fn expiry_text(license: &License, when: &str, losses: &[Loss<'_>], is_past: bool) -> String {
     let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
     format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
 }
@@ -311,7 +331,7 @@ fn end_of(state: &State, day: Day) -> Moment {
     known.copied().unwrap_or_else(|| calendar.starts[0].minus_ms(u64::from(back) * DAY_MS))
 }
 
-/// Warnings that were recorded when days were closed.
+/// Returns the warnings that were recorded when recent days were closed.
 fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let since = state.calendar.today.back(MESSAGE_DAYS);
     state.pools.histories.values().flat_map(move |history| {
@@ -320,19 +340,22 @@ fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
     })
 }
 
-/// Pools and stacks that are over their quota today, and pools whose slaves have warnings.
+/// Returns the pools and stacks that are over their quota today, and the pools with warnings or a closed gate.
 fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let today = state.calendar.today;
     let pools: Vec<&Pool> = state.pools.by_name.values().collect();
-    let (sized, warnings) = (pool::sized_sums(state), warning::of_pools(state, &pools));
+    let sized = pool::sized_sums(state);
+    let warnings = warning::of_pools(state, &pools);
+
     let pools = pools.into_iter().zip(warnings).flat_map(move |(pool, warnings)| {
         let quota = pool::effective_quota(state, pool, &sized);
         let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
-        let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, most: warnings.most });
+        let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, warnings: warnings.most });
         let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
         let closed = (enforcement::state_of(state, pool) == GateState::Closed).then_some(Cause::GateClosed(pool));
         [over, warned, violated, closed].into_iter().flatten()
     });
+
     let over = state.licensing.stacks.values().filter(move |stack| stack.used.on(today) > stack.quota_bytes);
     pools.chain(over.map(Cause::StackOver))
 }
@@ -342,7 +365,7 @@ const fn ends_soon(license: &License) -> Moment {
     license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
-/// Licenses of all products that have ended or are about to, unless others take their place.
+/// Returns the licenses of all products that have ended or are about to, unless others take their place.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
     let ending = all.filter(|license| license.expires != NEVER && ends_soon(license) <= state.now);
@@ -354,8 +377,8 @@ fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     })
 }
 
-/// Slaves that were in no pool when they last reported, and still are in none.
+/// Returns the slaves that were in no pool when they last reported, and still are in none.
 fn orphans(state: &State) -> impl Iterator<Item = Cause<'_>> {
-    let mut is_orphan = slave_search::orphans(state);
+    let mut is_orphan = slave_search::orphan_predicate(state);
     state.placements.orphans.iter().filter(move |id| is_orphan(id) && !transient::is_idle(state, id)).map(Cause::Orphan)
 }

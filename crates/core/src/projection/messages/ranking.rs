@@ -86,7 +86,7 @@ impl Cause<'_> {
             Cause::StackOver(stack) => fullness(stack.used.on(today), stack.quota_bytes),
             Cause::Exceeded(excess) => fullness(excess.used, excess.limit),
             Cause::Expiring(license, _) | Cause::Expired(license, _) => (u64::MAX - license.expires.0).into(),
-            Cause::Warnings { pool, most: warnings } => {
+            Cause::Warnings { pool, warnings } => {
                 match state.licensing.stacks.get(&pool.stack).map(|stack| stack.max_violations) {
                     // A stack whose limit is 0 never enforces it.
                     None | Some(0) => 0,

@@ -2,6 +2,10 @@
 //!
 //! The simulation uses each session's actual start and end times. A client that would have been refused holds no seat,
 //! and is assumed not to retry.
+//!
+//! The replay follows the actual history, and subtracts the sessions that it has refused. For example, A, B and C take
+//! a seat in turn, A returns its seat, and D takes one. With only two seats, C is refused. D is not, because of the two
+//! seats that are actually held by then, only that of B counts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +24,7 @@ pub const MAX_LISTED_REFUSALS: usize = 1_000;
 
 /// A seat that would have been refused.
 #[derive(Debug, Clone)]
-pub struct Refused {
+pub struct RefusedCheckout {
     /// The record that granted the seat.
     pub seq: u64,
     /// The license day of the checkout.
@@ -32,7 +36,7 @@ pub struct Refused {
 
 /// A seat type that shrinks.
 #[derive(Debug, Default)]
-pub struct Shrunk {
+pub struct ReducedType {
     /// Number of seats after the change.
     pub seats: u64,
     /// Number of seats that were granted in the replayed days.
@@ -41,25 +45,36 @@ pub struct Shrunk {
     pub refused: u64,
     /// Number of workers after the change. `None` if the type has none, or each seat has a fixed share.
     workers: Option<u64>,
-    /// The workers of the refused sessions that are really held now, by id.
-    absent: BTreeMap<u64, u64>,
-    absent_workers: u64,
+    /// The workers of each session that would have been refused, but actually holds a seat at this point, by id.
+    refused_sessions: BTreeMap<u64, u64>,
+    /// The sum of those workers.
+    refused_workers: u64,
 }
 
-impl Shrunk {
-    /// Decides a seat again. If it is refused, returns whether only workers were lacking.
-    fn refuse(&mut self, session: &Session, really: Tally) -> Option<bool> {
+/// The resource that a checkout would have lacked.
+#[derive(PartialEq, Eq)]
+enum Shortage {
+    Seats,
+    Workers,
+}
+
+impl ReducedType {
+    /// Decides a checkout again, given the actual use before it. Returns `None` if it would still have been granted.
+    fn replay_checkout(&mut self, session: &Session, actual: Tally) -> Option<Shortage> {
         self.granted += 1;
-        let reserved = if session.reservation.is_some() { 0 } else { really.held_back };
-        let has_seat = really.held - self.absent.len() as u64 + reserved < self.seats;
-        let workers = really.workers - self.absent_workers + session.workers;
-        if has_seat && self.workers.is_none_or(|most| workers <= most) {
+
+        let held = actual.held - self.refused_sessions.len() as u64;
+        let reserved_for_others = if session.reservation.is_some() { 0 } else { actual.held_back };
+        let has_seat = held + reserved_for_others < self.seats;
+        let workers = actual.workers - self.refused_workers + session.workers;
+        if has_seat && self.workers.is_none_or(|limit| workers <= limit) {
             return None;
         }
+
         self.refused += 1;
-        self.absent.insert(session.id, session.workers);
-        self.absent_workers += session.workers;
-        Some(has_seat)
+        self.refused_sessions.insert(session.id, session.workers);
+        self.refused_workers += session.workers;
+        Some(if has_seat { Shortage::Workers } else { Shortage::Seats })
     }
 }
 
@@ -67,9 +82,9 @@ impl Shrunk {
 #[derive(Debug, Default)]
 pub struct SeatReplay {
     /// The types that shrink. Without any there is nothing to replay.
-    pub types: BTreeMap<Name, Shrunk>,
+    pub types: BTreeMap<Name, ReducedType>,
     /// The seats that would have been refused, in order.
-    pub refused: VecDeque<Refused>,
+    pub refused: VecDeque<RefusedCheckout>,
     from: Day,
     trail: Trail,
 }
@@ -78,50 +93,59 @@ impl SeatReplay {
     /// Replays the days from `from` on. Seats that were held before stay held, as they do when licenses shrink.
     #[must_use]
     pub fn new(before: &State, after: &State, from: Day) -> SeatReplay {
-        let shrunk = before.seats.types.values().filter_map(|old| {
+        let mut types = BTreeMap::new();
+        for old in before.seats.types.values() {
             let new = after.seats.types.get(&old.name);
-            let (seats, workers) = new.map_or((0, 0), |new| (new.count, new.workers));
-            let shared = Some(workers).filter(|_| workers > 0 && new.is_some_and(|new| new.can_choose_workers));
-            let shrunk = Shrunk { seats, workers: shared, ..Shrunk::default() };
-            (seats < old.count || workers < old.workers).then(|| (old.name.clone(), shrunk))
-        });
-        SeatReplay { types: shrunk.collect(), from, ..SeatReplay::default() }
+            let seats = new.map_or(0, |new| new.count);
+            let workers = new.map_or(0, |new| new.workers);
+            if seats < old.count || workers < old.workers {
+                let limits_workers = workers > 0 && new.is_some_and(|new| new.can_choose_workers);
+                let workers = limits_workers.then_some(workers);
+                types.insert(old.name.clone(), ReducedType { seats, workers, ..ReducedType::default() });
+            }
+        }
+
+        SeatReplay { types, from, ..SeatReplay::default() }
     }
 
     /// Processes the next audit record.
     pub fn add(&mut self, record: &Record) {
-        let mut expected = self.trail.state.seats.sessions.len();
+        let mut expected_sessions = self.trail.state.seats.sessions.len();
         self.trail.apply(record, |state, event| match event {
             Event::Seat(SeatEvent::Taken { session, .. }) => {
-                expected += 1;
-                let (day, really) = (state.calendar.today, state.seats.tally(&session.seat_type));
-                let shrunk = self.types.get_mut(&session.seat_type).filter(|_| day >= self.from);
-                if let Some(lacks_workers) = shrunk.and_then(|shrunk| shrunk.refuse(session, really)) {
-                    self.refused.push_back(Refused {
+                expected_sessions += 1;
+                let day = state.calendar.today;
+                if day >= self.from
+                    && let Some(reduced) = self.types.get_mut(&session.seat_type)
+                    && let Some(shortage) = reduced.replay_checkout(session, state.seats.tally(&session.seat_type))
+                {
+                    self.refused.push_back(RefusedCheckout {
                         seq: record.seq,
                         day,
                         session: (**session).clone(),
-                        lacks_workers,
+                        lacks_workers: shortage == Shortage::Workers,
                     });
                 }
             }
             Event::Seat(SeatEvent::Ended { ids, .. }) => {
                 for session in ids.iter().filter_map(|id| state.seats.sessions.get(id)) {
-                    expected -= 1;
-                    if let Some(shrunk) = self.types.get_mut(&session.seat_type) {
-                        shrunk.absent_workers -= shrunk.absent.remove(&session.id).unwrap_or(0);
+                    expected_sessions -= 1;
+                    if let Some(reduced) = self.types.get_mut(&session.seat_type) {
+                        reduced.refused_workers -= reduced.refused_sessions.remove(&session.id).unwrap_or(0);
                     }
                 }
             }
             _other => {}
         });
+
         self.refused.drain(..self.refused.len().saturating_sub(MAX_LISTED_REFUSALS));
+
         // A session also ends with its token or its user, and no event names it then.
         let sessions = &self.trail.state.seats.sessions;
-        if sessions.len() != expected {
-            for shrunk in self.types.values_mut() {
-                shrunk.absent.retain(|id, _| sessions.contains_key(id));
-                shrunk.absent_workers = shrunk.absent.values().sum();
+        if sessions.len() != expected_sessions {
+            for reduced in self.types.values_mut() {
+                reduced.refused_sessions.retain(|id, _| sessions.contains_key(id));
+                reduced.refused_workers = reduced.refused_sessions.values().sum();
             }
         }
     }

@@ -1,4 +1,8 @@
 //! Finds the days that would have been over quota after a change.
+//!
+//! Each past day's usage is assigned to pools twice: with the configuration before the change, and with the one after
+//! it. A pool or stack is affected if its quota differs, or its bytes on any day. For example, if a slave that used 30
+//! GB on Monday moves to a pool that used 80 of 100 GB, both pools are affected, and Monday becomes a day over quota.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +36,7 @@ pub struct OverDay {
 
 /// The past days under a change.
 #[derive(Debug, Default)]
-pub struct Replayed {
+pub struct VolumeReplay {
     /// The pools and stacks whose quota or use the change affects, with their days in order.
     pub meters: BTreeMap<Meter, Vec<OverDay>>,
     /// The additional bytes that would not have been in any pool.
@@ -42,30 +46,45 @@ pub struct Replayed {
     pub days_without_slaves: u32,
 }
 
+struct ReplayedDay {
+    day: Day,
+    actually_over: BTreeSet<Meter>,
+    /// The bytes after the change, in the order of [`Counter::meters`].
+    bytes: Vec<u64>,
+}
+
 /// Replays the days from `from` to today.
 #[must_use]
-pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> Replayed {
-    let (old_quotas, quotas) = (quotas_of(before), quotas_of(after));
+pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> VolumeReplay {
+    // Meters are identified by their index in `meters`.
+    let old_quotas = quotas_of(before);
+    let quotas = quotas_of(after);
     let meters: Vec<&Meter> = quotas.keys().collect();
     let mut changed: BTreeSet<usize> =
         (0..meters.len()).filter(|&index| old_quotas.get(meters[index]) != quotas.get(meters[index])).collect();
+
     let mut counter = Counter { states: [before, after], meters: &meters, places: BTreeMap::new() };
-    let (mut replayed, mut days) = (Replayed::default(), Vec::new());
+    let mut replayed = VolumeReplay::default();
+    let mut days = Vec::new();
     for day in (from.0..=before.calendar.today.0).map(Day) {
         let Some(totals) = totals_on(before, day) else { continue };
+
+        // Usage can only follow a slave to another pool if all of the day's bytes are known by slave.
         let slaves = by_slave(before, slaves, day);
         let is_whole = slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
         replayed.days_without_slaves += u32::from(!is_whole);
+
         let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
         changed.extend((0..meters.len()).filter(|&index| old.bytes[index] != new.bytes[index]));
         replayed.unpooled_bytes = replayed.unpooled_bytes.saturating_add(new.unpooled.saturating_sub(old.unpooled));
-        days.push((day, over_on(before, &totals), new.bytes));
+        days.push(ReplayedDay { day, actually_over: over_on(before, &totals), bytes: new.bytes });
     }
+
     for index in changed {
         let meter = meters[index];
-        let over = days.iter().filter_map(|(day, really_over, bytes)| {
+        let over = days.iter().filter_map(|ReplayedDay { day, actually_over, bytes }| {
             let used = DayUse { used_bytes: bytes[index], quota_bytes: quotas[meter] };
-            let was_over = really_over.contains(meter);
+            let was_over = actually_over.contains(meter);
             (was_over || used.is_over()).then_some(OverDay { day: *day, used, was_over })
         });
         replayed.meters.insert(meter.clone(), over.collect());
@@ -79,8 +98,10 @@ pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
     let stack = state.licensing.stacks.get(&state.pools.by_name.get(pool)?.stack)?;
     let warned = days.iter().filter(|over| over.used.is_over() && Some(over.day) > stack.reset);
     let warned: Vec<Day> = warned.map(|over| over.day).collect();
-    let more = (stack.max_violations as usize).checked_sub(1)?;
-    let mut runs = warned.iter().zip(warned.iter().skip(more));
+
+    // Pair the first and the last day of each run of `max_violations` warnings. A limit of 0 is never enforced.
+    let distance = (stack.max_violations as usize).checked_sub(1)?;
+    let mut runs = warned.iter().zip(warned.iter().skip(distance));
     runs.find(|(first, last)| last.0 - first.0 < stack.window_days).map(|(_, last)| *last)
 }
 
@@ -105,37 +126,37 @@ fn quotas_of(state: &State) -> BTreeMap<Meter, u64> {
 
 /// The origin of some usage, as far as it is still known.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Source<'a> {
+enum Origin<'a> {
     Slave(&'a Name),
     Pool(PoolUid),
     Unpooled,
 }
 
-impl Source<'_> {
+impl Origin<'_> {
     /// Returns the pool in this state that would have counted the usage.
     fn pool(self, state: &State) -> Option<&Pool> {
         match self {
-            Source::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
-            Source::Pool(uid) => {
+            Origin::Slave(id) => pool_of(state, id, state.slaves.get(id).map_or("", |slave| &slave.requested_pool)),
+            Origin::Pool(uid) => {
                 let pool = name_of(state, uid).and_then(|name| state.pools.by_name.get(name));
                 pool.filter(|pool| state.licensing.active_stacks.contains(&pool.stack)).or_else(|| pool_for_all(state))
             }
-            Source::Unpooled => pool_for_all(state),
+            Origin::Unpooled => pool_for_all(state),
         }
     }
 }
 
-fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(Source<'a>, u64)> {
+fn by_slave<'a>(state: &'a State, closed: &'a SlaveDays, day: Day) -> Vec<(Origin<'a>, u64)> {
     if day == state.calendar.today {
-        let all = state.slaves.values().map(|slave| (Source::Slave(&slave.id), slave.used.on(day)));
+        let all = state.slaves.values().map(|slave| (Origin::Slave(&slave.id), slave.used.on(day)));
         return all.filter(|(_, bytes)| *bytes > 0).collect();
     }
-    closed.on(day).into_iter().flatten().map(|(slave, bytes)| (Source::Slave(slave), *bytes)).collect()
+    closed.on(day).into_iter().flatten().map(|(slave, bytes)| (Origin::Slave(slave), *bytes)).collect()
 }
 
-fn by_pool(totals: &DayTotals) -> Vec<(Source<'static>, u64)> {
-    let pools = totals.pools.iter().map(|(uid, used)| (Source::Pool(*uid), used.used_bytes));
-    pools.chain([(Source::Unpooled, totals.unpooled_bytes)]).collect()
+fn by_pool(totals: &DayTotals) -> Vec<(Origin<'static>, u64)> {
+    let pools = totals.pools.iter().map(|(uid, used)| (Origin::Pool(*uid), used.used_bytes));
+    pools.chain([(Origin::Unpooled, totals.unpooled_bytes)]).collect()
 }
 
 /// A day's bytes as the pools of some state would have counted them.
@@ -146,27 +167,29 @@ struct Sums {
 }
 
 /// The indexes of a pool and its stack among the meters; `None` for one that the change removes.
-type Place = [Option<usize>; 2];
+type MeterIndexes = [Option<usize>; 2];
 
-/// Counts bytes before and after the change. It places each source once, not once a day.
+/// Counts bytes before and after the change. Each array of two has the value before it, and then the value after it.
 struct Counter<'a> {
     states: [&'a State; 2],
     /// The stacks and pools after the change, sorted.
     meters: &'a [&'a Meter],
-    /// In each state. `None` means in no pool.
-    places: BTreeMap<Source<'a>, [Option<Place>; 2]>,
+    /// Caches where each origin is counted, because that is the same on every day. `None` means in no pool.
+    places: BTreeMap<Origin<'a>, [Option<MeterIndexes>; 2]>,
 }
 
 impl<'a> Counter<'a> {
-    fn sums(&mut self, used: Vec<(Source<'a>, u64)>) -> [Sums; 2] {
+    /// Adds each origin's bytes of one day to its pool and its stack, in both states.
+    fn sums(&mut self, used: Vec<(Origin<'a>, u64)>) -> [Sums; 2] {
         let Counter { states, meters, places } = self;
         let place = |pool: &Pool| {
             [Meter::Pool(pool.name.clone()), Meter::Stack(pool.stack.clone())]
                 .map(|meter| meters.binary_search(&&meter).ok())
         };
+
         let mut both = states.map(|_| Sums { bytes: vec![0; meters.len()], unpooled: 0 });
-        for (source, bytes) in used {
-            let placed = places.entry(source).or_insert_with(|| states.map(|state| source.pool(state).map(place)));
+        for (origin, bytes) in used {
+            let placed = places.entry(origin).or_insert_with(|| states.map(|state| origin.pool(state).map(place)));
             for (sums, place) in both.iter_mut().zip(*placed) {
                 let Some(place) = place else {
                     sums.unpooled = sums.unpooled.saturating_add(bytes);
