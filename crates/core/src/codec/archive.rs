@@ -29,36 +29,43 @@ pub struct Reader<R> {
     from: R,
     /// Offset at which the current entry ends.
     end: u64,
-    left: u64,
+    /// Number of unread bytes in the current entry.
+    remaining: u64,
+    /// True while all padding and all compared headers have been as expected.
     is_exact: bool,
 }
 
 impl<R: Read> Reader<R> {
     pub const fn new(from: R) -> Reader<R> {
-        Reader { from, end: 0, left: 0, is_exact: true }
+        Reader { from, end: 0, remaining: 0, is_exact: true }
     }
 
     /// Advances to the next entry. The previous entry must have been read completely. Fails with `InvalidData` or
     /// `UnexpectedEof` if there is no further entry.
     pub fn entry(&mut self) -> io::Result<Entry> {
         let padding = padding(self.end);
+        let actual_padding = &mut [0; BLOCK][..padding.len()];
+        self.from.read_exact(actual_padding)?;
+        self.is_exact &= actual_padding == padding;
+
         let mut header = Header::new_old();
-        let found = &mut [0; BLOCK][..padding.len()];
-        self.from.read_exact(found)?;
-        self.is_exact &= found == padding;
         self.from.read_exact(header.as_mut_bytes())?;
-        let mut summed = header.clone();
-        summed.set_cksum();
-        let is_file = header.entry_type() == EntryType::Regular && header.cksum().ok() == summed.cksum().ok();
-        let bytes = header.entry_size().ok().filter(|_| is_file).ok_or(ErrorKind::InvalidData)?;
+        let mut recomputed = header.clone();
+        recomputed.set_cksum();
+        if header.entry_type() != EntryType::Regular || header.cksum().ok() != recomputed.cksum().ok() {
+            return Err(ErrorKind::InvalidData.into());
+        }
+        let Ok(bytes) = header.entry_size() else { return Err(ErrorKind::InvalidData.into()) };
+
         let start = self.end + (padding.len() + BLOCK) as u64;
-        (self.end, self.left) = (start.saturating_add(bytes), bytes);
+        self.end = start.saturating_add(bytes);
+        self.remaining = bytes;
         Ok(Entry { name: String::from_utf8_lossy(&header.path_bytes()).into_owned(), bytes, start, header })
     }
 
-    /// Reads the content of the current entry. Fails with `InvalidData` if it is longer than `most` bytes.
-    pub fn whole(&mut self, most: u64) -> io::Result<Vec<u8>> {
-        if self.left > most {
+    /// Reads the content of the current entry. Fails with `InvalidData` if it is longer than `max_bytes` bytes.
+    pub fn whole(&mut self, max_bytes: u64) -> io::Result<Vec<u8>> {
+        if self.remaining > max_bytes {
             return Err(ErrorKind::InvalidData.into());
         }
         let mut bytes = Vec::new();
@@ -66,8 +73,8 @@ impl<R: Read> Reader<R> {
     }
 
     /// Compares an entry's header with the expected one. [`Reader::finish`] reports the result.
-    pub fn compare(&mut self, entry: &Entry, ours: io::Result<Header>) {
-        self.is_exact &= ours.is_ok_and(|ours| ours.as_bytes() == entry.header.as_bytes());
+    pub fn compare(&mut self, entry: &Entry, expected: io::Result<Header>) {
+        self.is_exact &= expected.is_ok_and(|expected| expected.as_bytes() == entry.header.as_bytes());
     }
 
     /// Reads the rest of the archive. Returns true if all headers, the padding and the end marker were exactly as
@@ -82,11 +89,11 @@ impl<R: Read> Reader<R> {
 
 impl<R: Read> Read for Reader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let count = (&mut self.from).take(self.left).read(into)?;
-        if count == 0 && self.left > 0 && !into.is_empty() {
+        let count = (&mut self.from).take(self.remaining).read(into)?;
+        if count == 0 && self.remaining > 0 && !into.is_empty() {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        self.left -= count as u64;
+        self.remaining -= count as u64;
         Ok(count)
     }
 }

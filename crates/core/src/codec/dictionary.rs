@@ -1,5 +1,16 @@
 //! Dictionary encoding for data with repeated strings: each string is written once and then referred to by number.
 //!
+//! For example, with a lookup table the strings `web`, `db`, the empty string and `web` are written as:
+//!
+//! ```text
+//! 1 3 w e b   FRESH, the length and the bytes. This becomes entry 0.
+//! 1 2 d b     This becomes entry 1.
+//! 0           EMPTY
+//! 2           FIRST + 0, which refers to entry 0.
+//! ```
+//!
+//! The writer's table has one string per slot. After a collision, a string is simply written in full again.
+//!
 //! Fields are written by hand, because serde is too slow for batches of hundreds of reports.
 
 use std::ops::Deref;
@@ -116,22 +127,22 @@ impl<'a, 'b> Writer<'a, 'b> {
         if coded.is_empty() {
             return self.number(EMPTY);
         }
+
         if let Some(bits) = self.slots.len().checked_ilog2() {
             let index = self.slot_index(coded, bits);
             let slot = &mut self.slots[index];
-            if self
-                .texts
-                .get(usize::from(*slot))
-                .is_some_and(|known| std::ptr::eq(*known, coded.text) || **known == *coded)
-            {
+            let candidate = self.texts.get(usize::from(*slot));
+            if candidate.is_some_and(|known| std::ptr::eq(*known, coded.text) || **known == *coded) {
                 let number = u64::from(*slot);
                 return self.number(FIRST + number);
             }
+
             if let Ok(number) = u16::try_from(self.texts.len()) {
                 *slot = number;
                 self.texts.push(coded.text);
             }
         }
+
         self.number(FRESH);
         self.bytes(coded.as_bytes());
     }
@@ -140,6 +151,7 @@ impl<'a, 'b> Writer<'a, 'b> {
     fn slot_index(&mut self, coded: CodedText<'a>, bits: u32) -> usize {
         let from_hash = || (text_hash(&coded) >> (u64::BITS - bits)) as usize;
         let Some(number) = coded.number() else { return from_hash() };
+
         if number >= self.known_slots.len() {
             self.known_slots.resize(number + INLINE_TEXTS, 0);
         }
@@ -187,6 +199,7 @@ impl<'a> Reader<'a> {
         for shift in (NUMBER_BITS..u64::BITS).step_by(NUMBER_BITS as usize) {
             let byte = self.byte()?;
             let part = u64::from(byte & !CONTINUATION);
+            // Bits that the shift would lose mean that the number has more than 64 bits.
             if part << shift >> shift != part {
                 return None;
             }

@@ -50,6 +50,7 @@ pub fn interned(text: &str) -> SmolStr {
     thread_local! {
         static TABLE: RefCell<Vec<SmolStr>> = RefCell::new(vec![SmolStr::default(); SLOTS]);
     }
+
     if text.len() <= MAX_INLINE_BYTES || text.len() > MAX_INTERNED_BYTES {
         return text.into();
     }
@@ -77,7 +78,10 @@ pub fn text_hash(text: &str) -> u64 {
     const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
     let mix = |sum: u64, word: u64| (sum ^ word).wrapping_mul(SPREAD).rotate_left(29);
     let text = text.as_bytes();
-    let sum = text.as_chunks::<8>().0.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
+
+    let (words, _) = text.as_chunks::<8>();
+    let sum = words.iter().fold(text.len() as u64, |sum, word| mix(sum, u64::from_le_bytes(*word)));
+
     // Mix in the last 8 bytes (or the whole string if it is shorter), so that the final chunk needs no padding.
     let last = text.last_chunk::<8>().map(|last| u64::from_le_bytes(*last));
     let last = last.unwrap_or_else(|| text.iter().fold(0, |last, byte| last << 8 | u64::from(*byte)));

@@ -50,25 +50,27 @@ pub fn encode<T: Serialize>(format: u8, value: &T) -> Vec<u8> {
     with_encoded(format, value, <[u8]>::to_vec)
 }
 
-/// Like [`encode`], but passes the bytes to `with` instead of allocating a vector for them.
+/// Like [`encode`], but passes the bytes to `consume` instead of allocating a vector for them.
 ///
 /// # Panics
 /// Does not panic in practice, because encoding plain data into memory cannot fail.
-pub fn with_encoded<T: Serialize, R>(format: u8, value: &T, with: impl FnOnce(&[u8]) -> R) -> R {
-    with_written(|to| encode_into(format, value, to), with)
+pub fn with_encoded<T: Serialize, R>(format: u8, value: &T, consume: impl FnOnce(&[u8]) -> R) -> R {
+    with_written(|to| encode_into(format, value, to), consume)
 }
 
-/// Calls `write` with a thread-local scratch buffer, and passes the written bytes to `with`. This lets `with` allocate
-/// exactly once, even though the length is not known in advance.
-pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), with: impl FnOnce(&[u8]) -> R) -> R {
+/// Calls `write` with a thread-local scratch buffer, and passes the written bytes to `consume`. This lets `consume`
+/// allocate exactly once, even though the length is not known in advance.
+pub fn with_written<R>(write: impl FnOnce(&mut Vec<u8>), consume: impl FnOnce(&[u8]) -> R) -> R {
     thread_local! {
         static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
     }
-    // Take the buffer out of the cell, because `write` and `with` may call this function recursively.
+
+    // Take the buffer out of the cell, because `write` and `consume` may call this function recursively.
     let mut scratch = SCRATCH.take();
     scratch.clear();
     write(&mut scratch);
-    let result = with(&scratch);
+    let result = consume(&scratch);
+
     if scratch.capacity() <= MAX_SCRATCH_BYTES {
         SCRATCH.set(scratch);
     }

@@ -42,14 +42,14 @@ impl Hasher {
 }
 
 /// A reader that hashes all data that passes through it.
-pub struct Hashing<R> {
+pub struct HashingReader<R> {
     inner: R,
     hasher: Hasher,
 }
 
-impl<R: Read> Hashing<R> {
-    pub fn new(inner: R) -> Hashing<R> {
-        Hashing { inner, hasher: Hasher::default() }
+impl<R: Read> HashingReader<R> {
+    pub fn new(inner: R) -> HashingReader<R> {
+        HashingReader { inner, hasher: Hasher::default() }
     }
 
     /// Reads the remaining input and returns the hash of everything that was read.
@@ -59,7 +59,7 @@ impl<R: Read> Hashing<R> {
     }
 }
 
-impl<R: Read> Read for Hashing<R> {
+impl<R: Read> Read for HashingReader<R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(into)?;
         self.hasher.update(&into[..count]);

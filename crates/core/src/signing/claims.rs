@@ -32,10 +32,12 @@ impl ClaimsFile {
     pub fn parse(text: &str) -> Result<ClaimsFile, LicenseError> {
         if !text.trim_start().starts_with('{') {
             let table: toml::Table = toml::from_str(text).map_err(|error| not_toml(text, &error))?;
-            return Ok(ClaimsFile(tidied(table.into_iter().map(|(key, value)| (key, toml_to_json(value))).collect())));
+            return Ok(ClaimsFile(normalize(
+                table.into_iter().map(|(key, value)| (key, toml_to_json(value))).collect(),
+            )));
         }
         match json::parse(text.as_bytes()) {
-            Ok(Value::Object(map)) => Ok(ClaimsFile(tidied(map))),
+            Ok(Value::Object(map)) => Ok(ClaimsFile(normalize(map))),
             Ok(_) => Err(LicenseError::Unreadable("JSON claims must be an object".to_owned())),
             Err(error) => Err(LicenseError::Unreadable(format!("invalid JSON claims: {error}; {QUOTING_HINT}"))),
         }
@@ -44,24 +46,24 @@ impl ClaimsFile {
 
 /// Returns the error for invalid TOML, with a hint about the most common cause.
 fn not_toml(text: &str, error: &toml::de::Error) -> LicenseError {
-    let what = error.message().lines().next().unwrap_or_default();
-    let what = text::parse_error(text, error.span().map(|span| span.start), what);
-    LicenseError::Unreadable(format!("invalid TOML claims: {what}; {QUOTING_HINT}"))
+    let message = error.message().lines().next().unwrap_or_default();
+    let message = text::parse_error(text, error.span().map(|span| span.start), message);
+    LicenseError::Unreadable(format!("invalid TOML claims: {message}; {QUOTING_HINT}"))
 }
 
 /// Word processors often replace straight quotes with typographic ones.
 const QUOTING_HINT: &str = "enclose strings and sizes in straight quotes, as in \"10TB\"";
 
 /// Normalizes claims: drops nulls, which mean the same as an absent claim, and trims strings.
-fn tidied(map: Map<String, Value>) -> Map<String, Value> {
-    map.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, tidied_value(value))).collect()
+fn normalize(map: Map<String, Value>) -> Map<String, Value> {
+    map.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, value)| (name, normalize_value(value))).collect()
 }
 
-fn tidied_value(value: Value) -> Value {
+fn normalize_value(value: Value) -> Value {
     match value {
         Value::String(text) => Value::from(text.trim_matches([' ', '\t', '\u{a0}'])),
-        Value::Array(items) => items.into_iter().map(tidied_value).collect(),
-        Value::Object(map) => Value::Object(tidied(map)),
+        Value::Array(items) => items.into_iter().map(normalize_value).collect(),
+        Value::Object(map) => Value::Object(normalize(map)),
         other => other,
     }
 }
@@ -110,6 +112,7 @@ pub fn parse_time(text: &str, bound: Bound) -> Option<u64> {
 /// Reads claims one by one. Claims that are left at the end are unknown.
 pub struct Fields {
     map: Map<String, Value>,
+    /// The claims that have been read, which the error for an unknown claim lists.
     known: Vec<&'static str>,
 }
 
@@ -165,6 +168,7 @@ impl Fields {
             }
             Some(other) => return Err(bad(field, format!("expected a list, found {}", kind(&other)))),
         };
+
         let mut names = Set::new();
         for item in items {
             let Value::String(text) = item else {
@@ -181,17 +185,17 @@ impl Fields {
     /// Reads a date or an RFC 3339 time, which must not be before 1970.
     ///
     /// # Errors
-    /// Returns an error if the input is not valid JSON or TOML.
+    /// Returns an error if the claim is not such a date or time.
     pub fn moment(&mut self, field: &'static str, bound: Bound) -> Result<Option<Moment>, LicenseError> {
         let Some(text) = self.text(field)? else { return Ok(None) };
-        let wanted = || {
+        let invalid = || {
             let text = text.escape_debug();
             bad(
                 field,
                 format!("expected a date such as 2027-12-31 or a time such as 2027-12-31T23:59:59Z, found `{text}`"),
             )
         };
-        parse_time(&text, bound).map(|ms| Some(Moment(ms))).ok_or_else(wanted)
+        parse_time(&text, bound).map(|ms| Some(Moment(ms))).ok_or_else(invalid)
     }
 
     /// Reads a time as whole seconds since 1970, as a date, or in RFC 3339.
@@ -258,6 +262,7 @@ impl Fields {
             }
             Some(other) => return Err(bad(field, format!("expected a list, found {}", kind(&other)))),
         };
+
         let table = |item| match item {
             Value::Object(map) => Ok(map),
             other => Err(bad(field, format!("expected a list of tables, found {} in the list", kind(&other)))),
@@ -277,20 +282,22 @@ impl Fields {
                 return Err(bad(field, format!("too many entries: {} (maximum {MAX_LIST_NAMES})", entries.len())));
             }
             Some(list) => {
+                // Put the claim back, so that `names` can read it as a list.
                 self.map.insert(field.to_owned(), list);
                 self.known.pop();
                 let names = self.names(field)?.unwrap_or_default();
                 return names.into_iter().map(|name| Ok((line(field, name.into(), MAX_NAME_CHARS)?, true))).collect();
             }
         };
-        let on = |entry: &Value| match entry {
+
+        let is_enabled = |entry: &Value| match entry {
             Value::Bool(on) => Some(*on),
             Value::Object(members) if members.len() == 1 => members.get("enabled").and_then(Value::as_bool),
             _other => None,
         };
         let mut switches = crate::domain::name::Map::new();
         for (text, entry) in entries {
-            let on = on(&entry)
+            let on = is_enabled(&entry)
                 .ok_or_else(|| bad(field, format!("`{text}` must be true, false or {{\"enabled\": true}}")))?;
             switches.insert(line(field, text, MAX_NAME_CHARS)?, on);
         }
@@ -304,7 +311,9 @@ impl Fields {
     pub fn bytes(&mut self, field: &'static str) -> Result<Option<u64>, LicenseError> {
         match self.take(field) {
             None => Ok(None),
-            Some(Value::String(text)) => quantity::bytes(&text).map(Some).map_err(|why| bad(field, why.to_string())),
+            Some(Value::String(text)) => {
+                quantity::bytes(&text).map(Some).map_err(|error| bad(field, error.to_string()))
+            }
             Some(Value::Number(number)) if number.is_u64() => Ok(number.as_u64()),
             Some(other) => {
                 Err(bad(field, format!("expected a number of bytes or a string such as \"10TB\", found {other}")))
@@ -345,9 +354,9 @@ fn name(field: &str, text: String) -> Result<Name, LicenseError> {
     ))
 }
 
-fn line(field: &str, text: String, most: usize) -> Result<Name, LicenseError> {
-    if text.trim().is_empty() || text.chars().count() > most || text.chars().any(char::is_control) {
-        return Err(bad(field, format!("expected 1 to {most} characters, without control characters")));
+fn line(field: &str, text: String, max_chars: usize) -> Result<Name, LicenseError> {
+    if text.trim().is_empty() || text.chars().count() > max_chars || text.chars().any(char::is_control) {
+        return Err(bad(field, format!("expected 1 to {max_chars} characters, without control characters")));
     }
     Ok(text.into())
 }

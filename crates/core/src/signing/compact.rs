@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
 use super::keys::{PublicKey, SigningKey};
-use super::unwrap::{squeezed, the_only};
+use super::unwrap::{strip_mail_noise, the_only};
 use super::{LicenseError, SignError, json as strict};
 use crate::codec::sha256::sha256;
 use crate::domain::license::LicenseId;
@@ -50,7 +50,9 @@ impl Envelope {
         if key.is_empty() || key.chars().count() > MAX_NAME_CHARS {
             return Err(unreadable("the issuer key id is empty or too long"));
         }
-        let (payload, signature) = (base64(payload)?, base64(signature)?);
+
+        let payload = base64(payload)?;
+        let signature = base64(signature)?;
         Ok(Envelope { key: (*key).into(), text: text.into(), name, signature, payload })
     }
 
@@ -88,11 +90,14 @@ const SIGNATURE_CHARS: usize = 86;
 
 /// Extracts the license key from a text that may wrap or surround it.
 pub(super) fn restore(name: &str, text: &str) -> Option<String> {
-    let (text, begin) = (squeezed(text), begin(name));
+    let text = strip_mail_noise(text);
+    let begin = begin(name);
+
+    // Without whitespace, nothing marks the end of a key. It ends with the signature, whose length is fixed.
     let keys = text.match_indices(&begin).filter_map(|(at, _)| {
         let key = &text[at..];
-        let (signature, _) = key.match_indices('.').nth(2)?;
-        key.get(..signature + 1 + SIGNATURE_CHARS)
+        let (last_dot, _) = key.match_indices('.').nth(2)?;
+        key.get(..last_dot + 1 + SIGNATURE_CHARS)
     });
     the_only(keys).map(str::to_owned)
 }
@@ -121,6 +126,6 @@ fn base64(text: &str) -> Result<Vec<u8>, LicenseError> {
     URL_SAFE_NO_PAD.decode(text).map_err(|error| unreadable(format!("invalid base64url: {error}")))
 }
 
-fn unreadable(why: impl Into<String>) -> LicenseError {
-    LicenseError::Unreadable(why.into())
+fn unreadable(reason: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(reason.into())
 }

@@ -52,9 +52,10 @@ impl Document {
     /// Returns an error if the input is too large, of no known format, or not valid in its format.
     pub fn parse(text: &str) -> Result<Document, LicenseError> {
         if text.len() > MAX_DOCUMENT_BYTES {
-            let why = format!("too large: {} bytes (maximum {MAX_DOCUMENT_BYTES})", text.len());
-            return Err(LicenseError::Unreadable(why));
+            let reason = format!("too large: {} bytes (maximum {MAX_DOCUMENT_BYTES})", text.len());
+            return Err(LicenseError::Unreadable(reason));
         }
+
         let start = text.trim_start();
         if start.starts_with(native::BEGIN) {
             return native::Envelope::parse(text).map(Document::Native);
@@ -143,6 +144,7 @@ impl Document {
                 .filter(|key| key.algorithm == *kind)
                 .find(|key| self.verify(&PublicKey::from_trusted(key)).is_ok()),
         };
+
         let key = found.ok_or_else(|| LicenseError::UnknownKey { key: signer.id() })?;
         if key.distrusted.is_some() {
             return Err(LicenseError::DistrustedKey { key: key.id.clone() });

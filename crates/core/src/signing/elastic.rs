@@ -72,14 +72,16 @@ pub fn parse_all(text: &str) -> Result<Vec<Envelope>, LicenseError> {
     if let Value::String(document) = &value {
         value = parse(document)?;
     }
-    let mut top = match value {
-        Value::Object(top) => top,
+
+    let mut root = match value {
+        Value::Object(root) => root,
         other => return Err(unreadable(format!("expected an object, found {}", kind(&other)))),
     };
-    if top.is_empty() {
+    if root.is_empty() {
         return Err(unreadable("expected a field, found an empty object"));
     }
-    match (top.remove("licenses"), top.remove("license")) {
+
+    match (root.remove("licenses"), root.remove("license")) {
         (Some(_), Some(_)) => Err(unreadable("specify either `license` or `licenses`, not both")),
         (Some(Value::Array(items)), None) if items.len() <= MAX_LICENSES => {
             items.into_iter().map(parse_license).collect()
@@ -109,6 +111,7 @@ impl Envelope {
             None | Some(Value::Null) => return Err(bad("signature", "signature can not be null")),
             Some(_) => return Err(malformed(&uid)),
         };
+
         let bytes = STANDARD.decode(&encoded).map_err(|_not_base64| malformed(&uid))?;
         let (first, rest) = bytes.split_first_chunk::<4>().ok_or_else(|| malformed(&uid))?;
         let version = i32::from_be_bytes(*first);
@@ -117,6 +120,7 @@ impl Envelope {
                 "Unknown license version found, version {version}, at most {LATEST_VERSION}"
             )));
         }
+
         let layout = match version {
             0 => return Err(malformed(&uid)),
             // The product generated this license itself. It is encrypted without authentication, and not signed.
@@ -141,9 +145,10 @@ impl Envelope {
         if key.algorithm != Algorithm::Rsa2048 {
             return Err(unreadable(format!("key {} is an Ed25519 key, but this format requires RSA", key.id())));
         }
-        let named = self.spec.version < FINGERPRINT_VERSION || self.fingerprint == sha256(&[&key.bytes]);
-        let known = self.spec.version >= OLDEST_VERSION && named;
-        if known && key.verifies(self.spec.canonical().as_bytes(), &self.signature) {
+
+        let is_signer = self.spec.version < FINGERPRINT_VERSION || self.fingerprint == sha256(&[&key.bytes]);
+        let is_supported = self.spec.version >= OLDEST_VERSION;
+        if is_signer && is_supported && key.verifies(self.spec.canonical().as_bytes(), &self.signature) {
             return Ok(());
         }
         Err(LicenseError::BadSignature { key: key.id() })
@@ -202,17 +207,20 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     if let SigningKey::Ed25519(_) = key {
         return Err(SignError::WrongKey { format: "elastic", expected: "RSA-2048", given: "Ed25519" });
     }
+
     let spec = Spec::from_claims(file, now)?;
     let public = key.public()?.bytes;
     let fingerprint = match spec.version {
         FINGERPRINT_VERSION.. => sha256(&[&public]).to_vec(),
         _older => STANDARD.encode(&public).into_bytes(),
     };
+
     let mut magic = [0; MAGIC_BYTES];
     SystemRandom::new()
         .fill(&mut magic)
         .map_err(|_unspecified| KeyError::Failed("used because no randomness is available"))?;
     let signature = key.sign(spec.canonical().as_bytes())?;
+
     let mut bytes = spec.version.to_be_bytes().to_vec();
     for part in [&magic[..], &fingerprint, &signature] {
         bytes.extend(u32::try_from(part.len()).unwrap_or(u32::MAX).to_be_bytes());
@@ -225,8 +233,8 @@ fn malformed(uid: &str) -> LicenseError {
     unreadable(format!("{MALFORMED_SIGNATURE} for license [{}]", uid.escape_debug()))
 }
 
-fn unreadable(why: impl Into<String>) -> LicenseError {
-    LicenseError::Unreadable(why.into())
+fn unreadable(reason: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(reason.into())
 }
 
 pub(super) const fn kind(value: &Value) -> &'static str {

@@ -67,8 +67,11 @@ impl Spec {
     /// Parses the fields of a license. A start date that the version does not sign is treated as absent.
     pub(super) fn parse(map: Map<String, Value>, version: u32) -> Result<Spec, LicenseError> {
         let fields = Fields(map);
-        let start_ms =
-            fields.date("start_date", "start", false)?.filter(|_| version >= START_DATE_VERSION).unwrap_or(ABSENT);
+        let start_ms = match fields.date("start_date", "start", false)? {
+            Some(ms) if version >= START_DATE_VERSION => ms,
+            _ => ABSENT,
+        };
+
         let spec = Spec {
             version,
             uid: fields.text("uid")?.unwrap_or_default(),
@@ -98,33 +101,15 @@ impl Spec {
                     bad("version", format!("expected a version from 2 to {LATEST_VERSION}, found {value}"))
                 })?,
         };
-        if let Some(field) = map.keys().find(|field| !CLAIMS.contains(&field.as_str())) {
-            return Err(bad(field, format!("unknown claim; expected one of version, {}", CLAIMS.join(", "))));
-        }
-        // The product ignores lists and objects in a document, but an issuer needs to know that they would not be
-        // signed.
-        for (field, value) in &map {
-            if value.is_array() || value.is_object() {
-                return Err(bad(field, format!("expected a single value, found {}", kind(value))));
-            }
-        }
-        for date in ["issue_date", "start_date", "expiry_date"] {
-            let read = |field: &str| {
-                let alone = map.get(field).map(|value| (field.to_owned(), value.clone()));
-                Fields(alone.into_iter().collect()).date(date, date, date == "expiry_date")
-            };
-            if let Some(ms) = read(&format!("{date}_in_millis"))?
-                && read(date)?.is_some_and(|other| other != ms)
-            {
-                return Err(bad(date, format!("conflicts with {date}_in_millis; specify only one of them")));
-            }
-        }
+        check_claims(&map)?;
+
         map.entry("uid").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
         if !map.contains_key("issue_date") {
             map.entry("issue_date_in_millis").or_insert_with(|| Value::from(this_minute(now).0));
         }
-        let starts = ["start_date", "start_date_in_millis"].iter().any(|field| map.contains_key(*field));
-        if starts && version < START_DATE_VERSION {
+
+        let has_start = ["start_date", "start_date_in_millis"].iter().any(|field| map.contains_key(*field));
+        if has_start && version < START_DATE_VERSION {
             return Err(bad("start_date_in_millis", format!("version {version} does not support a start date")));
         }
         Spec::parse(map, version)
@@ -139,12 +124,14 @@ impl Spec {
                 return Err(bad(field, format!("{name} can not be null")));
             }
         }
+
         if self.issue_ms < 0 {
             return Err(bad("issue_date_in_millis", "issueDate has to be set"));
         }
         let Some(_mode) = mode_of(&self.kind) else {
             return Err(bad("type", format!("unknown license type [{}]", self.kind.escape_debug())));
         };
+
         match self.expiry_ms {
             None if !self.is("basic") => {
                 return Err(bad("expiry_date_in_millis", "only basic licenses are allowed to have no expiration"));
@@ -162,8 +149,8 @@ impl Spec {
         let kind = &self.kind;
         if self.is("enterprise") {
             if (1..ENTERPRISE_VERSION).contains(&self.version) {
-                let why = format!("license type [{kind}] is not a valid for version [{}] licenses", self.version);
-                return Err(bad("type", why));
+                let reason = format!("license type [{kind}] is not a valid for version [{}] licenses", self.version);
+                return Err(bad("type", reason));
             }
             return match (self.max_nodes, self.max_resource_units) {
                 (_, None) => Err(bad(
@@ -173,16 +160,17 @@ impl Spec {
                 (Some(_), _) => {
                     Err(bad("max_nodes", format!("maxNodes may not be set for enterprise licenses (type=[{kind}])")))
                 }
-                (None, Some(units)) => positive("max_resource_units", units),
+                (None, Some(units)) => check_not_negative("max_resource_units", units),
             };
         }
+
         match (self.max_nodes, self.max_resource_units) {
             (None, _) => Err(bad("max_nodes", "maxNodes has to be set")),
             (Some(_), Some(_)) => Err(bad(
                 "max_resource_units",
                 format!("maxResourceUnits may only be set for enterprise licenses (not permitted for type=[{kind}])"),
             )),
-            (Some(nodes), None) => positive("max_nodes", nodes),
+            (Some(nodes), None) => check_not_negative("max_nodes", nodes),
         }
     }
 
@@ -259,7 +247,35 @@ impl Spec {
     }
 }
 
-fn positive(field: &str, number: i64) -> Result<(), LicenseError> {
+/// Rejects claims that are unknown, that would not be signed, or that contradict each other.
+fn check_claims(map: &Map<String, Value>) -> Result<(), LicenseError> {
+    if let Some(field) = map.keys().find(|field| !CLAIMS.contains(&field.as_str())) {
+        return Err(bad(field, format!("unknown claim; expected one of version, {}", CLAIMS.join(", "))));
+    }
+
+    // The product ignores lists and objects in a document, but an issuer needs to know that they would not be signed.
+    for (field, value) in map {
+        if value.is_array() || value.is_object() {
+            return Err(bad(field, format!("expected a single value, found {}", kind(value))));
+        }
+    }
+
+    // A date has two forms, and the one in milliseconds hides the other. Each is therefore parsed on its own.
+    for date in ["issue_date", "start_date", "expiry_date"] {
+        let parse_alone = |field: &str| {
+            let entry = map.get(field).map(|value| (field.to_owned(), value.clone()));
+            Fields(entry.into_iter().collect()).date(date, date, date == "expiry_date")
+        };
+        if let Some(ms) = parse_alone(&format!("{date}_in_millis"))?
+            && parse_alone(date)?.is_some_and(|other| other != ms)
+        {
+            return Err(bad(date, format!("conflicts with {date}_in_millis; specify only one of them")));
+        }
+    }
+    Ok(())
+}
+
+fn check_not_negative(field: &str, number: i64) -> Result<(), LicenseError> {
     if number >= 0 { Ok(()) } else { Err(bad(field, format!("{field} must not be negative, found {number}"))) }
 }
 
@@ -314,13 +330,14 @@ impl Fields {
             None | Some(Value::Null | Value::Array(_) | Value::Object(_)) => return Ok(None),
             Some(value) => value,
         };
+
         let number = match value {
             Value::String(text) => text.parse().ok(),
             other => other.as_i64(),
         };
-        let wrong =
+        let invalid =
             || bad(field, format!("failed to parse field [{field}]: expected an integer, found {}", kind(value)));
-        number.map(Some).ok_or_else(wrong)
+        number.map(Some).ok_or_else(invalid)
     }
 
     /// Returns a date: in milliseconds, as a date-time, or as a day. A day means its first millisecond, or with
@@ -329,12 +346,14 @@ impl Fields {
         if let Some(ms) = self.number(&format!("{field}_in_millis"))? {
             return Ok(Some(ms));
         }
+
         let text = match self.0.get(field) {
             None | Some(Value::Null | Value::Array(_) | Value::Object(_)) => return Ok(None),
             Some(Value::Number(number)) if number.is_i64() => return Ok(number.as_i64()),
             Some(Value::String(text)) => text.as_str(),
             Some(_) => "",
         };
+
         let day = || {
             let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?.and_hms_opt(0, 0, 0)?;
             Some(day.and_utc().timestamp_millis() + if end_of_day { DAY_MS - 1 } else { 0 })
@@ -344,8 +363,9 @@ impl Fields {
             Some(time.and_utc().timestamp_millis())
         };
         let exact = DateTime::parse_from_rfc3339(text).ok().map(|time| time.timestamp_millis());
+
         let excerpt: String = text.chars().take(100).collect();
-        let wrong = || bad(field, format!("invalid {name} date format [{}]", excerpt.escape_debug()));
-        exact.or_else(local).or_else(day).map(Some).ok_or_else(wrong)
+        let invalid = || bad(field, format!("invalid {name} date format [{}]", excerpt.escape_debug()));
+        exact.or_else(local).or_else(day).map(Some).ok_or_else(invalid)
     }
 }

@@ -60,6 +60,7 @@ impl Claims {
             Ok(uuid) => uuid.to_string().into(),
             Err(_) => return Err(bad("uuid", format!("`{}` is not a UUID", uuid.escape_debug()))),
         };
+
         let created = fields.moment("createdAt", Bound::First)?.unwrap_or_default();
         let expires = fields.moment("expires", Bound::Last)?.unwrap_or(NEVER);
         let grant = AccountGrant {
@@ -73,6 +74,7 @@ impl Claims {
             notice_on_expire: fields.text("noticeOnExpire")?.unwrap_or_default().into(),
         };
         fields.finish()?;
+
         if expires <= created {
             return Err(bad("expires", format!("{} is not after createdAt ({})", rfc3339(expires), rfc3339(created))));
         }
@@ -92,6 +94,7 @@ impl Claims {
             "hardExpiration": grant.hard_expiration,
             "hardDelete": grant.hard_delete,
         });
+
         if self.expires != NEVER {
             payload["expires"] = Value::from(rfc3339(self.expires));
         }

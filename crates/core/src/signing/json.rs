@@ -12,8 +12,9 @@ use serde_json::{Map, Number, Value};
 /// # Errors
 /// Returns an error if the input is not JSON, or an object in it has a duplicate key.
 pub fn parse(bytes: &[u8]) -> Result<Value, serde_json::Error> {
-    let named = |error| text::decode(bytes).err().map_or(error, serde_json::Error::custom);
-    serde_json::from_slice::<Strict>(bytes).map(|strict| strict.0).map_err(named)
+    // A wrong text encoding explains a failure better than the syntax error that it causes.
+    let explain = |error| text::decode(bytes).err().map_or(error, serde_json::Error::custom);
+    serde_json::from_slice::<Strict>(bytes).map(|strict| strict.0).map_err(explain)
 }
 
 /// A JSON value without duplicate keys.

@@ -99,13 +99,14 @@ impl SigningKey {
                 ));
             }
             Some((label, _)) => {
-                let why = format!(
+                let reason = format!(
                     "PEM block `{label}` is not a PKCS#8 private key; convert it with: openssl pkcs8 -topk8 -nocrypt"
                 );
-                return Err(KeyError::Unreadable(why));
+                return Err(KeyError::Unreadable(reason));
             }
             None => return Err(unreadable("not a private key in PKCS#8 PEM format")),
         };
+
         if let Ok(pair) = Ed25519KeyPair::from_pkcs8(&der) {
             return Ok(SigningKey::Ed25519(Box::new(pair)));
         }
@@ -185,6 +186,7 @@ impl PublicKey {
         if text.len() > MAX_KEY_BYTES {
             return Err(unreadable("the input is too long to be a public key"));
         }
+
         let der = match pem::decode(text) {
             Some(("PUBLIC KEY", der)) => der,
             Some((label, _)) if label.contains("PRIVATE") => {
@@ -197,6 +199,7 @@ impl PublicKey {
                 STANDARD.decode(text.trim()).map_err(|_unspecified| unreadable("not a PEM or base64 public key"))?
             }
         };
+
         if let Some(key) = der.strip_prefix(&ED25519_SPKI).filter(|key| key.len() == 32) {
             return Ok(PublicKey { algorithm: Algorithm::Ed25519, bytes: key.to_vec() });
         }
@@ -248,17 +251,24 @@ impl PublicKey {
 
 /// Parses an RSA key. It must have 2048 bits and no trailing bytes.
 fn rsa(der: Vec<u8>) -> Result<PublicKey, KeyError> {
+    match rsa_modulus_bytes(&der) {
+        Some(RSA_MODULUS_BYTES) => Ok(PublicKey { algorithm: Algorithm::Rsa2048, bytes: der }),
+        Some(bytes) => Err(wrong_size(bytes)),
+        None => Err(unreadable("neither an Ed25519 nor an RSA public key")),
+    }
+}
+
+/// Returns the size of the modulus, or `None` if `der` is not exactly one RSA public key.
+fn rsa_modulus_bytes(der: &[u8]) -> Option<usize> {
     use x509_parser::prelude::FromDer as _;
     use x509_parser::public_key::PublicKey as Kind;
-    let parsed = x509_parser::x509::SubjectPublicKeyInfo::from_der(&der);
-    match parsed.ok().filter(|(rest, _)| rest.is_empty()).map(|(_, key)| match key.parsed() {
-        Ok(Kind::RSA(rsa)) => Some(rsa.key_size() / 8),
-        _ => None,
-    }) {
-        Some(Some(RSA_MODULUS_BYTES)) => Ok(PublicKey { algorithm: Algorithm::Rsa2048, bytes: der }),
-        Some(Some(bytes)) => Err(wrong_size(bytes)),
-        Some(None) | None => Err(unreadable("neither an Ed25519 nor an RSA public key")),
+
+    let (rest, key) = x509_parser::x509::SubjectPublicKeyInfo::from_der(der).ok()?;
+    if !rest.is_empty() {
+        return None;
     }
+    let Ok(Kind::RSA(rsa)) = key.parsed() else { return None };
+    Some(rsa.key_size() / 8)
 }
 
 fn wrong_size(modulus_bytes: usize) -> KeyError {
@@ -268,6 +278,6 @@ fn wrong_size(modulus_bytes: usize) -> KeyError {
     ))
 }
 
-fn unreadable(why: &str) -> KeyError {
-    KeyError::Unreadable(why.to_owned())
+fn unreadable(reason: &str) -> KeyError {
+    KeyError::Unreadable(reason.to_owned())
 }

@@ -172,26 +172,28 @@ pub fn read_license(text: &str, trusted: &Map<Name, TrustedKey>) -> Result<Licen
     let read = |text: &str| Document::parse(text)?.read(trusted);
     let mut problem = match read(text) {
         Err(problem @ (LicenseError::Unreadable(_) | LicenseError::BadSignature { .. })) => problem,
-        other => return other.map_err(|problem| named(problem, text)),
+        other => return other.map_err(|problem| refine_error(problem, text)),
     };
-    for proposal in unwrap::proposals(text) {
-        match read(&proposal) {
+
+    for candidate in unwrap::candidates(text) {
+        match read(&candidate) {
             Ok(license) => return Ok(license),
-            Err(closer) if matches!(problem, LicenseError::Unreadable(_)) => problem = closer,
+            // The error of a candidate that can be parsed says more than that the text is unreadable.
+            Err(error) if matches!(problem, LicenseError::Unreadable(_)) => problem = error,
             Err(_) => {}
         }
     }
-    Err(named(problem, text))
+    Err(refine_error(problem, text))
 }
 
 /// Replaces a generic error with a more specific one if the text is recognized as something else, such as a key or a
 /// vendor's license.
-fn named(problem: LicenseError, text: &str) -> LicenseError {
-    let of_vendor = || VendorLicense::recognize(text).map(|license| LicenseError::Vendor(license.format));
+fn refine_error(problem: LicenseError, text: &str) -> LicenseError {
+    let vendor_error = || VendorLicense::recognize(text).map(|license| LicenseError::Vendor(license.format));
     match problem {
-        LicenseError::Unreadable(_) => unwrap::mistake(text).or_else(of_vendor).unwrap_or(problem),
+        LicenseError::Unreadable(_) => unwrap::mistake(text).or_else(vendor_error).unwrap_or(problem),
         LicenseError::UnknownKey { .. } | LicenseError::BadSignature { .. } | LicenseError::BadClaims { .. } => {
-            of_vendor().unwrap_or(problem)
+            vendor_error().unwrap_or(problem)
         }
         other => other,
     }
@@ -253,15 +255,8 @@ impl Verdict {
 /// # Errors
 /// Returns an error if the input is not a document of a known format.
 pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, LicenseError> {
-    let is_signed = |document: &Document| document.signer_among(keys).is_ok();
-    let document = match Document::parse(text) {
-        Ok(document) if is_signed(&document) => document,
-        given => {
-            let mut restored = unwrap::proposals(text).into_iter().filter_map(|text| Document::parse(&text).ok());
-            let first = given.or_else(|problem| restored.next().ok_or_else(|| named(problem, text)))?;
-            if is_signed(&first) { first } else { restored.find(is_signed).unwrap_or(first) }
-        }
-    };
+    let document = parse_or_restore(text, keys)?;
+
     let (key, signature) = match document.signer_among(keys) {
         Ok(key) => (key.id.clone(), Signature::Valid { label: key.label.clone() }),
         Err(LicenseError::UnknownKey { key }) => {
@@ -273,6 +268,27 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
         Err(LicenseError::DistrustedKey { key } | LicenseError::BadSignature { key }) => (key, Signature::Invalid),
         Err(_) => (document.signer().id(), Signature::Invalid),
     };
+
     let license = document.license(&key);
     Ok(Verdict { format: document.format(), key, signature, license })
+}
+
+/// Parses a document, preferring a form that one of the keys has signed: the text as given, or else a restored one. If
+/// there is no such form, returns the first that can be parsed.
+fn parse_or_restore(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Document, LicenseError> {
+    let is_signed = |document: &Document| document.signer_among(keys).is_ok();
+    let as_given = match Document::parse(text) {
+        Ok(document) if is_signed(&document) => return Ok(document),
+        other => other,
+    };
+
+    let mut restored = unwrap::candidates(text).into_iter().filter_map(|text| Document::parse(&text).ok());
+    let first = match as_given {
+        Ok(document) => document,
+        Err(problem) => restored.next().ok_or_else(|| refine_error(problem, text))?,
+    };
+    if is_signed(&first) {
+        return Ok(first);
+    }
+    Ok(restored.find(is_signed).unwrap_or(first))
 }

@@ -95,11 +95,13 @@ impl Envelope {
         if lines.next() != Some(BEGIN) {
             return Err(unreadable(format!("the first line is not `{BEGIN}`")));
         }
+
         let key = header(lines.next(), "Key: ")?;
         let signature = base64(header(lines.next(), "Signature: ")?)?;
         if lines.next() != Some("") {
             return Err(unreadable("expected an empty line after the signature"));
         }
+
         let body: Vec<&str> = lines.collect();
         let [armor @ .., END] = body.as_slice() else {
             return Err(unreadable(format!("the last line is not `{END}`")));
@@ -140,6 +142,7 @@ impl Envelope {
             Ok(_) => return Err(unreadable("the payload is not a JSON object")),
             Err(error) => return Err(unreadable(format!("invalid JSON in the payload: {error}"))),
         };
+
         let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
         let meter = claims.quota_bytes.map(|quota_bytes| {
             Term::Meter(Meter {
@@ -152,6 +155,7 @@ impl Envelope {
                 sourcetypes: claims.sourcetypes,
             })
         });
+
         let mut license = License {
             id: sha256(&[&self.payload]),
             format: Format::Native,
@@ -168,6 +172,7 @@ impl Envelope {
             installed: Moment(0),
             expired: false,
         };
+
         let issue = license.series().zip(claims.issue).map(|(series, number)| IssueOrder { series, number });
         license.terms.extend(issue.map(Term::Issue).into_iter().chain(claims.program.map(Term::Program)));
         Ok(license)
@@ -194,6 +199,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     if let SigningKey::Rsa2048(_) = key {
         return Err(SignError::WrongKey { format: "native", expected: "Ed25519", given: "RSA" });
     }
+
     let ClaimsFile(mut map) = file;
     if map.contains_key("issue") {
         if !map.contains_key("id") {
@@ -207,11 +213,13 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     }
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
+
     let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
     let payload = Claims::parse(map)?.payload();
     if let Some(claim) = unused {
         return Err(bad(claim, "has no effect without `quota`; add a quota or remove this claim").into());
     }
+
     let id = key.public()?.id();
     let signature = STANDARD.encode(key.sign(payload.as_bytes())?);
     Ok(document(&id, &signature, &pem::wrap(payload.as_bytes())))
@@ -254,9 +262,11 @@ impl Claims {
             (Some(_), Some(_)) => return Err(bad("type", "`type` is an alias of `kind`; specify only one of them")),
             (kind, other) => kind.or(other),
         };
+
         let issued = fields.moment("issued", Bound::First)?;
         let starts = fields.moment("starts", Bound::First)?;
         let expires = fields.moment("expires", Bound::Last)?.unwrap_or(NEVER);
+
         let group = fields.name("group")?.map_or(Ok("Enterprise"), |group| known_group(&group))?;
         let stack = fields.name("stack")?.unwrap_or_else(|| "enterprise".into());
         let quota_bytes = fields.bytes("quota")?;
@@ -264,6 +274,7 @@ impl Claims {
         let window_days = fields.number("window_period", MAX_WINDOW_DAYS)?.unwrap_or(30);
         let features = fields.names("features")?;
         let sourcetypes = fields.names("sourcetypes")?.unwrap_or_default();
+
         let seats =
             fields.tables("seats", MAX_SEAT_TYPES)?.into_iter().map(seat_grant).collect::<Result<Vec<_>, _>>()?;
         let issue = fields.number("issue", u32::MAX)?.map(u64::from);
@@ -283,6 +294,7 @@ impl Claims {
                 format!("{} is not after the start of the license ({})", rfc3339(expires), rfc3339(starts)),
             ));
         }
+
         Ok(Claims {
             label: label.unwrap_or_else(|| id.clone()),
             owner: owner.unwrap_or_default(),
@@ -295,9 +307,11 @@ impl Claims {
             quota_bytes,
             max_violations,
             window_days,
-            features: features
-                .or_else(|| quota_bytes.map(|_| FEATURES.into_iter().map(Name::from).collect()))
-                .unwrap_or_default(),
+            features: match features {
+                Some(features) => features,
+                None if quota_bytes.is_some() => FEATURES.into_iter().map(Name::from).collect(),
+                None => Set::new(),
+            },
             sourcetypes,
             seats,
             issue,
@@ -321,6 +335,7 @@ impl Claims {
             "issued": rfc3339(self.issued),
             "starts": rfc3339(self.starts),
         });
+
         if let Some(quota_bytes) = self.quota_bytes {
             payload["group"] = Value::from(self.group.as_str());
             payload["stack"] = Value::from(self.stack.as_str());
@@ -333,6 +348,7 @@ impl Claims {
         if self.has_own_features() {
             payload["features"] = Value::from(names(&self.features));
         }
+
         if !self.seats.is_empty() {
             payload["seats"] = self.seats.iter().map(seat_claims).collect();
         }
@@ -408,6 +424,6 @@ fn base64(text: &str) -> Result<Vec<u8>, LicenseError> {
     STANDARD.decode(text).map_err(|error| unreadable(format!("invalid base64: {error}")))
 }
 
-fn unreadable(why: impl Into<String>) -> LicenseError {
-    LicenseError::Unreadable(why.into())
+fn unreadable(reason: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(reason.into())
 }

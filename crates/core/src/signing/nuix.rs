@@ -31,6 +31,7 @@ pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, Licens
             holds: claims.holds,
         }));
     }
+
     Ok(License {
         id: envelope.id(),
         format: Format::Nuix,
@@ -68,18 +69,20 @@ struct Claims {
 }
 
 impl Claims {
-    fn parse(map: Map<String, Value>) -> Result<Claims, LicenseError> {
+    fn parse(mut map: Map<String, Value>) -> Result<Claims, LicenseError> {
+        // `Fields` reads a time only from text, so an expiry in milliseconds is taken out first.
         let expiry = map.get("expiry").and_then(Value::as_u64).map(Moment);
-        let mut map = map;
         if expiry.is_some() {
             map.remove("expiry");
         }
+
         let mut fields = Fields::new(map);
         let id = fields.text("id")?.ok_or_else(|| missing("id"))?;
         let id = match uuid::Uuid::try_parse(&id) {
             Ok(uuid) => uuid.to_string().into(),
             Err(_) => return Err(bad("id", format!("`{}` is not a UUID", id.escape_debug()))),
         };
+
         let seat_type = fields.name("shortname")?.ok_or_else(|| missing("shortname"))?;
         let description = fields.text("description")?.unwrap_or_default();
         if description.chars().count() > MAX_DESCRIPTION_CHARS || description.chars().any(char::is_control) {
@@ -88,6 +91,7 @@ impl Claims {
                 format!("expected at most {MAX_DESCRIPTION_CHARS} characters, without control characters"),
             ));
         }
+
         let grant = SeatGrant {
             seat_type,
             description: description.into(),
@@ -106,8 +110,10 @@ impl Claims {
             holds: fields.whole("legalHoldHoldCountLimit", MAX_SEATS_PER_TERM)?,
         };
         fields.finish()?;
+
         if claims.expiry <= claims.issued {
-            let (expiry, issued) = (rfc3339(claims.expiry), rfc3339(claims.issued));
+            let expiry = rfc3339(claims.expiry);
+            let issued = rfc3339(claims.issued);
             return Err(bad("expiry", format!("{expiry} is not after the issue date ({issued})")));
         }
         if claims.grant.count == 0 || claims.users == Some(0) {
@@ -130,6 +136,7 @@ impl Claims {
             "audited": grant.audited,
             "auditThreshold": grant.audit_threshold_bytes,
         });
+
         if self.expiry != NEVER {
             payload["expiry"] = Value::from(rfc3339(self.expiry));
         }

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use super::unwrap::squeezed;
+use super::unwrap::strip_mail_noise;
 
 const BEGIN: &str = "-----BEGIN ";
 /// Characters per line of armor.
@@ -41,5 +41,5 @@ pub(super) fn decode(text: &str) -> Option<(&str, Vec<u8>)> {
     if rest.contains(BEGIN) {
         return None;
     }
-    Some((label, STANDARD.decode(squeezed(body)).ok()?))
+    Some((label, STANDARD.decode(strip_mail_noise(body)).ok()?))
 }

@@ -18,7 +18,9 @@ const MAX_SPAN_MS: u64 = 366 * 86_400_000;
 pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, LicenseError> {
     let sites = fields.names("sites")?;
     let releases_until = fields.moment("releases_until", Bound::Last)?;
-    let (grace_ms, borrow_ms) = (span(fields, "grace")?, span(fields, "borrow_for")?);
+    let grace_ms = duration_ms(fields, "grace")?;
+    let borrow_ms = duration_ms(fields, "borrow_for")?;
+
     let Some(sites) = sites else {
         let given =
             [("releases_until", releases_until.is_some()), ("grace", grace_ms > 0), ("borrow_for", borrow_ms > 0)];
@@ -27,6 +29,7 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
             None => Ok(None),
         };
     };
+
     if !(1..=MAX_SITES).contains(&sites.len()) {
         return Err(bad("sites", format!("expected 1 to {MAX_SITES} sites, found {}", sites.len())));
     }
@@ -35,18 +38,20 @@ pub(super) fn parse(fields: &mut Fields) -> Result<Option<ProgramTerms>, License
 }
 
 fn site(text: &str) -> Result<Hash, LicenseError> {
-    let wrong =
+    let invalid =
         || bad("sites", format!("invalid site `{text}`: expected the 64 hex digits from `quartermaster cluster site`"));
-    from_hex(&text.to_ascii_lowercase()).ok_or_else(wrong)
+    from_hex(&text.to_ascii_lowercase()).ok_or_else(invalid)
 }
 
 /// Reads a duration, given in whole seconds or with a unit, and returns it in milliseconds. An absent claim gives 0.
-fn span(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
+fn duration_ms(fields: &mut Fields, claim: &'static str) -> Result<u64, LicenseError> {
     let text = match fields.take(claim) {
         None => return Ok(0),
         Some(Value::String(text)) => text,
         Some(other) => other.to_string(),
     };
+
+    // The parser for durations rejects zero, but here `0` and `0d` are valid.
     let is_zero = text.strip_prefix('0').is_some_and(|unit| unit.chars().all(|letter| letter.is_ascii_alphabetic()));
     let ms = if is_zero { Ok(0) } else { duration::parse(&text).map(duration::millis) };
     match ms.map_err(|error| bad(claim, error.to_string()))? {

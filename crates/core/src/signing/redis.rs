@@ -62,6 +62,7 @@ impl Envelope {
         let inner = inner.ok_or_else(|| unreadable(format!("the license is not enclosed in `{BEGIN}` and `{END}`")))?;
         let inner: String = inner.chars().filter(|letter| !letter.is_ascii_whitespace()).collect();
         let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("invalid base64: {error}")))?;
+
         let truncated = || unreadable("the license is truncated");
         let (layout, rest) = bytes.split_first().ok_or_else(truncated)?;
         if *layout != LAYOUT {
@@ -69,6 +70,7 @@ impl Envelope {
         }
         let (key, rest) = rest.split_at_checked(KEY_BYTES).ok_or_else(truncated)?;
         let (signature, payload) = rest.split_at_checked(SIGNATURE_BYTES).ok_or_else(truncated)?;
+
         Ok(Envelope {
             key: key_id(Algorithm::Ed25519, key),
             signature: signature.to_vec(),
@@ -134,11 +136,13 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     if let SigningKey::Rsa2048(_) = key {
         return Err(SignError::WrongKey { format: "redis", expected: "Ed25519", given: "RSA" });
     }
+
     let ClaimsFile(mut map) = file;
     let now = Value::String(rfc3339(this_minute(now)));
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| now.clone());
     map.entry("activation_date").or_insert(now);
+
     let payload = Claims::parse(map)?.payload();
     let hash = sha256(&[&key.public()?.bytes]);
     let signature = key.sign(payload.as_bytes())?;
@@ -179,13 +183,15 @@ impl Claims {
             expiration: fields.moment("expiration_date", Bound::Last)?.ok_or_else(|| missing("expiration_date"))?,
         };
         fields.finish()?;
+
         for (field, moment) in [("activation_date", claims.activation), ("expiration_date", claims.expiration)] {
             if moment.0 % 1_000 != 0 {
                 return Err(bad(field, "must be a whole second, because clients cannot parse fractions"));
             }
         }
         if claims.expiration <= claims.activation {
-            let (ends, begins) = (rfc3339(claims.expiration), rfc3339(claims.activation));
+            let ends = rfc3339(claims.expiration);
+            let begins = rfc3339(claims.activation);
             return Err(bad("expiration_date", format!("{ends} is not after the activation date ({begins})")));
         }
         Ok(claims)
@@ -224,12 +230,14 @@ impl Claims {
             "expiration_date": rfc3339(self.expiration),
             "features": self.features.iter().map(AsRef::as_ref).collect::<Vec<&str>>(),
         });
+
         let texts = [("owner", &self.owner), ("cluster_name", &self.cluster)];
         for (field, text) in texts {
             if let Some(text) = text {
                 payload[field] = Value::from(text.as_str());
             }
         }
+
         let numbers = [
             ("shards_limit", self.shards),
             ("ram_shards_limit", self.ram_shards),
@@ -245,6 +253,6 @@ impl Claims {
     }
 }
 
-fn unreadable(why: impl Into<String>) -> LicenseError {
-    LicenseError::Unreadable(why.into())
+fn unreadable(reason: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(reason.into())
 }

@@ -26,7 +26,7 @@ use serde_json::{Map, Value, json};
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
 use super::keys::{PublicKey, SigningKey};
 use super::native::{FEATURES, MAX_QUOTA_BYTES, MAX_VIOLATIONS, known_group, rfc3339};
-use super::unwrap::squeezed;
+use super::unwrap::strip_mail_noise;
 use super::{LicenseError, SignError, Signer};
 use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
@@ -74,14 +74,15 @@ impl Envelope {
                 "too many quotation marks: {quotes} (maximum {MAX_QUOTES}); use &quot; and &apos; instead"
             )));
         }
+
         let text = text.trim_end_matches(['\0', '\n', '\r', ' ']).replace("\r\n", "\n");
         let options = ParsingOptions { allow_dtd: false, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
         let document = Document::parse_with_options(text.trim_start(), options)
             .map_err(|error| unreadable(format!("invalid XML: {error}")))?;
-        let only = |node: Node<'_, '_>| node.is_element() || node.is_text();
-        if !document.descendants().all(|node| only(node) || node.is_root()) {
+        if !document.descendants().all(|node| node.is_element() || node.is_text() || node.is_root()) {
             return Err(unreadable("processing instructions are not allowed in a license"));
         }
+
         let license = document.root_element();
         check_element(license, "license", &[])?;
         let [signature, payload] = children(license)?[..] else {
@@ -89,19 +90,12 @@ impl Envelope {
         };
         check_element(signature, "signature", &["key"])?;
         check_element(payload, "payload", &[])?;
+
         let key = signature.attribute("key").filter(|key| key.chars().count() <= MAX_NAME_CHARS);
         let key = key.ok_or_else(|| unreadable("<signature> has no valid `key` attribute"))?;
-        let untrimmed = content(signature)?;
-        let signature = untrimmed.trim();
-        // A form that does not encode plus signs turns them into spaces, even at the start of the signature.
-        let decoded = STANDARD.decode(signature).or_else(|error| {
-            let repaired = [squeezed(signature), signature.replace(' ', "+"), untrimmed.replace(' ', "+")];
-            let mut decoded = repaired.iter().filter_map(|text| STANDARD.decode(text).ok());
-            decoded.find(|bytes| bytes.len() == SIGNATURE_BYTES).ok_or(error)
-        });
         Ok(Envelope {
             key: key.into(),
-            signature: decoded.map_err(|error| unreadable(format!("invalid base64 in the signature: {error}")))?,
+            signature: decode_signature(content(signature)?)?,
             payload: document.input_text()[payload.range()].to_owned(),
             claims: claims(payload)?,
         })
@@ -135,6 +129,7 @@ impl Envelope {
             features: claims.features,
             sourcetypes: claims.sourcetypes,
         };
+
         Ok(License {
             id: sha256(&[self.payload.as_bytes()]),
             format: Format::Splunk,
@@ -155,14 +150,32 @@ impl Envelope {
 
     /// Returns the document in canonical form: the unsigned parts are always written in the same way.
     fn text(&self) -> Arc<str> {
-        let (key, signature, payload) = (&self.key, STANDARD.encode(&self.signature), &self.payload);
+        let signature = STANDARD.encode(&self.signature);
+        let payload = &self.payload;
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<license>\n  <signature key=\"{}\">{signature}</signature>\n  \
              {payload}\n</license>\n",
-            escaped(key)
+            escaped(&self.key)
         )
         .into()
     }
+}
+
+/// Decodes the base64 of a signature, and repairs it if mail or a web form has changed it.
+fn decode_signature(untrimmed: &str) -> Result<Vec<u8>, LicenseError> {
+    let signature = untrimmed.trim();
+    let error = match STANDARD.decode(signature) {
+        Ok(bytes) => return Ok(bytes),
+        Err(error) => error,
+    };
+
+    // A form that does not encode plus signs turns them into spaces, even at the start of the signature.
+    let repaired = [strip_mail_noise(signature), signature.replace(' ', "+"), untrimmed.replace(' ', "+")];
+    repaired
+        .iter()
+        .filter_map(|text| STANDARD.decode(text).ok())
+        .find(|bytes| bytes.len() == SIGNATURE_BYTES)
+        .ok_or_else(|| unreadable(format!("invalid base64 in the signature: {error}")))
 }
 
 /// Reconstructs the original document from a reformatted one. This works because the payload's text is fully determined
@@ -178,6 +191,7 @@ pub(super) fn restore(text: &str) -> Option<String> {
             _number => {}
         }
     }
+
     envelope.payload = Claims::parse(envelope.claims.clone()).ok()?.payload();
     Some(envelope.text().to_string())
 }
@@ -187,15 +201,18 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     if let SigningKey::Rsa2048(_) = key {
         return Err(SignError::WrongKey { format: "splunk", expected: "Ed25519", given: "RSA" });
     }
+
     let ClaimsFile(mut map) = file;
     let guid = || Value::String(uuid::Uuid::new_v4().to_string().to_uppercase());
     map.entry("guid").or_insert_with(guid);
     map.entry("creation_time").or_insert_with(|| Value::from(now.seconds()));
+
     let claims = Claims::parse(map)?;
     let payload = claims.payload();
     let envelope =
         Envelope { key: key.public()?.id(), signature: key.sign(payload.as_bytes())?, payload, claims: claims.json() };
     let text = envelope.text().to_string();
+
     // Never return a document that cannot be parsed again, for example because XML forbids one of its characters.
     if Envelope::parse(&text)? == envelope {
         Ok(text)
@@ -243,15 +260,18 @@ impl Claims {
             return Err(bad("quota", format!("{quota_bytes} bytes per day exceeds the maximum of {MAX_QUOTA_BYTES}")));
         }
         if expires <= created {
-            let why = format!("{} is not after the creation time ({})", rfc3339(expires), rfc3339(created));
-            return Err(bad("expiration_time", why));
+            let reason = format!("{} is not after the creation time ({})", rfc3339(expires), rfc3339(created));
+            return Err(bad("expiration_time", reason));
         }
+
         let stack = stack.map_or_else(|| stack_of(&kind, &sourcetypes), |stack| stack.to_lowercase().into());
-        let home = group_of_stack(&stack).unwrap_or(POOLABLE_GROUP);
+        let group = match group {
+            Some(group) => known_group(&group).map_err(|problem| with_field(problem, "group_id"))?,
+            None => group_of_stack(&stack).unwrap_or(POOLABLE_GROUP),
+        };
+
         Ok(Claims {
-            group: group
-                .map_or(Ok(home), |group| known_group(&group).map_err(|problem| with_field(problem, "group_id")))?
-                .into(),
+            group: group.into(),
             stack,
             kind,
             quota_bytes,
@@ -392,6 +412,6 @@ fn escaped(text: &str) -> String {
     text.replace('"', "&quot;").replace('\'', "&apos;")
 }
 
-fn unreadable(why: impl Into<String>) -> LicenseError {
-    LicenseError::Unreadable(why.into())
+fn unreadable(reason: impl Into<String>) -> LicenseError {
+    LicenseError::Unreadable(reason.into())
 }

@@ -14,44 +14,47 @@ use serde_json::Value;
 use super::{LicenseError, MAX_DOCUMENT_BYTES, compact, immuta, native, nuix, redis, splunk};
 
 /// Returns the documents from which `text` may have been made, the most likely ones first.
-pub(super) fn proposals(text: &str) -> Vec<String> {
+pub(super) fn candidates(text: &str) -> Vec<String> {
     if text.len() > MAX_DOCUMENT_BYTES {
         return Vec::new();
     }
-    let mut found: Vec<String> = Vec::new();
+
+    // Every format gets to search the text itself, and each form of it with one layer of encoding removed.
+    let mut candidates: Vec<String> = Vec::new();
     for form in std::iter::once(text.to_owned()).chain(unwrapped(text)) {
-        found.extend(native::restore(&form));
-        found.extend(redis::restore(&form));
-        found.extend([immuta::NAME, nuix::NAME].into_iter().filter_map(|name| compact::restore(name, &form)));
+        candidates.extend(native::restore(&form));
+        candidates.extend(redis::restore(&form));
+        candidates.extend([immuta::NAME, nuix::NAME].into_iter().filter_map(|name| compact::restore(name, &form)));
         for joined in [joined_words(&form), joined_lines(&form)] {
-            found.extend(the_only(elements(&joined).filter_map(|license| splunk::restore(&license))));
-            found.extend(the_only(objects(&joined)).map(|object| object.to_string()));
+            candidates.extend(the_only(xml_licenses(&joined).filter_map(|license| splunk::restore(&license))));
+            candidates.extend(the_only(json_licenses(&joined)).map(|object| object.to_string()));
         }
-        found.push(form);
+        candidates.push(form);
     }
-    found
+    candidates
 }
 
 /// Returns the candidates that result from undoing JSON quoting, escaping, base64 or quoted-printable encoding.
 fn unwrapped(text: &str) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut candidates = Vec::new();
     match serde_json::from_str(text) {
-        Ok(Value::String(inner)) => found.push(inner),
+        Ok(Value::String(inner)) => candidates.push(inner),
         Ok(Value::Object(mut members)) => {
             if let Some(Value::String(inner)) = members.remove("license") {
-                found.push(inner);
+                candidates.push(inner);
             }
         }
         Ok(_) | Err(_) => {}
     }
+
     if text.contains("\\n") {
-        found.push(text.replace("\\r", "").replace("\\n", "\n").replace("\\\"", "\"").replace("\\/", "/"));
+        candidates.push(text.replace("\\r", "").replace("\\n", "\n").replace("\\\"", "\"").replace("\\/", "/"));
     }
     if text.contains('=') {
-        found.extend(decoded(&quoted_printable(text)).filter(|decoded| decoded != text));
+        candidates.extend(decoded(&quoted_printable(text)).filter(|decoded| decoded != text));
     }
-    found.extend(base64_parts(text).filter_map(|part| decoded(&STANDARD.decode(part).ok()?)));
-    found
+    candidates.extend(base64_parts(text).filter_map(|part| decoded(&STANDARD.decode(part).ok()?)));
+    candidates
 }
 
 fn decoded(bytes: &[u8]) -> Option<String> {
@@ -75,52 +78,55 @@ fn quoted_printable(text: &str) -> Vec<u8> {
 /// Returns the parts of a text that may be base64: the whole text, and each part of a saved mail.
 fn base64_parts(text: &str) -> impl Iterator<Item = String> {
     let is_base64 = |line: &&str| {
-        let line = line.trim_matches(is_added);
+        let line = line.trim_matches(is_mail_noise);
         !line.is_empty() && line.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte))
     };
+
     let lines: Vec<&str> = text.lines().collect();
     let parts = lines.split(|line| !is_base64(line)).filter(|part| !part.is_empty() && part.len() < lines.len());
-    let parts: Vec<String> = parts.map(|part| squeezed(&part.concat())).collect();
-    std::iter::once(squeezed(text)).chain(parts)
+    let parts: Vec<String> = parts.map(|part| strip_mail_noise(&part.concat())).collect();
+    std::iter::once(strip_mail_noise(text)).chain(parts)
 }
 
 /// Returns true if email software may insert this character: whitespace, quote markers and zero-width characters.
-fn is_added(letter: char) -> bool {
+fn is_mail_noise(letter: char) -> bool {
     letter.is_whitespace() || matches!(letter, '>' | '|' | '\u{200b}' | '\u{2060}' | '\u{feff}')
 }
 
 /// Removes the characters that mail adds.
-pub(super) fn squeezed(text: &str) -> String {
-    text.chars().filter(|letter| !is_added(*letter)).collect()
+pub(super) fn strip_mail_noise(text: &str) -> String {
+    text.chars().filter(|letter| !is_mail_noise(*letter)).collect()
 }
 
 /// Returns the text on one line, if its lines were broken at whitespace.
 fn joined_words(text: &str) -> String {
-    let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches(is_added).trim_end()).collect();
+    let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches(is_mail_noise).trim_end()).collect();
     lines.join(" ")
 }
 
 /// Returns the text on one line, if its lines were broken anywhere. Quoted lines begin with `> `.
 fn joined_lines(text: &str) -> String {
     let is_quoted = |line: &&str| line.trim_start().starts_with('>');
-    let quoted = text.lines().filter(is_quoted).count() * 2 > text.lines().count();
-    let without_mark = |mut line: &str| {
-        while let Some(rest) = line.trim_start().strip_prefix('>').filter(|_| quoted) {
+    let is_mostly_quoted = text.lines().filter(is_quoted).count() * 2 > text.lines().count();
+
+    let mut joined = String::new();
+    for mut line in text.lines() {
+        while is_mostly_quoted && let Some(rest) = line.trim_start().strip_prefix('>') {
             line = rest.strip_prefix(' ').unwrap_or(rest);
         }
-        line.to_owned()
-    };
-    text.lines().map(without_mark).collect()
+        joined.push_str(line);
+    }
+    joined
 }
 
 /// Returns the first item if all items are equal. A reply may quote the license, so a mail can contain it twice.
-pub(super) fn the_only<T: PartialEq>(mut found: impl Iterator<Item = T>) -> Option<T> {
-    let first = found.next()?;
-    found.all(|other| other == first).then_some(first)
+pub(super) fn the_only<T: PartialEq>(mut candidates: impl Iterator<Item = T>) -> Option<T> {
+    let first = candidates.next()?;
+    candidates.all(|other| other == first).then_some(first)
 }
 
 /// Returns the XML of each license.
-fn elements(text: &str) -> impl Iterator<Item = String> {
+fn xml_licenses(text: &str) -> impl Iterator<Item = String> {
     let ends = text.split("<license>").skip(1).filter_map(|rest| rest.split_once("</license>"));
     ends.map(|(license, _)| format!("<license>{license}</license>"))
 }
@@ -129,7 +135,7 @@ fn elements(text: &str) -> impl Iterator<Item = String> {
 const MAX_FALSE_STARTS: usize = 8;
 
 /// Returns the JSON objects that begin with a license.
-fn objects(mut text: &str) -> impl Iterator<Item = Value> {
+fn json_licenses(mut text: &str) -> impl Iterator<Item = Value> {
     let mut false_starts = 0;
     std::iter::from_fn(move || {
         while false_starts < MAX_FALSE_STARTS {
@@ -153,7 +159,7 @@ fn objects(mut text: &str) -> impl Iterator<Item = Value> {
 pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
     let blocks = text.split(begin).skip(1).filter_map(|rest| rest.split_once(end));
     let bare = |block: &str| -> String {
-        squeezed(block).chars().filter(|letter| !matches!(letter, '-' | '\u{2013}' | '\u{2014}')).collect()
+        strip_mail_noise(block).chars().filter(|letter| !matches!(letter, '-' | '\u{2013}' | '\u{2014}')).collect()
     };
     the_only(blocks.map(|(block, _)| bare(block))).filter(|block| block.is_ascii())
 }
@@ -162,12 +168,13 @@ pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
 pub(super) fn mistake(text: &str) -> Option<LicenseError> {
     let armored = text.matches(native::BEGIN_MARK).count() + text.matches(redis::BEGIN_MARK).count();
     let keys = [immuta::NAME, nuix::NAME].iter().map(|name| text.matches(&compact::begin(name)).count());
-    let count = armored + keys.sum::<usize>() + elements(text).count() + objects(text).count();
-    let ends = text.contains(native::END_MARK) || text.contains(redis::END_MARK);
+    let count = armored + keys.sum::<usize>() + xml_licenses(text).count() + json_licenses(text).count();
+    let has_end = text.contains(native::END_MARK) || text.contains(redis::END_MARK);
     let start: String = text.trim_start().chars().take(14).collect::<String>().to_lowercase();
-    let why = if count > 1 {
+
+    let reason = if count > 1 {
         format!("found {count} licenses; provide one at a time")
-    } else if armored == 1 && !ends {
+    } else if armored == 1 && !has_end {
         "the text is truncated: the last line is missing".to_owned()
     } else if text.contains("PRIVATE KEY-----") {
         "this is a private key, not a license; keep it offline".to_owned()
@@ -178,5 +185,5 @@ pub(super) fn mistake(text: &str) -> Option<LicenseError> {
     } else {
         return None;
     };
-    Some(LicenseError::Unreadable(why))
+    Some(LicenseError::Unreadable(reason))
 }

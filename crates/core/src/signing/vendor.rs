@@ -41,11 +41,16 @@ impl VendorLicense {
     /// Returns the license, if the text looks like a vendor's own.
     #[must_use]
     pub fn recognize(text: &str) -> Option<VendorLicense> {
-        let text = Some(text.trim().trim_end_matches('\0')).filter(|text| text.len() <= MAX_DOCUMENT_BYTES)?;
+        let text = text.trim().trim_end_matches('\0');
+        if text.len() > MAX_DOCUMENT_BYTES {
+            return None;
+        }
+
         let (format, fields) = match text.chars().next()? {
             '<' => (Format::Splunk, splunk(text)?),
             '{' => (Format::Elastic, elastic(text)?),
-            _ => (Format::Redis, is_redis(text).then(Map::new)?),
+            _ if is_redis(text) => (Format::Redis, Map::new()),
+            _ => return None,
         };
         Some(VendorLicense { format, fields })
     }
@@ -61,13 +66,17 @@ impl VendorLicense {
         if self.format == Format::Splunk {
             merge_expiries(&mut fields, now)?;
         }
+
+        // Vendors write an absent value as null, -1 or an empty string.
         let given = fields.into_iter().filter(|(_, value)| !value.is_null() && *value != -1 && value != "");
-        let (mut taken, others): (Map<_, _>, Map<_, _>) =
-            given.partition(|(name, _)| known.split(' ').any(|one| one == name));
+        let (mut claims, others): (Map<_, _>, Map<_, _>) =
+            given.partition(|(name, _)| known.split(' ').any(|claim| claim == name));
         if self.format == Format::Elastic {
-            taken.insert("issuer".to_owned(), "quartermaster".into());
+            claims.insert("issuer".to_owned(), "quartermaster".into());
         }
-        Ok((ClaimsFile(taken), others.into_iter().map(|(name, _)| name).filter(|name| name != "issuer").collect()))
+
+        let ignored = others.into_iter().map(|(name, _)| name).filter(|name| name != "issuer").collect();
+        Ok((ClaimsFile(claims), ignored))
     }
 }
 
@@ -75,17 +84,18 @@ impl VendorLicense {
 /// trial ends a fixed time after its first use, and at the latest on a fixed date.
 fn merge_expiries(fields: &mut Map<String, Value>, now: Moment) -> Result<(), LicenseError> {
     let mut end = PERPETUAL;
-    for (name, from) in
+    for (name, counted_from) in
         [("expiration_time", 0), ("absolute_expiration_time", 0), ("relative_expiration_interval", now.seconds())]
     {
         let Some(value) = fields.remove(name).filter(|value| value != "") else { continue };
         let seconds = value.as_u64().ok_or_else(|| bad(name, "expected a number of seconds"))?;
         // Zero means that there is no such limit.
         if seconds > 0 || name == "expiration_time" {
-            let this = from.saturating_add(seconds);
-            end = if end == PERPETUAL { this } else { end.min(this) };
+            let limit = counted_from.saturating_add(seconds);
+            end = if end == PERPETUAL { limit } else { end.min(limit) };
         }
     }
+
     let is_trial =
         |name: &str| fields.get(name).and_then(Value::as_str).is_some_and(|text| text.to_lowercase().contains("trial"));
     if end == PERPETUAL
@@ -96,6 +106,7 @@ fn merge_expiries(fields: &mut Map<String, Value>, now: Moment) -> Result<(), Li
             "the license is limited in time, but its end is unknown; use a claims file",
         ));
     }
+
     fields.insert("expiration_time".to_owned(), end.into());
     Ok(())
 }
@@ -110,10 +121,12 @@ fn words(element: Node<'_, '_>) -> String {
     values.collect::<Vec<_>>().join(" ")
 }
 
+/// Returns the fields of a Splunk license, unless its signature is one of ours.
 fn splunk(text: &str) -> Option<Map<String, Value>> {
     if text.bytes().filter(|byte| matches!(byte, b'"' | b'\'')).count() > MAX_QUOTES {
         return None;
     }
+
     let options = ParsingOptions { allow_dtd: false, nodes_limit: MAX_NODES, ..ParsingOptions::default() };
     let document = Document::parse_with_options(text, options).ok()?;
     let child = |name| document.root_element().children().find(|child| child.has_tag_name(name));
@@ -121,41 +134,50 @@ fn splunk(text: &str) -> Option<Map<String, Value>> {
     if signature.has_attribute("key") || signature.text()?.trim().len() <= OWN_SIGNATURE_CHARS {
         return None;
     }
+
     let field = |element: Node<'_, '_>| {
         let name = element.tag_name().name();
         let is_list = LISTS.iter().any(|(list, _)| *list == name) || element.first_element_child().is_some();
-        let items = element.children().filter(Node::is_element).map(words);
+        let is_time = name.ends_with("_time") || name.ends_with("_interval");
         let text = words(element);
-        let seconds = text.parse::<u64>().ok().filter(|_| name.ends_with("_time") || name.ends_with("_interval"));
-        let value =
-            if is_list { items.collect() } else { seconds.map_or_else(|| text_value(name, &text), Value::from) };
+        let value: Value = if is_list {
+            element.children().filter(Node::is_element).map(words).collect()
+        } else if is_time && let Ok(seconds) = text.parse::<u64>() {
+            Value::from(seconds)
+        } else {
+            text_value(name, &text)
+        };
         (name.to_owned(), value)
     };
     Some(payload.children().filter(Node::is_element).map(field).collect())
 }
 
+/// Returns the fields of an Elasticsearch license, if the vendor has signed it.
 fn elastic(text: &str) -> Option<Map<String, Value>> {
     let top = json::parse(text.as_bytes()).ok()?;
     let mut fields = top.get("license").or_else(|| top.get("licenses")?.get(0))?.as_object()?.clone();
     is_vendor_signature(fields.remove("signature")?.as_str()?).then_some(fields)
 }
 
-/// Our own Redis licenses start with the byte 1, which identifies them even if they are damaged further on.
+/// Returns true if the text is one block in the format of Redis Enterprise, and not one of ours.
 fn is_redis(text: &str) -> bool {
     if text.starts_with(redis::DEFAULT_BEGIN) {
         return true;
     }
 
-    let inner = text
-        .strip_prefix(redis::BEGIN)
-        .filter(|rest| rest.contains(redis::END_MARK) && !rest.contains(redis::BEGIN_MARK));
-    let inner = inner.map(|rest| rest.replace("\\n", "").replace("\\r", ""));
-    inner.is_some_and(|rest| match rest.trim_start().as_bytes() {
-        [b'A', b'Q'..=b'Z' | b'a'..=b'f', ..] => false,
-        other => {
-            let first_line = other.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-            !first_line.is_empty()
-                && first_line.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(byte))
-        }
-    })
+    let Some(rest) = text.strip_prefix(redis::BEGIN) else { return false };
+    if !rest.contains(redis::END_MARK) || rest.contains(redis::BEGIN_MARK) {
+        return false;
+    }
+
+    // Our own licenses start with the byte 1, which is `AQ` to `Af` in base64. That identifies them even if they are
+    // damaged further on.
+    let rest = rest.replace("\\n", "").replace("\\r", "");
+    let body = rest.trim_start().as_bytes();
+    if matches!(body, [b'A', b'Q'..=b'Z' | b'a'..=b'f', ..]) {
+        return false;
+    }
+
+    let first_line = body.split(u8::is_ascii_whitespace).next().unwrap_or_default();
+    !first_line.is_empty() && first_line.iter().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(byte))
 }
