@@ -13,6 +13,7 @@ fn main() {
     let root = package.ancestors().nth(2).unwrap_or(&package);
     let lock = fs::read_to_string(root.join("Cargo.lock")).unwrap_or_default();
     let revision = env::var("QUARTERMASTER_REVISION").ok().or_else(|| checked_out(root));
+
     for (name, value) in [
         ("REVISION", revision),
         ("RUSTC", rustc()),
@@ -22,14 +23,17 @@ fn main() {
         let value = value.filter(|value| !value.is_empty()).unwrap_or_else(|| "unknown".to_owned());
         println!("cargo::rustc-env=QUARTERMASTER_{name}={value}");
     }
+
     println!("cargo::rerun-if-env-changed=QUARTERMASTER_REVISION");
     println!("cargo::rerun-if-changed=../../Cargo.lock");
 }
 
 /// Returns the commit if `root` is a checkout made by cargo: `$CARGO_HOME/git/checkouts/NAME-HASH/COMMIT`.
 fn checked_out(root: &Path) -> Option<String> {
-    let is_cargos = root.parent()?.parent()?.ends_with("git/checkouts");
-    root.file_name().and_then(OsStr::to_str).filter(|_| is_cargos).map(str::to_owned)
+    if !root.parent()?.parent()?.ends_with("git/checkouts") {
+        return None;
+    }
+    root.file_name().and_then(OsStr::to_str).map(str::to_owned)
 }
 
 /// Returns the compiler version: `1.95.0` for `rustc 1.95.0 (59807616e 2026-04-14)`.

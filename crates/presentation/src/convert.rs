@@ -103,7 +103,7 @@ pub fn seat_rules(rules: &SeatRules) -> schema::SeatRules {
     }
 }
 
-/// A set of names as a list.
+/// Converts a set of names to a list.
 pub fn name_list(names: &Set<Name>) -> Vec<String> {
     names.iter().map(ToString::to_string).collect()
 }

@@ -27,11 +27,16 @@ pub fn quoted(text: &str) -> String {
 
 /// Returns true if a spreadsheet would reformat the text, such as `0012`, `1e5` or `1-2`.
 fn is_like_a_number(text: &str) -> bool {
+    let starts_like_number = text.starts_with(|letter: char| letter.is_ascii_digit() || letter == '.');
+    if starts_like_number && text.parse::<f64>().is_ok() {
+        return true;
+    }
+
+    // Two or three short groups of digits are read as a date or a time. That is only wanted for a day like 2026-12-21.
     let parts: Vec<&str> = text.split(['-', '/', '.', ':', ',']).collect();
     let digits = |part: &&str| !part.is_empty() && part.len() <= 4 && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_day = matches!(parts[..], [year, month, day] if year.len() == 4 && month.len() == 2 && day.len() == 2);
-    let begins = text.starts_with(|letter: char| letter.is_ascii_digit() || letter == '.');
-    (begins && text.parse::<f64>().is_ok()) || ((2..=3).contains(&parts.len()) && parts.iter().all(digits) && !is_day)
+    (2..=3).contains(&parts.len()) && parts.iter().all(digits) && !is_day
 }
 
 #[cfg(test)]

@@ -26,12 +26,16 @@ impl Chain {
     /// Fails if the bytes do not decode to an audit record with the expected sequence number.
     pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
         let record = decode(stored.seq, &stored.bytes)?;
+
+        // The rules version decides how a record is hashed, and already applies to the record that adopts it.
         for event in record.outcome.events().iter() {
             if let Event::ClusterInitialized { rules, .. } | Event::RulesAdopted { rules } = event {
                 self.rules = *rules;
             }
         }
-        self.head = Heads { audit: self.head, ..Heads::default() }.after(self.rules, Class::Audit, &stored.bytes).audit;
+
+        let heads = Heads { audit: self.head, ..Heads::default() };
+        self.head = heads.after(self.rules, Class::Audit, &stored.bytes).audit;
         self.seq = stored.seq;
         Ok(record)
     }

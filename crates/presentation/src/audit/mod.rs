@@ -7,13 +7,13 @@ mod position;
 pub mod report;
 
 pub use chain::Chain;
-pub use position::{Found, Position};
+pub use position::{JournalHashes, Position};
 
 /// An error in creating or verifying a signed position or a report.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct VerifyError(String);
 
-fn invalid(why: impl ToString) -> VerifyError {
-    VerifyError(why.to_string())
+fn invalid(reason: impl ToString) -> VerifyError {
+    VerifyError(reason.to_string())
 }

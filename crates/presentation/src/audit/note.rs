@@ -40,11 +40,15 @@ impl Note {
         if text.lines().next() != Some(title) {
             return Err(invalid(format!("the text does not start with `{title}`")));
         }
-        let note = text.split_once("\n\n").and_then(|(body, rest)| {
-            let (signature, certificate) = (unarmored(SIGNATURE, rest)?, unarmored(CERTIFICATE, rest)?);
-            Some(Note { body: format!("{body}\n"), signature, certificate })
-        });
-        note.filter(|note| note.text() == text).ok_or_else(|| invalid("the signature is damaged or truncated"))
+
+        let damaged = || invalid("the signature is damaged or truncated");
+        let (body, rest) = text.split_once("\n\n").ok_or_else(damaged)?;
+        let signature = unarmored(SIGNATURE, rest).ok_or_else(damaged)?;
+        let certificate = unarmored(CERTIFICATE, rest).ok_or_else(damaged)?;
+        let note = Note { body: format!("{body}\n"), signature, certificate };
+
+        // Writing the note again reveals any text that was added outside the signed body.
+        if note.text() == text { Ok(note) } else { Err(damaged()) }
     }
 
     pub(super) fn text(&self) -> String {
@@ -61,7 +65,7 @@ impl Note {
         })
     }
 
-    /// The values of all fields with this name.
+    /// Returns the values of all fields with this name.
     pub(super) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         self.body.lines().skip(1).filter_map(move |line| line.strip_prefix(name)?.strip_prefix(' '))
     }

@@ -32,7 +32,7 @@ pub struct Position {
 
 /// A journal's hashes at the record of a position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Found {
+pub struct JournalHashes {
     /// The head of the audit chain.
     pub audit: Hash,
     /// The digest, or `None` if that day's usage records are no longer available.
@@ -70,15 +70,15 @@ impl Position {
         Ok(Position::signed_in(&Note::parse(TITLE, &text)?, authority)?.0)
     }
 
-    /// Compares the position with a journal's hashes at the same record. `found` is `None` if the journal is shorter.
+    /// Compares the position with a journal's hashes at the same record. `hashes` is `None` if the journal is shorter.
     ///
     /// # Errors
     /// Fails if that journal does not continue the one that was signed.
-    pub fn compare(&self, found: Option<Found>) -> Result<(), VerifyError> {
+    pub fn compare(&self, hashes: Option<JournalHashes>) -> Result<(), VerifyError> {
         let Position { seq, time, .. } = self;
-        match found {
+        match hashes {
             None => Err(invalid(format!("the journal ends before record {seq}, which was signed at {time}"))),
-            Some(found) if found.audit == self.audit && found.digest.is_none_or(|digest| digest == self.digest) => {
+            Some(hashes) if hashes.audit == self.audit && hashes.digest.is_none_or(|digest| digest == self.digest) => {
                 Ok(())
             }
             Some(_) => Err(invalid(format!("the records up to {seq} differ from those that were signed at {time}"))),
@@ -107,6 +107,7 @@ impl Position {
             digest: note.hash("digest")?,
             audit: note.hash("audit")?,
         };
+
         let signer = note.signer(authority, position.time.seconds())?;
         if *signer.cluster != *position.authority {
             return Err(invalid("the cluster id does not match the signing certificate"));

@@ -20,11 +20,10 @@ const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of t
 
 /// Creates an item without a next step.
 pub fn item(severity: Severity, topic: Topic, kind: &str, text: impl Into<String>) -> AttentionItem {
-    let (kind, text) = (kind.to_owned(), text.into());
     AttentionItem {
         severity,
-        kind,
-        text,
+        kind: kind.to_owned(),
+        text: text.into(),
         next_step: String::new(),
         command: None,
         topic,
@@ -97,11 +96,13 @@ pub fn attention(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<A
     items.extend(cluster.members.iter().filter_map(certificates::unusable));
     items.extend(cluster.members.iter().filter_map(|member| certificates::distrusted(cluster, member)));
     items.extend(certificates::different_cas(cluster));
+
     items.extend(cluster.members.iter().filter_map(lookups));
     items.extend(cluster.members.iter().filter(|member| member.overloaded).map(overload));
     items.extend(broken_links(cluster));
     items.extend(two_voters(cluster));
     items.extend(shared_machine(cluster));
+
     items.extend(backup(cluster));
     items.extend(
         next_upgrade_step(cluster)
@@ -120,6 +121,7 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     let mut add = |kind, text: String, step| {
         items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members"));
     };
+
     if cluster.removed {
         let text = format!("node {} was removed from the cluster: stop it and use another node", cluster.node);
         add("node_removed", text, "remove it from the clients' address lists");
@@ -138,9 +140,10 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
     if let Some(text) = time_problem(cluster) {
         add("time_not_set", text, "check the nodes' clocks first");
     }
-    for (kind, text, step) in conflicts(cluster) {
-        add(kind, text, step);
+    for conflict in conflicts(cluster) {
+        add(conflict.kind, conflict.text, conflict.step);
     }
+
     let applied = furthest(cluster);
     for member in cluster.members.iter().filter(|member| !is_rejected(cluster, member)) {
         let name = &member.name;
@@ -156,13 +159,15 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
                 "replace the node, starting from an empty disk, with `cluster prepare --replace`",
             );
         }
+
         // Without a quorum no node accepts writes, and the first item already says so.
         let has_own_cause =
             member.disk_hangs_ms.is_some() || member.snapshot_transfer.is_some() || member.snapshot_error.is_some();
-        let is_said = member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
-        if let Some(text) = why_not_working(member).filter(|_| !is_said) {
+        let is_explained = member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
+        if !is_explained && let Some(text) = why_not_working(member) {
             add("node_not_working", text, step_for_member(member));
         }
+
         match member.applied_seq.map(|seq| applied - seq) {
             None => add("node_down", format!("node {name} is not responding"), START),
             Some(lag) if lag > MAX_LAG => {
@@ -196,31 +201,35 @@ fn step_for_member(member: &Member) -> &'static str {
     "check the node's log, disk and network"
 }
 
-/// Returns the kind, text and next step for each node whose data conflicts with that of the responding node.
-fn conflicts(cluster: &Cluster) -> Vec<(&'static str, String, &'static str)> {
+/// A node whose data conflicts with that of the responding node.
+struct Conflict {
+    kind: &'static str,
+    text: String,
+    step: &'static str,
+}
+
+fn conflicts(cluster: &Cluster) -> Vec<Conflict> {
     const RESTORE: &str = "stop the node and check its log; then restart it with its original disk and the \
         cluster's current version, or replace it";
     const CHOOSE: &str = "delete no data yet, because either side may hold the only copy of some writes; see \
         \"Conflicting histories\" in docs/operate/rollback.md";
 
-    let mut found = Vec::new();
+    let mut conflicts = Vec::new();
     for rejected in &cluster.rejected_nodes {
         let member = cluster.members.iter().find(|member| member.id == rejected.id);
         let name = member.map_or_else(|| rejected.id.to_string(), |member| member.name.clone());
         let step = if member.is_some_and(|member| member.state_differs) { CHOOSE } else { RESTORE };
-        found.push(("node_rejected", format!("node {name} is rejected: {}", rejected.reason), step));
+        let text = format!("node {name} is rejected: {}", rejected.reason);
+        conflicts.push(Conflict { kind: "node_rejected", text, step });
     }
 
     for member in &cluster.members {
         if member.state_differs && !is_rejected(cluster, member) {
-            found.push((
-                "state_differs",
-                format!("the state of node {} differs from this node's", member.name),
-                CHOOSE,
-            ));
+            let text = format!("the state of node {} differs from this node's", member.name);
+            conflicts.push(Conflict { kind: "state_differs", text, step: CHOOSE });
         }
     }
-    found
+    conflicts
 }
 
 fn overload(member: &Member) -> AttentionItem {
@@ -293,6 +302,7 @@ fn lookups(member: &Member) -> Option<AttentionItem> {
 fn backup(cluster: &Cluster) -> Option<AttentionItem> {
     let good = cluster.backups.as_ref()?.last_good.as_ref();
     let age = good.map(|good| cluster.time.millis().saturating_sub(good.ended.millis()));
+
     let item = match (backup_error(cluster), age) {
         (Some(error), _) => warning("backup_failed", format!("the last backup failed: {error}")),
         (None, None) => warning("no_backup", "no backup has been created yet"),

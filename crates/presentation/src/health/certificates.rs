@@ -1,4 +1,6 @@
 //! Judges whether the nodes' certificates still allow new connections, and builds the attention items about them.
+//!
+//! A *site* identifies a certificate authority (CA). It is the hash of the CA's public key.
 
 use std::collections::BTreeMap;
 
@@ -39,19 +41,24 @@ pub(super) fn distrusted(cluster: &Cluster, member: &Member) -> Option<Attention
     Some(warning("certificates_distrusted", text).next(step, ""))
 }
 
+/// Returns a warning if a member's certificates expire soon or have expired.
 pub(super) fn ending(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     let end = member.certificates_end?;
     let days = end.millis().checked_sub(now.millis()).map(|ms| ms / DAY_MS);
-    let (node, name) = (member.id, &member.name);
+    let when = match days {
+        None => "have expired".to_owned(),
+        Some(days) if days < WARNING_DAYS => format!("expire in {days}d"),
+        Some(_) => return None,
+    };
+
+    let node = member.id;
+    let name = &member.name;
     let host = member.api.parse::<hyper::Uri>().ok()?.host()?.trim_matches(['[', ']']).to_owned();
-    let when = days.map_or("have expired".to_owned(), |days| format!("expire in {days}d"));
     let folder = super::option("--out-dir", &format!("{name}.certs"));
-    (days < Some(WARNING_DAYS)).then(|| {
-        warning("certificates_ending", format!("the certificates of {name} {when}")).due(end).next(
-            "renew them, passing --host for each name that clients use",
-            &format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host)),
-        )
-    })
+    let command = format!("cluster cert --operator-dir operator --node {node} {folder} --host {}", quoted(&host));
+
+    let item = warning("certificates_ending", format!("the certificates of {name} {when}"));
+    Some(item.due(end).next("renew them, passing --host for each name that clients use", &command))
 }
 
 pub(super) fn unusable(member: &Member) -> Option<AttentionItem> {

@@ -25,7 +25,9 @@ fn fills_up(member: &Member, now: Timestamp) -> Option<AttentionItem> {
     };
     let then =
         if forecast.drops_records { "the oldest usage records will be dropped early" } else { "the node will stop" };
-    let (name, rate) = (&member.name, human(forecast.bytes_per_day));
+
+    let name = &member.name;
+    let rate = human(forecast.bytes_per_day);
     let text = format!(
         "the disk of {name} is too small for the retention period: at {rate} a day it will be full {when}, and {then}"
     );
@@ -35,25 +37,21 @@ fn fills_up(member: &Member, now: Timestamp) -> Option<AttentionItem> {
 
 fn nearly_full(member: &Member) -> Option<AttentionItem> {
     let (free, total) = member.disk_free_bytes.zip(member.disk_total_bytes)?;
-    (free < MIN_FREE_BYTES.max(total / 10)).then(|| {
-        warning(
-            "disk_nearly_full",
-            format!("node {} is low on disk space: {} of {} free", member.name, human(free), human(total)),
-        )
-        .next(MAKE_ROOM, SET_LIMIT)
-        .offer(Remedy::EditSettings, "")
-    })
+    if free >= MIN_FREE_BYTES.max(total / 10) {
+        return None;
+    }
+
+    let text = format!("node {} is low on disk space: {} of {} free", member.name, human(free), human(total));
+    Some(warning("disk_nearly_full", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 fn skipped_merges(member: &Member) -> Option<AttentionItem> {
-    member.skips_merges.then(|| {
-        warning(
-            "merges_skipped",
-            format!("node {} does not have enough disk space to compact its journal", member.name),
-        )
-        .next(MAKE_ROOM, SET_LIMIT)
-        .offer(Remedy::EditSettings, "")
-    })
+    if !member.skips_merges {
+        return None;
+    }
+
+    let text = format!("node {} does not have enough disk space to compact its journal", member.name);
+    Some(warning("merges_skipped", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, ""))
 }
 
 /// Returns an item if a member keeps fewer days of history than configured.
@@ -69,6 +67,7 @@ fn short_history(member: &Member) -> Option<AttentionItem> {
             item(Severity::Info, Topic::Cluster, "dropped_for_room", text).next("query another node for those days", "")
         });
     }
+
     let [audit, limit] = [past.audit_bytes, past.retention_bytes].map(human);
     let text = format!("{keeps}; audit records use {audit} of the {limit} retention limit");
     Some(

@@ -15,24 +15,24 @@ pub fn upcoming<'a>(
     now: Timestamp,
 ) -> impl Iterator<Item = &'a ForecastItem> {
     let horizon = now.millis().saturating_add(HORIZON_MS);
-    let is_listed = move |ahead: &ForecastItem| attention.iter().any(|item| covers(item, ahead, now));
-    forecast.iter().filter(move |ahead| ahead.runs_out_at.millis() <= horizon && !is_listed(ahead))
+    let is_listed = move |prediction: &ForecastItem| attention.iter().any(|item| covers(item, prediction, now));
+    forecast.iter().filter(move |prediction| prediction.runs_out_at.millis() <= horizon && !is_listed(prediction))
 }
 
 /// Returns true if an attention item names or summarizes an item of the forecast. The texts cannot be compared, because
 /// they come from separate requests and their numbers change in between.
-fn covers(item: &AttentionItem, ahead: &ForecastItem, now: Timestamp) -> bool {
+fn covers(item: &AttentionItem, prediction: &ForecastItem, now: Timestamp) -> bool {
     let is_summary = item.name.is_none();
-    match (ahead.kind, item.kind.as_str()) {
+    match (prediction.kind, item.kind.as_str()) {
         (ForecastKind::License, "license_expiring") if is_summary => {
-            ahead.runs_out_at.millis() <= now.millis().saturating_add(EXPIRY_NOTICE_MS)
+            prediction.runs_out_at.millis() <= now.millis().saturating_add(EXPIRY_NOTICE_MS)
         }
-        (ForecastKind::License, "license_expiring") => item.name == ahead.license,
+        (ForecastKind::License, "license_expiring") => item.name == prediction.license,
         (ForecastKind::Stack, "stack_runs_out")
         | (ForecastKind::Pool, "pool_runs_out")
         | (ForecastKind::Warnings, "violation_ahead")
         | (ForecastKind::Seats, "no_seat_free" | "seats_run_out") => {
-            is_summary || item.name.as_ref() == Some(&ahead.name)
+            is_summary || item.name.as_ref() == Some(&prediction.name)
         }
         _ => false,
     }

@@ -59,6 +59,7 @@ fn working_voters(cluster: &Cluster) -> Vec<&Member> {
         .collect()
 }
 
+/// Returns true if either member cannot reach the other.
 fn are_apart(one: &Member, other: &Member) -> bool {
     one.unreachable_peers.contains(&other.id) || other.unreachable_peers.contains(&one.id)
 }
@@ -126,23 +127,28 @@ pub fn furthest(cluster: &Cluster) -> u64 {
 
 /// Describes the problem if an administrator has to set cluster time.
 pub fn time_problem(cluster: &Cluster) -> Option<String> {
-    let far = from_clocks(cluster.clocks_ahead_ms.filter(|_| cluster.must_set_time)?)?;
-    Some(format!("cluster time is {far}: if the clocks are correct, run quartermaster cluster time --accept"))
+    if !cluster.must_set_time {
+        return None;
+    }
+
+    let offset = from_clocks(cluster.clocks_ahead_ms?)?;
+    Some(format!("cluster time is {offset}: if the clocks are correct, run quartermaster cluster time --accept"))
 }
 
 /// Describes the offset of cluster time from the nodes' clocks, or returns `None` if it is below one second.
 pub fn from_clocks(ahead_ms: i64) -> Option<String> {
-    let (seconds, side) = (ahead_ms.unsigned_abs() / 1_000, if ahead_ms > 0 { "behind" } else { "ahead of" });
+    let seconds = ahead_ms.unsigned_abs() / 1_000;
+    let side = if ahead_ms > 0 { "behind" } else { "ahead of" };
     (seconds > 0).then(|| format!("{} {side} the nodes' clocks", duration::rough(seconds)))
 }
 
 /// Describes the offset of a node's clock from cluster time.
 pub fn to_cluster_time(ahead_ms: i64) -> String {
-    let far = duration::rough(ahead_ms.unsigned_abs() / 1_000);
+    let offset = duration::rough(ahead_ms.unsigned_abs() / 1_000);
     match ahead_ms {
         -999..=999 => "right".to_owned(),
-        1_000.. => format!("{far} ahead"),
-        _ => format!("{far} behind"),
+        1_000.. => format!("{offset} ahead"),
+        _ => format!("{offset} behind"),
     }
 }
 
@@ -150,14 +156,15 @@ pub fn to_cluster_time(ahead_ms: i64) -> String {
 pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
     let (upgraded, outdated): (Vec<_>, Vec<_>) =
         cluster.members.iter().partition(|member| member.newest_rules > Some(cluster.rules));
-    let outdated: Vec<&str> = outdated.iter().map(|member| member.name.as_str()).collect();
-    (!upgraded.is_empty()).then(|| {
-        if outdated.is_empty() {
-            "all nodes are upgraded; run quartermaster cluster upgrade --finalize".to_owned()
-        } else {
-            format!("upgrade the remaining nodes: {}", outdated.join(", "))
-        }
-    })
+    if upgraded.is_empty() {
+        return None;
+    }
+    if outdated.is_empty() {
+        return Some("all nodes are upgraded; run quartermaster cluster upgrade --finalize".to_owned());
+    }
+
+    let names: Vec<&str> = outdated.iter().map(|member| member.name.as_str()).collect();
+    Some(format!("upgrade the remaining nodes: {}", names.join(", ")))
 }
 
 #[cfg(test)]

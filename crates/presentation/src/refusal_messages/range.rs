@@ -1,4 +1,4 @@
-//! Words a range error for people.
+//! Formats a range error with readable names and units.
 //!
 //! The refusal names a field of the API, and counts in that field's unit, such as milliseconds. It is stored in the
 //! journal and read by programs, so only its display changes.

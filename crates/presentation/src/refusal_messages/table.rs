@@ -33,10 +33,12 @@ fn conflict(message: impl Into<String>, hint: &'static str) -> Description {
 }
 
 impl Description {
+    /// Suggests a `quartermaster` command after the hint.
     fn command(self, command: &'static str) -> Description {
         Description { command: Some(command), ..self }
     }
 
+    /// Replaces the hint on the command line, and suggests a command.
     fn cli(self, hint: &'static str, command: &'static str) -> Description {
         Description { cli_hint: Some(hint), ..self.command(command) }
     }
@@ -50,12 +52,12 @@ impl Description {
     }
 }
 
-/// Describes an object that does not exist, for reads and writes alike. `what` is the kind of object, such as `pool`.
+/// Describes an object that does not exist, for reads and writes alike. `kind` is the kind of object, such as `pool`.
 #[must_use]
-pub fn describe_not_found(what: &str, name: &str) -> Description {
-    let what = if what == "seat or place in line" { "seat" } else { what };
-    let hint = |hint| entry(StatusCode::NOT_FOUND, format!("{what} {name} not found"), hint);
-    match what {
+pub fn describe_not_found(kind: &str, name: &str) -> Description {
+    let kind = if kind == "seat or place in line" { "seat" } else { kind };
+    let hint = |hint| entry(StatusCode::NOT_FOUND, format!("{kind} {name} not found"), hint);
+    match kind {
         "key" => hint("see the list of keys").command("key list"),
         "license" => hint("see the list of licenses").command("license list"),
         "group" => hint("see the list of groups").command("group list"),

@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Seek, SeekFrom};
 
 use quartermaster_core::codec::archive::{END, Entry, Reader, padding};
-use quartermaster_core::codec::sha256::{Hash, Hashing, sha256};
+use quartermaster_core::codec::sha256::{Hash, HashingReader, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_system::identity::Signer;
@@ -29,7 +29,7 @@ const MAX_TEXT_BYTES: u64 = 32 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// A report that is ready to be sent.
-pub struct Signed {
+pub struct SignedReport {
     /// The total size in bytes.
     pub bytes: u64,
     /// The archive's contents, in order.
@@ -53,42 +53,46 @@ pub(super) struct File {
 }
 
 impl File {
-    pub(super) fn of(name: &'static str, text: String) -> File {
+    pub(super) fn from_text(name: &'static str, text: String) -> File {
         File { name, bytes: text.len() as u64, hash: sha256(&[text.as_bytes()]), parts: vec![Part::Bytes(text.into())] }
     }
 }
 
+/// Signs `fields` and the hashes of `files`, and lays out the archive.
 pub(super) fn write(
     mut fields: Vec<(&str, String)>,
     files: Vec<File>,
-    made: Moment,
+    created: Moment,
     signer: &Signer,
-) -> Result<Signed, VerifyError> {
-    fields.extend(files.iter().map(|file| (FILE, listed(file.name, &file.hash))));
-    let note = File::of(SIGNED, Note::sign(TITLE, &fields, signer)?.text());
-    let (mut bytes, mut parts) = (END.len() as u64, Vec::new());
+) -> Result<SignedReport, VerifyError> {
+    fields.extend(files.iter().map(|file| (FILE, checksum_line(file.name, &file.hash))));
+    let note = File::from_text(SIGNED, Note::sign(TITLE, &fields, signer)?.text());
+
+    let mut bytes = END.len() as u64;
+    let mut parts = Vec::new();
     for file in [note].into_iter().chain(files) {
-        let (header, padding) = (header(file.name, file.bytes, made).map_err(invalid)?, padding(file.bytes));
+        let header = header(file.name, file.bytes, created).map_err(invalid)?;
+        let padding = padding(file.bytes);
         bytes += file.bytes + (header.as_bytes().len() + padding.len()) as u64;
         parts.push(Part::Bytes(header.as_bytes().into()));
         parts.extend(file.parts);
         parts.push(Part::Bytes(padding.into()));
     }
     parts.push(Part::Bytes(END.into()));
-    Ok(Signed { bytes, parts })
+    Ok(SignedReport { bytes, parts })
 }
 
-fn listed(name: &str, hash: &Hash) -> String {
+fn checksum_line(name: &str, hash: &Hash) -> String {
     format!("{}  {name}", hex(hash))
 }
 
-fn header(name: &str, bytes: u64, made: Moment) -> io::Result<Header> {
+fn header(name: &str, bytes: u64, created: Moment) -> io::Result<Header> {
     let mut header = Header::new_ustar();
     header.set_entry_type(EntryType::Regular);
     header.set_mode(0o644);
     header.set_uid(0);
     header.set_gid(0);
-    header.set_mtime(made.seconds());
+    header.set_mtime(created.seconds());
     header.set_size(bytes);
     header.set_path(name)?;
     header.set_cksum();
@@ -96,7 +100,7 @@ fn header(name: &str, bytes: u64, made: Moment) -> io::Result<Header> {
 }
 
 /// An archive whose signature has been verified.
-pub(super) struct Opened<R> {
+pub(super) struct VerifiedArchive<R> {
     pub(super) note: Note,
     pub(super) position: Position,
     pub(super) node: u64,
@@ -106,33 +110,43 @@ pub(super) struct Opened<R> {
 }
 
 /// Reads an archive once, and checks each byte against the signature.
-pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Opened<R>, VerifyError> {
+pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<VerifiedArchive<R>, VerifyError> {
     source.rewind().map_err(unreadable)?;
-    let mut whole = Hashing::new(BufReader::with_capacity(CHUNK_BYTES, &mut source));
+    let mut whole = HashingReader::new(BufReader::with_capacity(CHUNK_BYTES, &mut source));
     let mut archive = Reader::new(&mut whole);
+
     let first = archive.entry().map_err(unreadable)?;
     if first.name != SIGNED {
         return Err(unreadable(ErrorKind::InvalidData.into()));
     }
     let note = Note::parse(TITLE, &String::from_utf8_lossy(&archive.whole(MAX_TEXT_BYTES).map_err(unreadable)?))?;
     let (position, node) = Position::signed_in(&note, authority)?;
+
+    // The note lists the other files in the order of the archive.
     let mut files = vec![first];
-    for signed in note.all(FILE).take(MAX_FILES) {
+    for signed_line in note.all(FILE).take(MAX_FILES) {
         let entry = archive.entry().map_err(unreadable)?;
         let name = &entry.name;
         // If two files had the same name, the first would be verified but the second extracted.
         let is_plain = !name.contains(['/', '\\']) && !files.iter().any(|other| other.name.eq_ignore_ascii_case(name));
-        if !is_plain || signed != listed(name, &Hashing::new(&mut archive).finish().map_err(unreadable)?) {
+        if !is_plain
+            || signed_line != checksum_line(name, &HashingReader::new(&mut archive).finish().map_err(unreadable)?)
+        {
             return Err(invalid(format!("{} was modified", name.escape_debug())));
         }
         files.push(entry);
     }
-    files.iter().for_each(|file| archive.compare(file, header(&file.name, file.bytes, position.time)));
+
+    // Headers are not signed, but they follow from what is, so they are built again and compared.
+    for file in &files {
+        archive.compare(file, header(&file.name, file.bytes, position.time));
+    }
     if !archive.finish().map_err(unreadable)? {
         return Err(invalid("the archive's headers or padding were modified"));
     }
+
     let sha256 = whole.finish().map_err(unreadable)?;
-    Ok(Opened { note, position, node, sha256, source: RefCell::new(source), files })
+    Ok(VerifiedArchive { note, position, node, sha256, source: RefCell::new(source), files })
 }
 
 fn unreadable(error: io::Error) -> VerifyError {
@@ -144,13 +158,16 @@ fn unreadable(error: io::Error) -> VerifyError {
     }
 }
 
-impl<R: Read + Seek> Opened<R> {
+impl<R: Read + Seek> VerifiedArchive<R> {
     /// Returns the lines of a file without their terminators. Several files can be read at the same time.
     pub(super) fn lines(&self, name: &str) -> Result<impl Iterator<Item = Result<String, VerifyError>>, VerifyError> {
         let file = self.files.iter().find(|file| file.name == name);
         let file = file.ok_or_else(|| invalid(format!("{name} is missing from the report")))?;
-        let mut text =
-            BufReader::with_capacity(CHUNK_BYTES, At { source: &self.source, at: file.start }.take(file.bytes));
+        let mut text = BufReader::with_capacity(
+            CHUNK_BYTES,
+            OffsetReader { source: &self.source, offset: file.start }.take(file.bytes),
+        );
+
         Ok(std::iter::from_fn(move || {
             let mut line = String::new();
             match (&mut text).take(MAX_TEXT_BYTES).read_line(&mut line).map(|_| line.pop()) {
@@ -164,15 +181,15 @@ impl<R: Read + Seek> Opened<R> {
 }
 
 /// Reads from a shared source with an independent offset.
-struct At<'a, R> {
+struct OffsetReader<'a, R> {
     source: &'a RefCell<R>,
-    at: u64,
+    offset: u64,
 }
 
-impl<R: Read + Seek> Read for At<'_, R> {
+impl<R: Read + Seek> Read for OffsetReader<'_, R> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut source = self.source.borrow_mut();
-        source.seek(SeekFrom::Start(self.at))?;
-        source.read(into).inspect(|count| self.at += *count as u64)
+        source.seek(SeekFrom::Start(self.offset))?;
+        source.read(into).inspect(|count| self.offset += *count as u64)
     }
 }

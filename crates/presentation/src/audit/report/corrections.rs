@@ -16,7 +16,7 @@ use super::table::Table;
 use super::{Scope, columns};
 
 /// The amounts that licenses granted on one day.
-struct Licensed {
+struct LicensedAmounts {
     quotas: BTreeMap<Name, u64>,
     seats: BTreeMap<Name, u64>,
     accounts: u64,
@@ -25,8 +25,9 @@ struct Licensed {
 /// Collects what licenses granted on each closed day, regardless of the rules version.
 #[derive(Default)]
 pub(super) struct Corrections {
+    /// Licenses that were removed on the current day, but still count for it.
     removed_today: Vec<Arc<License>>,
-    days: BTreeMap<Day, Licensed>,
+    days: BTreeMap<Day, LicensedAmounts>,
 }
 
 impl Corrections {
@@ -40,11 +41,21 @@ impl Corrections {
             }
             Event::DayClosed(closed) => {
                 // Before rules version 7, a new time zone moved the day's end without an audit record.
-                let moved = closed.calendar.late_days().filter(|(day, ..)| *day == closed.day).map(|(.., ends)| ends);
-                let open = (closed.day, state.calendar.starts[0], moved.fold(state.calendar.ends, Moment::max));
-                let skipped = closed.calendar.late_days().filter(|(day, ..)| *day > closed.day);
-                for (day, starts, ends) in skipped.chain([open]).filter(|(day, ..)| scope.has(*day)) {
-                    self.add(state, day, starts, ends);
+                let mut ends = state.calendar.ends;
+                for (day, _, recorded_end) in closed.calendar.late_days() {
+                    if day == closed.day {
+                        ends = ends.max(recorded_end);
+                    }
+                }
+                if scope.has(closed.day) {
+                    self.add(state, closed.day, state.calendar.starts[0], ends);
+                }
+
+                // Days that an outage skipped are never closed themselves.
+                for (day, starts, ends) in closed.calendar.late_days() {
+                    if day > closed.day && scope.has(day) {
+                        self.add(state, day, starts, ends);
+                    }
                 }
                 self.removed_today.clear();
             }
@@ -57,22 +68,24 @@ impl Corrections {
     fn add(&mut self, state: &State, day: Day, starts: Moment, ends: Moment) {
         let licenses = Entitlement::new(state, &self.removed_today, starts, ends);
         let accounts = licenses.accounts().map_or(0, |seats| seats.hard);
-        self.days.insert(day, Licensed { quotas: licenses.quotas(), seats: licenses.seats(), accounts });
+        self.days.insert(day, LicensedAmounts { quotas: licenses.quotas(), seats: licenses.seats(), accounts });
     }
 
     /// Returns a row for each recorded amount that differs from what licenses granted, and a note if there are any.
     pub(super) fn table(&self, period: &Period) -> (Table, Option<String>) {
-        let (mut table, mut days) = (Table::new(&columns::CORRECTIONS), BTreeSet::new());
+        let mut table = Table::new(&columns::CORRECTIONS);
+        let mut days = BTreeSet::new();
         for (day, facts) in &period.days {
             let Some(licensed) = self.days.get(day) else { continue };
-            let mut compare = |of: &str, unit: &str, used: u64, recorded: u64, licensed: Option<&u64>| {
+            let mut compare = |subject: &str, unit: &str, used: u64, recorded: u64, licensed: Option<&u64>| {
                 let licensed = licensed.copied().unwrap_or(0);
                 if recorded != licensed {
                     let numbers = [used, recorded, licensed, used.saturating_sub(licensed)].map(|n| n.to_string());
-                    table.push([day.to_string(), of.into(), unit.into()].into_iter().chain(numbers).collect());
+                    table.push([day.to_string(), subject.into(), unit.into()].into_iter().chain(numbers).collect());
                     days.insert(day);
                 }
             };
+
             for (stack, used) in facts.stacks() {
                 compare(stack, "bytes", used.used_bytes, used.quota_bytes, licensed.quotas.get(stack));
             }
@@ -83,6 +96,7 @@ impl Corrections {
                 compare("accounts", "seats", facts.peak_accounts, seats.hard, Some(&licensed.accounts));
             }
         }
+
         let note = days.first().map(|first| {
             format!(
                 "Earlier versions of Quartermaster recorded an incorrect quota or seat count for {} of the days in \

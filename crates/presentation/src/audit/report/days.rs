@@ -1,4 +1,8 @@
 //! Collects a report's daily volume, seats and accounts from audit records.
+//!
+//! A day's totals are recorded when the day is *closed* at midnight, and can be recorded again when it is *settled*,
+//! after the last late report. Each row cites the record that has its totals, so that an auditor can check it. The most
+//! recent days may have changed since their last record, and are taken from the state at the end.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -76,7 +80,7 @@ impl SeatUse {
     }
 }
 
-/// One day.
+/// The figures of one day.
 #[derive(Debug, Default)]
 pub(super) struct DayFacts {
     pub(super) totals: DayTotals,
@@ -95,7 +99,9 @@ impl DayFacts {
     /// Replaces what licenses grant at the moment with what they granted for the day.
     fn entitle(&mut self, licenses: &Entitlement<'_>) {
         let quotas = licenses.quotas();
-        self.quotas.iter_mut().for_each(|(stack, quota)| *quota = quotas.get(stack).copied().unwrap_or(0));
+        for (stack, quota) in &mut self.quotas {
+            *quota = quotas.get(stack).copied().unwrap_or(0);
+        }
         for (seat_type, count) in licenses.seats() {
             self.seats.entry(seat_type).or_default().seats = count;
         }
@@ -121,7 +127,7 @@ pub(super) struct Days {
     carried: Map<Name, Tally>,
     /// The last record that closed a day.
     closed_by: u64,
-    /// When the cluster was restored, if that was since then.
+    /// The time of a restore during the current day, or 0 if there was none.
     restored_at: Moment,
     peak_accounts: u64,
 }
@@ -136,7 +142,7 @@ pub(super) struct Period {
     pools: BTreeMap<PoolUid, [String; 2]>,
 }
 
-/// The totals of a day that an event records.
+/// Returns the totals of a day that an event records.
 pub(super) fn totals_in(event: &Event) -> Option<(Day, &DayTotals)> {
     match event {
         Event::DayClosed(closed) => Some((closed.day, &closed.totals)),
@@ -169,6 +175,8 @@ impl Days {
             Event::DayClosed(closed) => {
                 self.close(state, closed.totals.bytes);
                 self.closed_by = seq;
+
+                // If the day had ended before the restore, the days since the backup are lost.
                 if std::mem::take(&mut self.restored_at) >= state.calendar.ends {
                     self.period.lost.push(closed.day..closed.calendar.today);
                 }
@@ -183,12 +191,17 @@ impl Days {
             Event::TimeSet { wrong: Some(wrong), .. } => self.redate(*wrong),
             _other => {}
         }
+
         if let Some((day, totals)) = totals_in(event).filter(|(day, _)| *day >= self.from) {
             let facts = self.period.days.entry(day).or_default();
             // An upgrade settles days, too. Its record names a person, so a report cannot show it.
-            let record =
-                if seq == self.closed_by { Some(seq) } else { facts.record.filter(|_| facts.totals == *totals) };
-            (facts.totals, facts.record, facts.status) = (totals.clone(), record, status);
+            if seq == self.closed_by {
+                facts.record = Some(seq);
+            } else if facts.totals != *totals {
+                facts.record = None;
+            }
+            facts.totals = totals.clone();
+            facts.status = status;
         }
     }
 
@@ -217,14 +230,19 @@ impl Days {
         self.peak_accounts = self.peak_accounts.max(state.accounts.seats_taken);
     }
 
+    /// Records the seats, accounts and quotas of the state's current day, whose volume is `bytes`.
     fn close(&mut self, state: &State, bytes: u64) {
-        let (today, seats) = (state.calendar.today, &state.seats);
+        let today = state.calendar.today;
+        let seats = &state.seats;
+
+        // Prepare for the next day even if this one is before the report.
         let held = if state.rules.has_exact_seat_history() { Map::new() } else { seats.tallies.clone() };
         let carried = std::mem::replace(&mut self.carried, held);
         let peak_accounts = std::mem::take(&mut self.peak_accounts);
         if today < self.from {
             return;
         }
+
         let counted = seats.days.range((today, Name::default())..).map(|((_, seat_type), _)| seat_type);
         let own = seats.types.keys().chain(counted).filter(|seat_type| !seats.bindings.is_external(seat_type));
         let used = own.map(|seat_type| {
@@ -241,6 +259,7 @@ impl Days {
             };
             (seat_type.clone(), used)
         });
+
         let active = state.licensing.stacks.values().filter(|stack| stack.group == state.licensing.active_group);
         let mut facts = DayFacts {
             bytes_when_closed: bytes,
@@ -261,7 +280,8 @@ impl Days {
         for (day, moved) in self.period.days.split_off(&wrong.from) {
             let facts = self.period.days.entry(wrong.right_date(day)).or_default();
             facts.totals.add(&moved.totals);
-            (facts.record, facts.status) = (None, moved.status);
+            facts.record = None;
+            facts.status = moved.status;
             facts.bytes_when_closed = facts.bytes_when_closed.saturating_add(moved.bytes_when_closed);
             facts.account_seats = facts.account_seats.or(moved.account_seats);
             facts.peak_accounts = facts.peak_accounts.max(moved.peak_accounts);
@@ -278,7 +298,8 @@ impl Days {
         for (day, totals) in self.retained {
             let facts = self.period.days.entry(day).or_default();
             if facts.totals != totals {
-                (facts.totals, facts.record) = (totals, None);
+                facts.totals = totals;
+                facts.record = None;
             }
             facts.status = match day {
                 day if day == today => Status::Open,
@@ -286,6 +307,7 @@ impl Days {
                 _older => Status::Final,
             };
         }
+
         self.period.days.retain(|day, _| scope.has(*day));
         self.period
     }
@@ -313,7 +335,8 @@ impl Period {
         let mut table = Table::new(&columns::STACK_DAYS);
         for (day, facts) in &self.days {
             for (stack, used) in facts.stacks() {
-                let record = facts.record.filter(|_| facts.totals.stacks.contains_key(stack));
+                // A record proves nothing about a stack that was not used.
+                let record = if facts.totals.stacks.contains_key(stack) { facts.record } else { None };
                 table.push([use_cells(record, *day, stack, used), vec![facts.status.name().to_owned()]].concat());
             }
         }

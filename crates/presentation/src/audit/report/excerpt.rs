@@ -4,6 +4,9 @@
 //! - `record`: a record's bytes in base64;
 //! - `hash`: the hash of a record that is omitted;
 //! - `end`: the resulting head of the chain.
+//!
+//! Each record changes the head to `blake3(head, blake3(record))`. The hash of an omitted record is therefore enough to
+//! recompute the chain, without revealing that record.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -30,16 +33,20 @@ pub(super) struct Excerpt {
 }
 
 impl Excerpt {
-    /// Adds a record, given the chain before and after it. The excerpt starts with the report's period.
-    pub(super) fn add(&mut self, (before, after): (&Chain, &Chain), stored: &Stored, has_begun: bool, is_shown: bool) {
+    /// Adds a record, given the chain before and after it. `has_begun` is true once the report's period has begun,
+    /// which starts the excerpt. The record is included in full if `is_shown` is true, and otherwise as a hash.
+    pub(super) fn add(&mut self, before: &Chain, after: &Chain, stored: &Stored, has_begun: bool, is_shown: bool) {
         if self.end.is_some() || (self.draft.is_none() && !has_begun) {
             return;
         }
         if !after.rules.chains_record_hashes() {
             // Every cluster begins under older rules, but no row cites those first records.
-            self.too_old = is_shown.then_some(after.seq).or(self.too_old);
+            if is_shown {
+                self.too_old = Some(after.seq);
+            }
             return;
         }
+
         let draft = self.draft.get_or_insert_with(|| start(before.seq, &before.head));
         draft.add(stored.seq, is_shown, &line_of(stored, is_shown));
     }
@@ -84,20 +91,24 @@ fn line(word: &str, seq: u64, hash: &Hash) -> String {
     format!("{word} {seq} {}\n", hex(hash))
 }
 
-/// Recomputes the chain of an excerpt and returns its last sequence number and head. `each` is called for every line with
-/// its sequence number, the chain's head, and the record if it is included in full.
+/// Recomputes the chain of an excerpt and returns its last sequence number and head. `visit` is called for every line
+/// with its sequence number, the chain's head, and the record if it is included in full.
 pub(super) fn read(
     lines: impl Iterator<Item = Result<String, VerifyError>>,
-    mut each: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
+    mut visit: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
 ) -> Result<(u64, Hash), VerifyError> {
-    let (mut lines, mut before) = (lines.zip(1_u64..).peekable(), None::<(u64, Hash)>);
+    let mut lines = lines.zip(1_u64..).peekable();
+    let mut previous: Option<(u64, Hash)> = None;
     while let Some((line, number)) = lines.next() {
-        let (line, broken) = (line?, || invalid(format!("the hash chain in {FILE} is broken at line {number}")));
-        let (word, rest) = line.split_once(' ').ok_or_else(broken)?;
+        let line = line?;
+        let broken = || invalid(format!("the hash chain in {FILE} is broken at line {number}"));
+        let (keyword, rest) = line.split_once(' ').ok_or_else(broken)?;
         let (seq, value) = rest.split_once(' ').ok_or_else(broken)?;
         let seq: u64 = seq.parse().map_err(|_no_number| broken())?;
         let hash = || from_hex::<32>(value).ok_or_else(broken);
-        let (head, record) = match (word, before, lines.peek()) {
+
+        // Only `start` has no previous line, and only `end` has no next one.
+        let (head, record) = match (keyword, previous, lines.peek()) {
             ("start", None, Some(_)) => (hash()?, None),
             ("hash", Some((last, head)), Some(_)) if seq > last => (blake3(&[&head, &hash()?]), None),
             ("record", Some((last, head)), Some(_)) if seq > last => {
@@ -107,8 +118,9 @@ pub(super) fn read(
             ("end", Some((last, head)), None) if seq >= last && head == hash()? => (head, None),
             _other => return Err(broken()),
         };
-        each(seq, &head, record)?;
-        before = Some((seq, head));
+
+        visit(seq, &head, record)?;
+        previous = Some((seq, head));
     }
-    before.ok_or_else(|| invalid(format!("{FILE} is empty")))
+    previous.ok_or_else(|| invalid(format!("{FILE} is empty")))
 }

@@ -16,15 +16,23 @@ use super::{Scope, columns};
 struct Span {
     /// The license, without its document text.
     license: License,
-    from: (Day, Moment),
-    /// When it ended, and why.
-    until: Option<(Day, Moment, &'static str)>,
+    first_day: Day,
+    from: Moment,
+    /// `None` while the license is valid.
+    until: Option<SpanEnd>,
+}
+
+#[derive(Clone, Copy)]
+struct SpanEnd {
+    day: Day,
+    at: Moment,
+    reason: &'static str,
 }
 
 /// Collects the validity periods of all licenses.
 #[derive(Default)]
 pub(super) struct Licenses {
-    counting: BTreeMap<LicenseId, Span>,
+    open: BTreeMap<LicenseId, Span>,
     ended: Vec<Span>,
 }
 
@@ -44,9 +52,11 @@ impl Licenses {
                 }
                 Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
                     if state.now < record.at {
-                        self.time_back(state);
+                        self.rewind(state);
                     }
-                    state.licensing.licenses.keys().for_each(|id| self.update(state, *id, state.now));
+                    for id in state.licensing.licenses.keys() {
+                        self.update(state, *id, state.now);
+                    }
                 }
                 _other => {}
             }
@@ -54,23 +64,28 @@ impl Licenses {
     }
 
     /// Discards future periods after cluster time was set back, so that no license is counted twice.
-    fn time_back(&mut self, state: &State) {
-        self.counting.retain(|_, span| span.from.1 <= state.now);
-        self.ended.retain(|span| span.from.1 <= state.now);
-        for span in self.ended.extract_if(.., |span| span.until.is_some_and(|(_, at, _)| at > state.now)) {
-            self.counting.insert(span.license.id, Span { until: None, ..span });
+    fn rewind(&mut self, state: &State) {
+        self.open.retain(|_, span| span.from <= state.now);
+        self.ended.retain(|span| span.from <= state.now);
+
+        // Periods whose end is now in the future are open again, unless their license is no longer valid.
+        for span in self.ended.extract_if(.., |span| span.until.is_some_and(|end| end.at > state.now)) {
+            self.open.insert(span.license.id, Span { until: None, ..span });
         }
-        self.counting.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| self.update(state, id, state.now));
+        let open_ids: Vec<LicenseId> = self.open.keys().copied().collect();
+        for id in open_ids {
+            self.update(state, id, state.now);
+        }
     }
 
     /// Opens or closes a license's period, according to its status at `now`.
     fn update(&mut self, state: &State, id: LicenseId, now: Moment) {
         let mut day = day_of(&state.calendar, now);
         let installed = state.licensing.licenses.get(&id);
-        let (at, why) = match installed.map(|license| (license, license.status(state, now))) {
+        let (at, reason) = match installed.map(|license| (license, license.status(state, now))) {
             Some((license, LicenseStatus::Valid)) => {
                 let license = License { text: "".into(), ..License::clone(license) };
-                self.counting.entry(id).or_insert(Span { from: (day, now), license, until: None });
+                self.open.entry(id).or_insert(Span { license, first_day: day, from: now, until: None });
                 return;
             }
             Some((license, LicenseStatus::Expired)) => {
@@ -82,29 +97,32 @@ impl Licenses {
             None if state.licensing.revoked.contains(&id) => (now, "revoked"),
             None => (now, "removed"),
         };
-        self.ended.extend(self.counting.remove(&id).map(|span| Span { until: Some((day, at, why)), ..span }));
+
+        if let Some(span) = self.open.remove(&id) {
+            self.ended.push(Span { until: Some(SpanEnd { day, at, reason }), ..span });
+        }
     }
 
     /// Returns one row for each entitlement that was valid during the report's period.
     pub(super) fn table(&self, scope: &Scope) -> Table {
-        let overlaps = |span: &&Span| span.from.0 <= scope.to && span.until.is_none_or(|(day, ..)| day >= scope.from);
-        let mut spans: Vec<&Span> = self.ended.iter().chain(self.counting.values()).filter(overlaps).collect();
-        spans.sort_by_key(|span| (span.from, span.license.id));
+        let overlaps = |span: &&Span| span.first_day <= scope.to && span.until.is_none_or(|end| end.day >= scope.from);
+        let mut spans: Vec<&Span> = self.ended.iter().chain(self.open.values()).filter(overlaps).collect();
+        spans.sort_by_key(|span| (span.first_day, span.from, span.license.id));
+
         let mut table = Table::new(&columns::LICENSES);
-        for Span { license, from, until } in spans {
+        for Span { license, from, until, .. } in spans {
+            // A license that grants no amount still gets a row.
             let mut granted: Vec<[String; 3]> = license.terms.iter().flat_map(grants).collect();
             if granted.is_empty() {
                 granted.push(Default::default());
             }
+
             let names = [hex(&license.id), license.label.to_string(), license.owner.to_string()];
+            let ends = until.map_or(license.expires, |end| end.at);
             let rest = [
-                from.1.to_string(),
-                until
-                    .map_or(license.expires, |(_, at, _)| at)
-                    .unless_never()
-                    .map(|end| end.to_string())
-                    .unwrap_or_default(),
-                until.map_or("", |(.., why)| why).to_owned(),
+                from.to_string(),
+                ends.unless_never().map(|end| end.to_string()).unwrap_or_default(),
+                until.map_or("", |end| end.reason).to_owned(),
                 license.key.as_deref().unwrap_or_default().to_owned(),
             ];
             table.extend(granted.into_iter().map(|grant| [&names[..], &grant, &rest].concat()));
@@ -138,5 +156,8 @@ fn grants(term: &Term) -> Vec<[String; 3]> {
         Term::Level(level) => vec![(&level.level, level.limit, "at most")],
         Term::Features(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => Vec::new(),
     };
-    amounts.into_iter().filter_map(|(of, amount, unit)| Some([of.into(), amount?.to_string(), unit.into()])).collect()
+    amounts
+        .into_iter()
+        .filter_map(|(subject, amount, unit)| Some([subject.into(), amount?.to_string(), unit.into()]))
+        .collect()
 }

@@ -24,11 +24,12 @@ pub struct Lines {
     kind: Kind,
     /// The sequence number after which the next record comes.
     after: u64,
+    /// The sequence number of the last record that has a line, or 0 if there is none.
     last: u64,
     /// One bit per record, set if the record is included in full.
     shown: Vec<u8>,
     /// The index of the next record's bit.
-    next: usize,
+    next_bit: usize,
 }
 
 impl Lines {
@@ -45,10 +46,12 @@ impl Lines {
     pub fn write(&mut self, records: &[Stored]) -> Result<String, VerifyError> {
         let records = &records[..records.partition_point(|stored| stored.seq <= self.last)];
         self.after = records.last().ok_or_else(|| invalid(format!("record {} is missing", self.last)))?.seq;
+
         let mut text = String::new();
         for stored in records {
-            let is_shown = self.shown.get(self.next / 8).is_some_and(|bits| bits >> (self.next % 8) & 1 == 1);
-            self.next += 1;
+            let mask: u8 = 1 << (self.next_bit % 8);
+            let is_shown = self.shown.get(self.next_bit / 8).is_some_and(|byte| byte & mask != 0);
+            self.next_bit += 1;
             match self.kind {
                 Kind::Excerpt => text += &excerpt::line_of(stored, is_shown),
                 Kind::Refusals(describe) if is_shown => {
@@ -63,6 +66,7 @@ impl Lines {
 
 /// A file during the first pass, in which it is only hashed.
 pub(super) struct Draft {
+    /// The text before the first record's line.
     head: String,
     lines: Lines,
     bytes: u64,
@@ -73,7 +77,7 @@ impl Draft {
     pub(super) fn new(kind: Kind, head: String) -> Draft {
         let mut hasher = Hasher::default();
         hasher.update(head.as_bytes());
-        let lines = Lines { kind, after: 0, last: 0, shown: Vec::new(), next: 0 };
+        let lines = Lines { kind, after: 0, last: 0, shown: Vec::new(), next_bit: 0 };
         Draft { bytes: head.len() as u64, head, lines, hasher }
     }
 
@@ -82,13 +86,16 @@ impl Draft {
         let lines = &mut self.lines;
         if lines.last == 0 {
             // The second pass can skip everything before the first line.
-            (lines.after, lines.next) = (seq - 1, 0);
+            lines.after = seq - 1;
+            lines.next_bit = 0;
         }
+
         if is_shown {
-            lines.shown.resize(lines.next / 8 + 1, 0);
-            lines.shown[lines.next / 8] |= 1 << (lines.next % 8);
+            lines.shown.resize(lines.next_bit / 8 + 1, 0);
+            lines.shown[lines.next_bit / 8] |= 1 << (lines.next_bit % 8);
         }
-        lines.next += 1;
+        lines.next_bit += 1;
+
         if !line.is_empty() {
             lines.last = seq;
             self.bytes += line.len() as u64;
@@ -96,9 +103,10 @@ impl Draft {
         }
     }
 
+    /// Appends `tail`, and returns the file with its lines rewound for the second pass.
     pub(super) fn finish(mut self, name: &'static str, tail: &str) -> File {
         self.hasher.update(tail.as_bytes());
-        let lines = Part::Lines(Lines { next: 0, ..self.lines });
+        let lines = Part::Lines(Lines { next_bit: 0, ..self.lines });
         let parts = vec![Part::Bytes(self.head.into()), lines, Part::Bytes(tail.into())];
         File { name, bytes: self.bytes + tail.len() as u64, hash: self.hasher.finish(), parts }
     }

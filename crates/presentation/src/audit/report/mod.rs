@@ -1,5 +1,8 @@
 //! True-up reports, which compare entitlements with usage over a period. A report consists of CSV tables, a printable
 //! page and a journal excerpt under one signature. It is built from audit records, which are never deleted.
+//!
+//! [`Report::add`] replays the records one by one, and shows each event and the rebuilt state to the collectors for
+//! days, licenses and corrections. [`Report::finish`] turns what they have collected into files, and signs them.
 
 mod archive;
 mod columns;
@@ -16,7 +19,7 @@ mod verify;
 use std::collections::{BTreeMap, BTreeSet};
 
 use archive::File;
-pub use archive::{Part, SIGNED, Signed};
+pub use archive::{Part, SIGNED, SignedReport};
 use corrections::Corrections;
 use days::Days;
 use excerpt::Excerpt;
@@ -37,7 +40,7 @@ use quartermaster_core::domain::time::{Day, Moment};
 use quartermaster_core::projection::trail::Trail;
 use quartermaster_system::identity::Signer;
 use table::Table;
-pub use verify::{Verified, verify, verify_stream};
+pub use verify::{VerifiedReport, verify, verify_stream};
 
 use super::{Chain, Position, VerifyError, invalid};
 use crate::csv;
@@ -136,6 +139,8 @@ impl Report {
             self.excerpt.end_at(before);
         }
         let record = self.chain.add(stored)?;
+
+        // The excerpt shows a record in full only if it closes a day of the period or is a listed refusal.
         let mut is_shown = false;
         self.trail.apply(&record, |state, event| {
             self.days.before(state, record.seq, event);
@@ -145,12 +150,14 @@ impl Report {
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
             self.notes.extend(remark(&self.scope, state, record.seq, event, &mut self.zone_noted));
         });
+
         // Later days matter only while a record that sets the time back may still move them into the period.
         if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
             self.days.forget_after(self.scope.to);
         }
         self.days.after(&self.trail.state);
         self.licenses.after(&self.trail.state, &record);
+
         let today = self.trail.state.calendar.today;
         for event in record.outcome.events().iter() {
             if let Event::RefusalsCounted(counted) = event {
@@ -160,14 +167,16 @@ impl Report {
         let row = if self.scope.has(today) { self.list_refusal(&record) } else { None };
         self.refusal_rows.add(record.seq, row.is_some(), row.as_deref().unwrap_or_default());
         is_shown |= row.is_some();
-        self.excerpt.add((&before, &self.chain), stored, today >= self.scope.from, is_shown);
+
+        self.excerpt.add(&before, &self.chain, stored, today >= self.scope.from, is_shown);
         Ok(())
     }
 
     /// Counts the current day's license-related refusals that have no audit record.
     fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
         if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
-            *self.refused_by_code.entry((self.describe)(refusal).0).or_default() += count;
+            let (code, _) = (self.describe)(refusal);
+            *self.refused_by_code.entry(code).or_default() += count;
             self.repeated += count;
         }
     }
@@ -178,15 +187,18 @@ impl Report {
         if !is_licensed(record.kind, refusal) {
             return None;
         }
+
         let (code, _) = (self.describe)(refusal);
         *self.refused_by_code.entry(code).or_default() += 1;
-        // The account that was refused a seat is not the user who made the request.
-        let is_listed = self
-            .scope
-            .people
-            .as_ref()
-            .is_none_or(|people| wants_seat(record.kind) && people.contains(&record.actor.user));
-        let cells = is_listed.then(|| refusal_row(record, self.describe))?;
+
+        // Refused account changes are left out for selected users, because they are about somebody else's account.
+        if let Some(people) = &self.scope.people
+            && !(wants_seat(record.kind) && people.contains(&record.actor.user))
+        {
+            return None;
+        }
+
+        let cells = refusal_row(record, self.describe);
         let row = csv::line(&cells);
         self.refusals.print(cells);
         Some(row)
@@ -196,7 +208,7 @@ impl Report {
     ///
     /// # Errors
     /// Fails if the records do not match the report's position, or signing fails.
-    pub fn finish(mut self, signer: &Signer) -> Result<Signed, VerifyError> {
+    pub fn finish(mut self, signer: &Signer) -> Result<SignedReport, VerifyError> {
         for counted in std::mem::take(&mut self.uncounted) {
             history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);
             self.count_repeated(&counted);
@@ -206,6 +218,7 @@ impl Report {
                 "refusals are counted but not listed, because the account had reached its daily audit record limit.";
             self.notes.push(format!("{} {note}", self.repeated));
         }
+
         let Report {
             scope, position, chain, trail, days, licenses, excerpt, refusals, refused_by_code, mut notes, ..
         } = self;
@@ -214,6 +227,7 @@ impl Report {
                 "the journal was modified: its audit records do not match the head of the audit chain",
             ));
         }
+
         let period = days.finish(&trail.state, &scope);
         let mut refused = Table::new(&columns::REFUSED);
         refused.extend(refused_by_code.iter().map(|(code, count)| vec![(*code).to_owned(), count.to_string()]));
@@ -232,13 +246,18 @@ impl Report {
             period.accounts(),
             period.totals(),
         ];
+
         notes.extend(summary::notes(&period, &scope));
         notes.extend(tables.iter().filter_map(Table::note).chain(excerpt.notes()));
-        let page = page::render(&trail.state, (&scope, &position), &period, &tables, &notes).map_err(invalid)?;
-        let mut files = vec![File::of("report.html", page), File::of("definitions.csv", table::definitions(&tables))];
-        let held = tables.into_iter().filter(|table| table.layout.file != columns::REFUSALS.file);
-        files.extend(held.map(|table| File::of(table.layout.file, table.csv)));
+        let page = page::render(&trail.state, &scope, &position, &period, &tables, &notes).map_err(invalid)?;
+
+        // The refusals and the excerpt can be of any size, so they are generated while the report is sent.
+        let mut files =
+            vec![File::from_text("report.html", page), File::from_text("definitions.csv", table::definitions(&tables))];
+        let in_memory = tables.into_iter().filter(|table| table.layout.file != columns::REFUSALS.file);
+        files.extend(in_memory.map(|table| File::from_text(table.layout.file, table.csv)));
         files.extend([self.refusal_rows.finish(columns::REFUSALS.file, ""), excerpt.finish(&position)]);
+
         let mut fields = position.fields();
         fields.extend([("from", scope.from.to_string()), ("to", scope.to.to_string())]);
         fields.extend(notes.into_iter().map(|note| ("note", note)));
@@ -282,12 +301,15 @@ fn refusal_cells(record: &Record) -> Vec<String> {
 fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
     let mut all = adjustment::between(state, scope.from, scope.to);
     let mut notes = Vec::new();
-    for one in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
-        let whose =
-            if one.target.pool.is_some() { format!("of pool {}", one.pool_name) } else { "outside pools".to_owned() };
+    for entry in all.by_ref().take(MAX_ADJUSTMENT_NOTES) {
+        let location = if entry.target.pool.is_some() {
+            format!("of pool {}", entry.pool_name)
+        } else {
+            "outside pools".to_owned()
+        };
         notes.push(format!(
-            "An administrator has adjusted the usage {whose} on {} by {:+} bytes. The tables show it as reported.",
-            one.target.day, one.bytes
+            "An administrator has adjusted the usage {location} on {} by {:+} bytes. The tables show it as reported.",
+            entry.target.day, entry.bytes
         ));
     }
 
@@ -296,7 +318,7 @@ fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
         notes.push(format!("{more} further adjustments are not listed."));
     }
 
-    let late = late_usage::counted(state, scope.from, scope.to).map(|one| one.bytes).fold(0, i64::saturating_add);
+    let late = late_usage::counted(state, scope.from, scope.to).map(|entry| entry.bytes).fold(0, i64::saturating_add);
     if late > 0 {
         notes
             .push(format!("Another {late} bytes arrived after their days were final. The tables do not include them."));
@@ -309,12 +331,13 @@ fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
 
 /// Returns a note about an event that may have affected the period's numbers.
 fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mut Moment) -> Option<String> {
-    let (now, calendar) = (state.now, state.calendar);
-    let matters = calendar.oldest() <= scope.to;
+    let now = state.now;
+    let calendar = state.calendar;
+    let is_period_unsettled = calendar.oldest() <= scope.to;
     match event {
         // Its record has the time of the backup. The gap after that may reach into the period.
         Event::ClusterRestored(restored)
-            if matters && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
+            if is_period_unsettled && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
         {
             Some(format!(
                 "Record {seq}: at {}, the cluster was restored to its state as of {now}. All changes between those \
@@ -322,14 +345,17 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
                 restored.now
             ))
         }
-        Event::TimeSet { to, wrong: Some(_), .. } if matters && calendar.today >= scope.from => Some(format!(
-            "Record {seq}: cluster time was set back from {now} to {to}. Misdated usage was moved to the correct \
-             days; quotas, licenses and refusals still reflect the wrong time."
-        )),
+        Event::TimeSet { to, wrong: Some(_), .. } if is_period_unsettled && calendar.today >= scope.from => {
+            Some(format!(
+                "Record {seq}: cluster time was set back from {now} to {to}. Misdated usage was moved to the correct \
+                 days; quotas, licenses and refusals still reflect the wrong time."
+            ))
+        }
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };
             // A zone that is replaced before it takes effect never ended a day.
-            (std::mem::replace(zone_noted, until) != until).then(|| {
+            let is_new = std::mem::replace(zone_noted, until) != until;
+            is_new.then(|| {
                 format!(
                     "Record {seq}: the time zone was changed. Until {until}, license days ended at midnight in {}.",
                     state.settings.zone

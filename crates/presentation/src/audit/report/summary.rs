@@ -25,8 +25,10 @@ pub(super) fn by_stack(period: &Period) -> BTreeMap<&Name, Vec<(Day, DayUse)>> {
 pub(super) fn stacks(period: &Period) -> Table {
     let mut table = Table::new(&columns::STACKS);
     for (stack, days) in by_stack(period) {
+        // Unlike `max_by_key`, this picks the earliest of several equal days.
         let Some((peak_day, peak)) = days.iter().min_by_key(|(_, used)| Reverse(used.used_bytes)) else { continue };
-        let sum = |of: fn(DayUse) -> u64| days.iter().map(|(_, used)| u128::from(of(*used))).sum::<u128>().to_string();
+        let sum =
+            |value: fn(DayUse) -> u64| days.iter().map(|(_, used)| u128::from(value(*used))).sum::<u128>().to_string();
         table.push(vec![
             stack.to_string(),
             sum(|used| used.used_bytes),
@@ -54,6 +56,7 @@ pub(super) fn seats(period: &Period) -> Table {
             sum.add(used);
         }
     }
+
     let mut table = Table::new(&columns::SEATS);
     for (seat_type, (peak_day, sum)) in types {
         table.push([vec![seat_type.to_string(), peak_day.to_string()], sum.cells()].concat());
@@ -64,15 +67,16 @@ pub(super) fn seats(period: &Period) -> Table {
 /// Returns notes on data that is missing or may still change.
 pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
     let mut notes = Vec::new();
-    let with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
-    if let Some(day) = with(Status::Provisional).chain(with(Status::Open)).next() {
+    let days_with = |status| period.days.iter().filter(move |(_, facts)| facts.status == status).map(|(day, _)| day);
+    if let Some(day) = days_with(Status::Provisional).chain(days_with(Status::Open)).next() {
         notes.push(format!("Usage from {day} onward is not final, because those days still accept late reports."));
     }
-    if let Some(day) = with(Status::AsClosed).next_back() {
+    if let Some(day) = days_with(Status::AsClosed).next_back() {
         notes.push(format!(
             "Days marked as_closed (the latest is {day}) do not include reports that arrived after the day ended."
         ));
     }
+
     let missing = (scope.from.0..=scope.to.0).map(Day).filter(|day| !period.days.contains_key(day));
     let (lost, down): (Vec<Day>, Vec<Day>) = missing.partition(|day| period.lost.iter().any(|days| days.contains(day)));
     if !lost.is_empty() {
@@ -87,12 +91,14 @@ pub(super) fn notes(period: &Period, scope: &Scope) -> Vec<String> {
             down.len()
         ));
     }
+
     let unpooled: u128 = period.days.values().map(|facts| u128::from(facts.totals.unpooled_bytes)).sum();
     if unpooled > 0 {
         notes.push(format!(
             "{unpooled} bytes came from slaves without a pool and do not count against any stack. See days.csv."
         ));
     }
+
     match &scope.people {
         Some(people) if people.is_empty() => notes.push("Refusals are counted but not listed.".to_owned()),
         Some(_) => notes.push("All refusals are counted, but only those of the selected users are listed.".to_owned()),

@@ -66,15 +66,17 @@ impl Table {
 
     /// Returns a note if rows were omitted.
     pub(super) fn note(&self) -> Option<String> {
-        let (file, left_out) = (self.layout.file, self.left_out);
+        let file = self.layout.file;
+        let left_out = self.left_out;
         (left_out > 0)
             .then(|| format!("{file} is too large, so its last {left_out} rows were omitted. Use a shorter period."))
     }
 }
 
-/// The definitions of all columns, as CSV.
+/// Returns the definitions of all columns, as CSV.
 pub(super) fn definitions(tables: &[Table]) -> String {
     let layouts = tables.iter().map(|table| table.layout);
-    let lines = layouts.flat_map(|layout| layout.columns.iter().map(|(name, says)| line([layout.file, name, says])));
+    let lines = layouts
+        .flat_map(|layout| layout.columns.iter().map(|(name, definition)| line([layout.file, name, definition])));
     format!("{BOM}file,column,definition\n{}", lines.collect::<String>())
 }

@@ -1,4 +1,9 @@
 //! Verifies a report offline: its signature, the hash chain of its excerpt, and every row that cites a record.
+//!
+//! The first cell of a row is the number of the journal record that its figures come from. The excerpt and the tables
+//! are read side by side, in the order of these numbers. Each record that the excerpt shows in full is turned into rows
+//! again, and a row that cites it must start with the same cells. Such a row is *proved*. A row that cites no record,
+//! or one outside the excerpt, is only *signed*. Any other row fails the verification.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read, Seek};
@@ -11,12 +16,12 @@ use super::columns::{DAYS, POOL_DAYS, REFUSALS, STACK_DAYS};
 use super::days::{total_cells, totals_in, use_cells};
 use super::table::{Layout, MAX_ROWS, MAX_TABLE_BYTES};
 use super::{archive, excerpt, refusal_cells};
-use crate::audit::{Found, Position, VerifyError, invalid};
+use crate::audit::{JournalHashes, Position, VerifyError, invalid};
 use crate::csv;
 
 /// A report that has passed verification.
 #[derive(Debug)]
-pub struct Verified {
+pub struct VerifiedReport {
     /// The journal position at which the report was created.
     pub position: Position,
     /// The node that signed the report.
@@ -43,7 +48,7 @@ pub struct Verified {
     heads: BTreeMap<u64, Hash>,
 }
 
-impl Verified {
+impl VerifiedReport {
     /// Checks that the report comes from the same journal as a signed position that was passed to [`verify_stream`].
     ///
     /// # Errors
@@ -56,7 +61,7 @@ impl Verified {
                 "the signed position refers to record {seq}, but the report covers only records {start} to {end}"
             )));
         }
-        position.compare(self.heads.get(&seq).map(|audit| Found { audit: *audit, digest: None }))
+        position.compare(self.heads.get(&seq).map(|audit| JournalHashes { audit: *audit, digest: None }))
     }
 }
 
@@ -64,7 +69,7 @@ impl Verified {
 ///
 /// # Errors
 /// As [`verify_stream`].
-pub fn verify(bytes: &[u8], authority: &str) -> Result<Verified, VerifyError> {
+pub fn verify(bytes: &[u8], authority: &str) -> Result<VerifiedReport, VerifyError> {
     verify_stream(Cursor::new(bytes), authority, &[])
 }
 
@@ -77,34 +82,48 @@ pub fn verify_stream(
     source: impl Read + Seek,
     authority: &str,
     positions: &[Position],
-) -> Result<Verified, VerifyError> {
+) -> Result<VerifiedReport, VerifyError> {
     let report = archive::open(source, authority)?;
     let mut tables = BTreeMap::new();
     for layout in [&STACK_DAYS, &POOL_DAYS, &DAYS, &REFUSALS] {
         tables.insert(layout.file, Rows::new(layout, report.lines(layout.file)?)?);
     }
-    let (mut start, mut heads, mut lines, mut records_shown) = (None, BTreeMap::new(), 0, 0);
+
+    let mut start = None;
+    let mut heads = BTreeMap::new();
+    let mut lines = 0;
+    let mut records_shown = 0;
     let (end, head) = excerpt::read(report.lines(excerpt::FILE)?, |seq, head, record| {
         let start = *start.get_or_insert(seq);
-        heads.extend(positions.iter().filter(|asked| seq <= asked.seq).map(|asked| (asked.seq, *head)));
         lines += 1;
+
+        // Each position ends up with the head of the last line at or before it.
+        for position in positions.iter().filter(|position| seq <= position.seq) {
+            heads.insert(position.seq, *head);
+        }
+
         let Some(record) = record else { return Ok(()) };
         records_shown += 1;
         let proved = rows_of(&record);
         tables.values_mut().try_for_each(|rows| rows.check(start, seq, &proved))
     })?;
-    let (position, start) = (report.position.clone(), start.unwrap_or(end));
+
+    // A shortened excerpt ends before the report's position. Any other must end exactly there.
+    let position = report.position.clone();
+    let start = start.unwrap_or(end);
     if end >= position.seq && (end, head) != (position.seq, position.audit) {
         return Err(invalid("the report's records do not match its signed position"));
     }
     tables.values_mut().try_for_each(|rows| rows.finish(start, end))?;
-    Ok(Verified {
+
+    Ok(VerifiedReport {
         position,
         node: report.node,
         from: report.note.field("from")?,
         to: report.note.field("to")?,
         notes: report.note.all("note").map(str::to_owned).collect(),
         records_shown,
+        // The `start` and `end` lines are not records.
         records_left_out: lines - 2 - records_shown,
         rows_proved: tables.values().map(|rows| rows.proved).sum(),
         rows_signed: tables.values().map(|rows| rows.signed).sum(),
@@ -134,16 +153,21 @@ impl<'a> Rows<'a> {
         if lines.next().transpose()?.unwrap_or_default() + "\n" != layout.head() {
             return Err(invalid(format!("{file} has unexpected columns")));
         }
+
         let cited = |row: &str| row.split(',').next().and_then(|cell| cell.parse().ok()).unwrap_or(0);
         let mut rest: Box<dyn Iterator<Item = Row>> = Box::new(lines.map(move |row| row.map(|row| (cited(&row), row))));
+
         // Refusals are already in that order, and their table is the only unbounded one.
         if file != REFUSALS.file {
-            let (mut rows, mut bytes) = (Vec::new(), 0);
+            let mut rows = Vec::new();
+            let mut bytes = 0;
             for row in rest {
                 if rows.len() >= MAX_ROWS || bytes >= MAX_TABLE_BYTES {
                     return Err(invalid(format!("{file} is too long")));
                 }
-                rows.push(row.inspect(|(_, row)| bytes += row.len())?);
+                let (cited, row) = row?;
+                bytes += row.len();
+                rows.push((cited, row));
             }
             rows.sort_by_key(|(cited, _)| *cited);
             rest = Box::new(rows.into_iter().map(Ok));
@@ -154,17 +178,22 @@ impl<'a> Rows<'a> {
     /// Checks the rows up to record `seq`. That record proves the rows that start with the cells in `proved`.
     fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), VerifyError> {
         let own = proved.iter().filter(|(file, _)| *file == self.file);
-        let mut beginnings: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
-        while let Some(row) = self.rest.next_if(|row| !matches!(row, Ok((cited, _)) if *cited > seq)) {
+        let mut prefixes: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
+
+        let is_later = |row: &Row| matches!(row, Ok((cited, _)) if *cited > seq);
+        while let Some(row) = self.rest.next_if(|row| !is_later(row)) {
             let (cited, row) = row?;
             if cited <= start {
                 self.signed += 1;
                 continue;
             }
-            let nearest = beginnings.range::<String, _>(..=&row).next_back();
-            let beginning = nearest.filter(|beginning| row.starts_with(*beginning)).cloned();
-            // Each entry proves only one row.
-            beginnings.remove(&beginning.ok_or_else(|| self.disagrees(cited))?);
+
+            // A row's prefix sorts directly before it. It is removed, because it proves only one row.
+            let nearest = prefixes.range::<String, _>(..=&row).next_back();
+            let Some(prefix) = nearest.filter(|prefix| row.starts_with(*prefix)).cloned() else {
+                return Err(self.disagrees(cited));
+            };
+            prefixes.remove(&prefix);
             self.proved += 1;
         }
         Ok(())
@@ -191,7 +220,9 @@ fn rows_of(record: &Record) -> Vec<(&'static str, Vec<String>)> {
     if matches!(record.outcome, Outcome::Refused(_)) {
         return vec![(REFUSALS.file, refusal_cells(record))];
     }
-    let (seq, mut rows) = (Some(record.seq), Vec::new());
+
+    let seq = Some(record.seq);
+    let mut rows = Vec::new();
     for (day, totals) in record.outcome.events().iter().filter_map(totals_in) {
         rows.push((DAYS.file, total_cells(seq, day, totals)));
         rows.extend(totals.stacks.iter().map(|(stack, used)| (STACK_DAYS.file, use_cells(seq, day, stack, *used))));
