@@ -40,6 +40,8 @@ pub async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
             let attempt = attempt(address);
             running.push(async move { (address, attempt.await) });
         }
+
+        // The next attempt starts as soon as one fails, or after the delay.
         match timeout(STAGGER, running.next()).await {
             Ok(Some((address, Ok(value)))) => return Ok((address, value)),
             Ok(Some((address, Err(error)))) => failures.push((address, error)),
@@ -67,6 +69,7 @@ impl Resolver {
             async { handshake.await? }
         };
         let connected = first_success(&addresses, attempt).await;
+
         let Some(host) = host_name(address) else {
             // The caller already knows the only address.
             return connected.map(|(_, value)| value).map_err(|Failures(mut failures)| failures.remove(0).1);

@@ -61,12 +61,12 @@ pub fn is_name(host: &str) -> bool {
 /// A caching resolver that runs at most one lookup per name at a time.
 pub struct Resolver {
     lookup: Arc<Lookup>,
-    names: Mutex<HashMap<String, watch::Sender<Name>>>,
+    names: Mutex<HashMap<String, watch::Sender<HostEntry>>>,
 }
 
 /// The cached state of one name.
 #[derive(Debug, Default)]
-struct Name {
+struct HostEntry {
     /// The addresses from the last successful lookup, with port 0.
     addresses: Vec<SocketAddr>,
     /// The last address that worked, with port 0.
@@ -74,7 +74,7 @@ struct Name {
     /// The addresses to try last, with the most recent failure at the end.
     demoted: Vec<(IpAddr, Instant)>,
     /// Start time of the lookup in progress.
-    running: Option<Instant>,
+    running_since: Option<Instant>,
     /// End time of the last lookup.
     ended: Option<Instant>,
     /// The problem with the last lookup, if any.
@@ -94,7 +94,7 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Problem::Slow => write!(f, "the lookup takes more than {} s", SLOW_LOOKUP.as_secs()),
-            Problem::Failed(why) => f.write_str(why),
+            Problem::Failed(reason) => f.write_str(reason),
         }
     }
 }
@@ -113,6 +113,7 @@ impl Resolver {
         if let Ok(literal) = address.parse() {
             return Ok(vec![literal]);
         }
+
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let (host, port) = parts.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT"))?;
         let mut addresses = self.resolve(host, max_wait).await?;
@@ -127,13 +128,14 @@ impl Resolver {
     /// Fails if no earlier addresses are known and the lookup fails or takes longer than `max_wait`. A timeout has the
     /// kind [`io::ErrorKind::TimedOut`], and a later call can still get the result.
     pub async fn resolve(&self, host: &str, max_wait: Duration) -> io::Result<Vec<SocketAddr>> {
-        let mut name = self.start_lookup(host).subscribe();
-        let (running, is_known) = {
-            let name = name.borrow();
-            (name.running, !name.addresses.is_empty())
+        let mut entry = self.start_lookup(host).subscribe();
+        let (running_since, is_known) = {
+            let entry = entry.borrow();
+            (entry.running_since, !entry.addresses.is_empty())
         };
-        if let Some(began) = running {
-            let ended = async { drop(name.wait_for(|name| name.running != running).await) };
+
+        if let Some(began) = running_since {
+            let ended = async { drop(entry.wait_for(|entry| entry.running_since != running_since).await) };
             // Either way, the result is whatever is known by then.
             let _in_time = if is_known {
                 timeout_at(began + FRESH_ANSWER_TIMEOUT.min(max_wait), ended).await
@@ -141,10 +143,11 @@ impl Resolver {
                 timeout(max_wait, ended).await
             };
         }
-        let name = name.borrow();
-        match &name.problem {
-            _ if !name.addresses.is_empty() => Ok(name.candidates()),
-            Some(Problem::Failed(why)) => Err(io::Error::other(format!("cannot resolve {host}: {why}"))),
+
+        let entry = entry.borrow();
+        match &entry.problem {
+            _ if !entry.addresses.is_empty() => Ok(entry.candidates()),
+            Some(Problem::Failed(reason)) => Err(io::Error::other(format!("cannot resolve {host}: {reason}"))),
             Some(Problem::Slow) | None => {
                 Err(io::Error::new(io::ErrorKind::TimedOut, format!("cannot resolve {host}: the lookup timed out")))
             }
@@ -159,10 +162,10 @@ impl Resolver {
     /// Sets the addresses that an earlier process has found, unless there are newer ones. The first one is taken to be
     /// the last that worked.
     pub fn remember(&self, host: &str, addresses: &[IpAddr]) {
-        self.name(host).send_modify(|name| {
-            if name.addresses.is_empty() {
-                name.addresses = addresses.iter().map(|&ip| SocketAddr::new(ip, 0)).collect();
-                name.confirmed = name.addresses.first().copied();
+        self.entry(host).send_modify(|entry| {
+            if entry.addresses.is_empty() {
+                entry.addresses = addresses.iter().map(|&ip| SocketAddr::new(ip, 0)).collect();
+                entry.confirmed = entry.addresses.first().copied();
             }
         });
     }
@@ -170,106 +173,113 @@ impl Resolver {
     /// Records that the host has proved its identity at this address.
     pub fn confirm(&self, host: &str, mut address: SocketAddr) {
         address.set_port(0);
-        self.name(host).send_modify(|name| {
-            name.confirmed = Some(address);
-            name.demoted.retain(|(ip, _)| *ip != address.ip());
+        self.entry(host).send_modify(|entry| {
+            entry.confirmed = Some(address);
+            entry.demoted.retain(|(ip, _)| *ip != address.ip());
         });
     }
 
     /// Returns the last address of a host that worked.
     #[must_use]
     pub fn confirmed(&self, host: &str) -> Option<IpAddr> {
-        self.name(host).borrow().confirmed.map(|address| address.ip())
+        self.entry(host).borrow().confirmed.map(|address| address.ip())
     }
 
     /// Moves an address that has failed to the end of the order, for callers that try one address at a time.
     pub fn demote(&self, host: &str, failed: IpAddr) {
-        self.name(host).send_modify(|name| {
-            let candidates = name.candidates();
-            name.demoted.retain(|(ip, _)| *ip != failed && candidates.iter().any(|address| address.ip() == *ip));
-            name.demoted.push((failed, Instant::now()));
+        self.entry(host).send_modify(|entry| {
+            let candidates = entry.candidates();
+            entry.demoted.retain(|(ip, _)| *ip != failed && candidates.iter().any(|address| address.ip() == *ip));
+            entry.demoted.push((failed, Instant::now()));
         });
     }
 
     /// Returns the same addresses as [`Resolver::resolve`], without a lookup.
     #[must_use]
     pub fn known(&self, host: &str) -> Vec<IpAddr> {
-        self.name(host).borrow().candidates().iter().map(SocketAddr::ip).collect()
+        self.entry(host).borrow().candidates().iter().map(SocketAddr::ip).collect()
     }
 
     /// Returns the current problem with a host's lookups, if any.
     #[must_use]
     pub fn problem(&self, host: &str) -> Option<Problem> {
-        let name = self.name(host);
-        let name = name.borrow();
-        let is_overdue = name.running.is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
-        name.problem.clone().or(is_overdue.then_some(Problem::Slow))
+        let entry = self.entry(host);
+        let entry = entry.borrow();
+        let is_overdue = entry.running_since.is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
+        entry.problem.clone().or(is_overdue.then_some(Problem::Slow))
     }
 
-    fn name(&self, host: &str) -> watch::Sender<Name> {
+    /// Returns a host's entry. If it is new and the cache is full, the entry with the oldest lookup is evicted.
+    fn entry(&self, host: &str) -> watch::Sender<HostEntry> {
         let mut names = self.names.lock();
-        if let Some(name) = names.get(host) {
-            return name.clone();
+        if let Some(entry) = names.get(host) {
+            return entry.clone();
         }
+
         if names.len() >= MAX_NAMES {
-            let last_use = |name: &Name| name.running.or(name.ended);
-            let oldest = names.iter().min_by_key(|(_, name)| last_use(&name.borrow())).map(|(host, _)| host.clone());
+            let last_use = |entry: &HostEntry| entry.running_since.or(entry.ended);
+            let oldest = names.iter().min_by_key(|(_, entry)| last_use(&entry.borrow())).map(|(host, _)| host.clone());
             names.remove(&oldest.unwrap_or_default());
         }
         names.entry(host.to_owned()).or_default().clone()
     }
 
-    fn start_lookup(&self, host: &str) -> watch::Sender<Name> {
-        let name = self.name(host);
-        let is_due = name.send_if_modified(|name| {
-            let is_due = name.running.is_none() && name.ended.is_none_or(|ended| ended.elapsed() >= LOOKUP_PAUSE);
+    fn start_lookup(&self, host: &str) -> watch::Sender<HostEntry> {
+        let entry = self.entry(host);
+        let is_due = entry.send_if_modified(|entry| {
+            let is_due =
+                entry.running_since.is_none() && entry.ended.is_none_or(|ended| ended.elapsed() >= LOOKUP_PAUSE);
             if is_due {
-                name.running = Some(Instant::now());
+                entry.running_since = Some(Instant::now());
             }
             is_due
         });
+
         if is_due {
             let lookup = Arc::clone(&self.lookup);
             let host = host.to_owned();
-            let result = name.clone();
+            let shared_entry = entry.clone();
             // Avoid tokio's blocking pool: a runtime waits for it at shutdown, which would delay the exit of every
             // command.
             let thread = std::thread::Builder::new().name("lookup".to_owned()).spawn(move || {
-                let found = lookup(&host);
-                result.send_modify(|name| name.finish(found));
+                let result = lookup(&host);
+                shared_entry.send_modify(|entry| entry.finish(result));
             });
             if let Err(error) = thread {
-                name.send_modify(|name| name.finish(Err(error)));
+                entry.send_modify(|entry| entry.finish(Err(error)));
             }
         }
-        name
+        entry
     }
 }
 
-impl Name {
+impl HostEntry {
+    /// Returns the addresses in the order in which to try them: the confirmed one first, and demoted ones last.
     fn candidates(&self) -> Vec<SocketAddr> {
         let mut candidates = self.addresses.clone();
         candidates.sort_by_key(|address| Some(*address) != self.confirmed);
         // An address that the name no longer has is only a fallback, so that a host can move while it still responds.
         candidates.extend(self.confirmed.filter(|confirmed| !self.addresses.contains(confirmed)));
+
+        // `None` sorts first and the sort is stable, so only demoted addresses move.
         candidates.sort_by_key(|address| {
             self.demoted.iter().position(|(ip, at)| *ip == address.ip() && at.elapsed() < DEMOTION_TIME)
         });
         candidates
     }
 
-    fn finish(&mut self, found: io::Result<Vec<SocketAddr>>) {
-        let was_slow = self.running.take().is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
+    fn finish(&mut self, result: io::Result<Vec<SocketAddr>>) {
+        let was_slow = self.running_since.take().is_some_and(|began| began.elapsed() >= SLOW_LOOKUP);
         self.ended = Some(Instant::now());
-        self.problem = match found {
+        self.problem = match result {
             Ok(addresses) if addresses.is_empty() => Some(Problem::Failed("no addresses found".to_owned())),
             Ok(addresses) => {
                 self.addresses = addresses;
                 was_slow.then_some(Problem::Slow)
             }
             Err(error) => {
-                let why = error.to_string();
-                Some(Problem::Failed(why.trim_start_matches("failed to lookup address information: ").to_owned()))
+                let reason = error.to_string();
+                Some(Problem::Failed(reason.trim_start_matches("failed to lookup address information: ").to_owned()))
             }
         };
     }

@@ -5,7 +5,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use super::*;
 
 const HOST: &str = "node.example";
-/// Only passes when a test fails.
+/// A timeout that expires only if a test fails.
 const LONG: Duration = Duration::from_secs(60);
 
 type Answers = SyncSender<io::Result<Vec<SocketAddr>>>;
@@ -23,14 +23,15 @@ fn at(last: u8, port: u16) -> Vec<SocketAddr> {
 
 /// Makes the lookups of [`HOST`] look older.
 fn age(resolver: &Resolver, by: Duration) {
-    resolver.name(HOST).send_modify(|name| {
-        (name.running, name.ended) = (name.running.map(|began| began - by), name.ended.map(|ended| ended - by));
+    resolver.entry(HOST).send_modify(|name| {
+        (name.running_since, name.ended) =
+            (name.running_since.map(|began| began - by), name.ended.map(|ended| ended - by));
     });
 }
 
 async fn answer(resolver: &Resolver, answers: &Answers, found: io::Result<Vec<SocketAddr>>) {
     answers.send(found).unwrap();
-    resolver.name(HOST).subscribe().wait_for(|name| name.running.is_none()).await.unwrap();
+    resolver.entry(HOST).subscribe().wait_for(|name| name.running_since.is_none()).await.unwrap();
 }
 
 #[tokio::test]
@@ -41,7 +42,7 @@ async fn a_lookup_outlives_callers_that_give_up_and_is_shared_by_them() {
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         assert_eq!(error.to_string(), "cannot resolve node.example: the lookup timed out");
     }
-    assert_eq!(resolver.name(HOST).sender_count(), 3, "the table, this test and one thread");
+    assert_eq!(resolver.entry(HOST).sender_count(), 3, "the table, this test and one thread");
     age(&resolver, SLOW_LOOKUP);
     assert_eq!(resolver.problem(HOST), Some(Problem::Slow));
     answer(&resolver, &answers, Ok(at(1, 0))).await;
@@ -139,11 +140,11 @@ fn the_number_of_names_is_limited() {
 #[test]
 fn a_new_address_that_failed_at_first_gets_another_turn() {
     let [old, new] = [1, 2].map(|last| at(last, 0)[0]);
-    let mut name = Name {
+    let mut name = HostEntry {
         addresses: vec![new],
         confirmed: Some(old),
         demoted: vec![(new.ip(), Instant::now())],
-        ..Name::default()
+        ..HostEntry::default()
     };
     assert_eq!(name.candidates(), [old, new]);
     name.demoted[0].1 -= DEMOTION_TIME;

@@ -17,7 +17,7 @@ pub const PUBLIC: u32 = 0o644;
 /// Fails if the file exists, or on an I/O error.
 pub fn create(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     write_new(path, bytes, mode)?;
-    sync_name(path);
+    sync_parent(path);
     Ok(())
 }
 
@@ -70,7 +70,7 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
 pub fn sync_foreign(path: &Path) {
     if path.is_file() {
         try_sync(path);
-        sync_name(path);
+        sync_parent(path);
     }
 }
 
@@ -86,28 +86,23 @@ pub fn sync_foreign_dir(dir: &Path) {
         }
         try_sync(dir);
     }
+
     sync_all(dir, 1);
-    sync_name(dir);
+    sync_parent(dir);
 }
 
 /// Syncs the directory that contains `path`, if this user may read it.
-fn sync_name(path: &Path) {
+fn sync_parent(path: &Path) {
     try_sync(parent(path));
 }
 
 fn try_sync(path: &Path) {
     use ErrorKind::{InvalidInput, NotFound, PermissionDenied, ReadOnlyFilesystem, Unsupported};
-    match File::open(path).and_then(|file| file.sync_all()) {
-        // The first two errors are reported when the file is read. The others mean that there is nothing to sync.
-        Err(error)
-            if !matches!(
-                error.kind(),
-                NotFound | PermissionDenied | InvalidInput | ReadOnlyFilesystem | Unsupported
-            ) =>
-        {
-            tracing::warn!(path = %path.display(), %error, "cannot sync this file; a power cut may damage it");
-        }
-        Ok(()) | Err(_) => {}
+    let Err(error) = File::open(path).and_then(|file| file.sync_all()) else { return };
+
+    // The first two errors are reported when the file is read. The others mean that there is nothing to sync.
+    if !matches!(error.kind(), NotFound | PermissionDenied | InvalidInput | ReadOnlyFilesystem | Unsupported) {
+        tracing::warn!(path = %path.display(), %error, "cannot sync this file; a power cut may damage it");
     }
 }
 

@@ -143,10 +143,12 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
     let (directives, unknown) = directives(filter);
     let filter =
         EnvFilter::try_new(&directives).map_err(|source| LoggingError::Filter { filter: filter.to_owned(), source })?;
+
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(super::systemd::Stderr::new());
     // Reporting a failed write would panic, because the report goes to the same file, which may be on a full disk.
     let lines = lines.log_internal_errors(false);
     let lines = if io::stderr().is_terminal() { lines } else { lines.with_ansi(false) };
+
     let text = match format {
         LogFormat::Text => true,
         LogFormat::Json => false,
@@ -154,6 +156,7 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
     };
     let started = if text { lines.try_init() } else { lines.json().flatten_event(true).try_init() };
     started.map_err(LoggingError::Install)?;
+
     for word in unknown {
         tracing::warn!(word, "unknown level in the log filter; using info instead");
     }
@@ -164,32 +167,48 @@ pub fn start(filter: &str, format: LogFormat) -> Result<(), LoggingError> {
 /// name and silence everything else.
 fn directives(filter: &str) -> (String, Vec<String>) {
     let mut unknown = Vec::new();
-    let mut level = |word: &str| {
-        let lower = word.trim().to_lowercase();
-        let synonym = SYNONYMS.iter().find(|(name, _)| *name == lower).map(|(_, level)| *level);
-        if let Some(level) = synonym {
-            return level.to_owned();
-        }
-        if lower.parse::<LevelFilter>().is_ok() {
-            return lower;
-        }
-        unknown.push(word.trim().to_owned());
-        "info".to_owned()
-    };
-    let parts = filter.split(',').filter(|part| !part.trim().is_empty()).map(|part| match part.rsplit_once('=') {
-        Some((target, word)) if !word.ends_with(']') => format!("{}={}", target.trim(), level(word)),
-        Some(_) => part.trim().to_owned(),
-        None if CRATES.contains(&part.trim()) || part.contains("::") || part.contains('[') => part.trim().to_owned(),
-        None => level(part),
-    });
-    let parts: Vec<String> = parts.flat_map(resolve_aliases).collect();
-    (if parts.is_empty() { "info".to_owned() } else { parts.join(",") }, unknown)
+    let mut normalized: Vec<String> = Vec::new();
+    for part in filter.split(',').filter(|part| !part.trim().is_empty()) {
+        let directive = match part.rsplit_once('=') {
+            // This `=` is inside a span filter, as in `[request{id=7}]`.
+            Some((_, rest)) if rest.ends_with(']') => part.trim().to_owned(),
+            Some((target, level)) => format!("{}={}", target.trim(), normalize_level(level, &mut unknown)),
+            None if is_target(part) => part.trim().to_owned(),
+            None => normalize_level(part, &mut unknown),
+        };
+        normalized.extend(resolve_aliases(directive));
+    }
+
+    let filter = if normalized.is_empty() { "info".to_owned() } else { normalized.join(",") };
+    (filter, unknown)
+}
+
+/// Returns true if a directive without `=` names a crate, a module or a span rather than a level.
+fn is_target(directive: &str) -> bool {
+    CRATES.contains(&directive.trim()) || directive.contains("::") || directive.contains('[')
+}
+
+/// Returns the standard name of a level. An unknown level is added to `unknown`, and becomes `info`.
+fn normalize_level(word: &str, unknown: &mut Vec<String>) -> String {
+    let lower = word.trim().to_lowercase();
+    if let Some((_, level)) = SYNONYMS.iter().find(|(name, _)| *name == lower) {
+        return (*level).to_owned();
+    }
+    if lower.parse::<LevelFilter>().is_ok() {
+        return lower;
+    }
+
+    unknown.push(word.trim().to_owned());
+    "info".to_owned()
 }
 
 /// Rewrites a directive that uses an old module path. Returns several directives if submodules have moved elsewhere.
+///
+/// For example, `quartermaster::cli=off` becomes `quartermaster_cli=off`, and also turns off the two modules that have
+/// moved from there to `quartermaster_server::setup`.
 fn resolve_aliases(directive: String) -> Vec<String> {
     let (old, rest) = directive.split_at(directive.find(['=', '[']).unwrap_or(directive.len()));
-    let new = resolve_alias(old.to_owned());
+    let new = current_path(old.to_owned());
     match new.strip_prefix(FORMER_API_MODULE) {
         Some("") => return API_MODULES.map(|module| format!("quartermaster_api::{module}{rest}")).into(),
         Some(path) => {
@@ -204,12 +223,11 @@ fn resolve_aliases(directive: String) -> Vec<String> {
     moved.map(|(_, target)| *target).chain([new.as_str()]).map(|target| format!("{target}{rest}")).collect()
 }
 
-fn resolve_alias(directive: String) -> String {
-    let directive = replace_prefix(&directive, ALIASES).unwrap_or(directive);
-    let moved =
-        directive.strip_prefix("quartermaster_replica::").and_then(|path| replace_prefix(path, REPLICA_ALIASES));
-    let directive = moved.map_or(directive, |path| format!("quartermaster_replica::{path}"));
-    replace_prefix(&directive, SYSTEM_ALIASES).unwrap_or(directive)
+fn current_path(target: String) -> String {
+    let target = replace_prefix(&target, ALIASES).unwrap_or(target);
+    let moved = target.strip_prefix("quartermaster_replica::").and_then(|path| replace_prefix(path, REPLICA_ALIASES));
+    let target = moved.map_or(target, |path| format!("quartermaster_replica::{path}"));
+    replace_prefix(&target, SYSTEM_ALIASES).unwrap_or(target)
 }
 
 fn replace_prefix(path: &str, aliases: &[(&str, &str)]) -> Option<String> {

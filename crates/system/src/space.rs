@@ -1,4 +1,6 @@
 //! The size of a file system, and the space that a node keeps free on it.
+//!
+//! A *merge* compacts several of the journal's table files into one, and needs room for the new file while it runs.
 
 use std::io;
 use std::os::fd::AsFd;

@@ -19,12 +19,13 @@ pub(super) struct Stderr {
     is_journal: bool,
 }
 
+/// The writer for one log line. It holds the priority prefix until the first write.
 pub(super) struct Line(&'static str);
 
 impl Stderr {
     /// Detects the journal. Child processes inherit `JOURNAL_STREAM`, so it must match this process's actual stream.
     pub(super) fn new() -> Stderr {
-        let stream = rustix::fs::fstat(io::stderr()).map(|about| format!("{}:{}", about.st_dev, about.st_ino));
+        let stream = rustix::fs::fstat(io::stderr()).map(|stat| format!("{}:{}", stat.st_dev, stat.st_ino));
         Stderr { is_journal: stream.is_ok_and(|stream| std::env::var("JOURNAL_STREAM") == Ok(stream)) }
     }
 }
@@ -54,9 +55,15 @@ fn escaped(line: &str, has_colors: bool) -> String {
             chunk.strip_prefix('[').map(|code| code.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';'));
         has_colors && code.is_some_and(|rest| rest.starts_with('m'))
     };
+
+    // Every chunk but the first followed an escape character. A color code looks like `[1;31m`.
     let mut chunks = line.split('\u{1b}');
-    let first = escape_controls(chunks.next().unwrap_or_default()).into_owned();
-    chunks.fold(first, |all, chunk| all + if is_color(chunk) { "\u{1b}" } else { "\\u001b" } + &escape_controls(chunk))
+    let mut output = escape_controls(chunks.next().unwrap_or_default()).into_owned();
+    for chunk in chunks {
+        output.push_str(if is_color(chunk) { "\u{1b}" } else { "\\u001b" });
+        output.push_str(&escape_controls(chunk));
+    }
+    output
 }
 
 impl Write for Line {

@@ -82,8 +82,9 @@ impl AdminReset {
     /// Fails if the file cannot be read or is not a valid request.
     pub fn read(path: &Path) -> Result<AdminReset, IdentityError> {
         // Omit the parser's message, because it may quote the line that contains the password hash.
-        let request: AdminReset = toml::from_str(&read(path)?)
-            .map_err(|_quotes| IdentityError::unusable("request", "the file is damaged or is not a reset request"))?;
+        let request: AdminReset = toml::from_str(&read(path)?).map_err(|_may_quote_secret| {
+            IdentityError::unusable("request", "the file is damaged or is not a reset request")
+        })?;
         if request.format != REQUEST_FORMAT {
             return Err(IdentityError::unusable("request", format!("unsupported format version {}", request.format)));
         }

@@ -98,6 +98,7 @@ impl ClusterCa {
         let Ok(bytes) = quartermaster_types::text::read_bytes(&key, quartermaster_types::text::MAX_FILE_BYTES) else {
             return Ok(());
         };
+
         // The key is written first, so a power failure may leave an empty key file.
         let is_blank = !certificate.exists() && bytes.iter().all(|byte| *byte == 0);
         if is_blank || hash_of(&bytes) == key_hash {
@@ -131,6 +132,7 @@ impl ClusterCa {
         let certificate = read_pem(&operator_dir.join(CA_FILE))?;
         let key = KeyPair::from_pem(&read_pem(&operator_dir.join(CA_KEY_FILE))?)
             .map_err(|error| IdentityError::unusable("authority's key", error))?;
+
         let name = common_name(&certificate)?;
         let cluster = name
             .strip_prefix(AUTHORITY_NAME)
@@ -138,6 +140,7 @@ impl ClusterCa {
             .to_owned();
         let issuer =
             Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| IdentityError::unusable("authority", error))?;
+
         let clusters = operator_dir.join(CLUSTERS_FILE);
         let restored = if clusters.exists() { read(&clusters)? } else { String::new() };
         let restored = restored.split_whitespace().map(str::to_owned).collect();
@@ -239,6 +242,7 @@ impl ClusterCa {
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = uses.to_vec();
+
         let certificate =
             params.signed_by(&key, &self.issuer).map_err(|error| IdentityError::unusable("certificate", error))?.pem();
         Ok(CertifiedKey { certificate, key: Secret::new(key.serialize_pem()) })
@@ -278,6 +282,7 @@ fn params(name: String, days: i64) -> CertificateParams {
     let mut subject = DistinguishedName::new();
     subject.push(DnType::CommonName, name);
     params.distinguished_name = subject;
+
     let today = crate::identity::wall_clock();
     let (year, month, day) = date(today - TimeDelta::days(BACKDATED_DAYS));
     params.not_before = date_time_ymd(year, month, day);

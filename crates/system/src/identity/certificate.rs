@@ -60,6 +60,7 @@ pub fn peer_name(der: &[u8]) -> Result<PeerName, IdentityError> {
         .map_err(|error| IdentityError::unusable("certificate", error))?
         .map(|extension| extension.value.general_names.as_slice())
         .unwrap_or_default();
+
     let mut peers = names.iter().filter_map(|name| match name {
         GeneralName::DNSName(dns) => PeerName::parse(dns),
         _ => None,
@@ -127,13 +128,15 @@ pub fn hosts(pem: &str) -> Result<Vec<String>, IdentityError> {
 #[must_use]
 pub fn api_names(der: &[u8]) -> Option<(u64, Vec<String>)> {
     let certificate = parse(der).ok()?;
-    let node = certificate.subject().iter_common_name().next()?.as_str().ok()?.strip_prefix(API_NAME)?.parse().ok()?;
+    let common_name = certificate.subject().iter_common_name().next()?.as_str().ok()?;
+    let node = common_name.strip_prefix(API_NAME)?.parse().ok()?;
     Some((node, hosts_of(&certificate).ok()?))
 }
 
 fn hosts_of(certificate: &X509Certificate<'_>) -> Result<Vec<String>, IdentityError> {
     let names =
         certificate.subject_alternative_name().map_err(|error| IdentityError::unusable("certificate", error))?;
+
     let host = |name: &GeneralName<'_>| match name {
         GeneralName::DNSName(host) => Some((*host).to_owned()),
         GeneralName::IPAddress(bytes) => match bytes.len() {
@@ -151,13 +154,14 @@ fn hosts_of(certificate: &X509Certificate<'_>) -> Result<Vec<String>, IdentityEr
 /// # Errors
 /// Fails if one of them has no certificate.
 pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError> {
-    let first = first_certificate(new)?;
-    let present = first_certificate(in_use)?;
-    if certificates(new)?.contains(&present) {
+    let new_ca = first_certificate(new)?;
+    let current_ca = first_certificate(in_use)?;
+    if certificates(new)?.contains(&current_ca) {
         return Ok(false);
     }
-    let since = |der| Ok::<_, IdentityError>(parse(der)?.validity().not_before.timestamp());
-    Ok(since(&first)? <= since(&present)?)
+
+    let valid_from = |der| Ok::<_, IdentityError>(parse(der)?.validity().not_before.timestamp());
+    Ok(valid_from(&new_ca)? <= valid_from(&current_ca)?)
 }
 
 /// Returns the expiry of the first certificate in `pem`, in Unix seconds.
@@ -196,7 +200,7 @@ pub fn days_left(pem: &str) -> Result<i64, IdentityError> {
 /// Returns the first certificate in `pem`.
 pub(crate) fn first_certificate(pem: &str) -> Result<CertificateDer<'static>, IdentityError> {
     CertificateDer::from_pem_slice(pem.as_bytes())
-        .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
+        .map_err(|_may_quote_secret| IdentityError::unusable("certificate", INVALID_PEM))
 }
 
 /// Returns the common name of the subject of the first certificate in `pem`.

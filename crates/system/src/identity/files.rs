@@ -96,8 +96,8 @@ pub(super) fn read_pem(path: &Path) -> Result<String, IdentityError> {
     if text.contains("-----BEGIN ") {
         return Ok(text);
     }
-    let why = if text.is_empty() { "it is empty" } else { "it contains no certificate or key in PEM format" };
-    Err(file_error("read", path)(std::io::Error::other(format!("{why}; copy it again"))))
+    let reason = if text.is_empty() { "it is empty" } else { "it contains no certificate or key in PEM format" };
+    Err(file_error("read", path)(std::io::Error::other(format!("{reason}; copy it again"))))
 }
 
 /// Writes a private file that must not exist yet.

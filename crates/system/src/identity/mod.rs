@@ -24,7 +24,7 @@ pub use certificate::{
     PeerName, api_names, check_dates, days_left, expires, hosts, is_older_authority, peer_name, site, sites,
 };
 pub use files::NodeIdentity;
-pub use prepared::{Bootstrap, Prepared};
+pub use prepared::{Bootstrap, PreparedNode};
 use serde::{Deserialize, Serialize};
 pub use signature::{CurrentSigner, Signer, verify_by_node, verify_signature};
 pub use ticket::{Ticket, TicketMember};

@@ -13,7 +13,7 @@ const FORMAT: u32 = 1;
 
 /// The contents of the file that `cluster prepare` writes for one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Prepared {
+pub struct PreparedNode {
     /// The node's ticket. Its members include the node itself, and its secret is empty if the node has already joined.
     pub ticket: Ticket,
     /// Present only in the file of a new cluster's first node.
@@ -50,7 +50,7 @@ struct PreparedFile {
     founding: Option<Bootstrap>,
 }
 
-impl Prepared {
+impl PreparedNode {
     /// Creates or replaces the file. Only its owner can read it.
     ///
     /// # Errors
@@ -76,11 +76,12 @@ impl Prepared {
     ///
     /// # Errors
     /// Fails if the file cannot be read or is not a prepared file.
-    pub fn read(path: &Path) -> Result<Prepared, IdentityError> {
-        let bad = |why: &str| IdentityError::unusable("prepared file", format!("{} {why}", path.display()));
+    pub fn read(path: &Path) -> Result<PreparedNode, IdentityError> {
+        let invalid = |reason: &str| IdentityError::unusable("prepared file", format!("{} {reason}", path.display()));
         // Omit the parser's message, because it may quote a private key.
-        let file: PreparedFile =
-            toml::from_str(&read(path)?).map_err(|_quotes| bad("was not written by `cluster prepare`"))?;
+        let file: PreparedFile = toml::from_str(&read(path)?)
+            .map_err(|_may_quote_secret| invalid("was not written by `cluster prepare`"))?;
+
         let identity = NodeIdentity {
             ca: file.ca,
             node: CertifiedKey { certificate: file.node_certificate, key: file.node_key },
@@ -88,16 +89,17 @@ impl Prepared {
         };
         let node = identity.name()?.node;
         if file.format != FORMAT || file.members.iter().all(|member| member.id != node) {
-            return Err(bad("is damaged or was written by a newer version"));
+            return Err(invalid("is damaged or was written by a newer version"));
         }
+
         let ticket = Ticket { cluster: file.cluster, node, secret: file.secret, members: file.members, identity };
-        Ok(Prepared { ticket, bootstrap: file.founding })
+        Ok(PreparedNode { ticket, bootstrap: file.founding })
     }
 
     /// Returns this node's entry in the member list.
     ///
     /// # Panics
-    /// Panics if the ticket's members do not include this node, which [`Prepared::read`] rejects.
+    /// Panics if the ticket's members do not include this node, which [`PreparedNode::read`] rejects.
     #[must_use]
     pub fn own(&self) -> &TicketMember {
         self.ticket.members.iter().find(|member| member.id == self.ticket.node).expect("a member")

@@ -39,10 +39,14 @@ impl Signer {
     pub fn new(identity: &NodeIdentity) -> Result<Signer, IdentityError> {
         let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("node's key", error);
         let key = PrivateKeyDer::from_pem_slice(identity.node.key.reveal().as_bytes())
-            .map_err(|_quotes| unusable(&INVALID_PEM))?;
+            .map_err(|_may_quote_secret| unusable(&INVALID_PEM))?;
         let key = EcdsaKeyPair::from_private_key_der(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_der());
         let certificate = identity.node.certificate.clone();
-        Ok(Signer { key: key.map_err(|e| unusable(&e))?, authority: issuer(&certificate, &identity.ca), certificate })
+        Ok(Signer {
+            key: key.map_err(|error| unusable(&error))?,
+            authority: issuer(&certificate, &identity.ca),
+            certificate,
+        })
     }
 
     /// Signs these bytes.
@@ -96,7 +100,7 @@ impl CurrentSigner {
     /// Fails if the signer's certificate is not valid at that time, because the statements would never verify.
     pub fn at(&self, seconds: u64) -> Result<Arc<Signer>, IdentityError> {
         let signer = Arc::clone(&self.0.lock());
-        check_dates(signer.certificate(), seconds).map_err(|why| IdentityError::CannotSign(Box::new(why)))?;
+        check_dates(signer.certificate(), seconds).map_err(|error| IdentityError::CannotSign(Box::new(error)))?;
         Ok(signer)
     }
 }
@@ -117,6 +121,7 @@ pub fn verify_by_node(
     let unusable = |error: &dyn std::fmt::Display| IdentityError::unusable("certificate", error);
     let node = first_certificate(certificate)?;
     let name = peer_name(&node)?;
+
     let verifier = WebPkiServerVerifier::builder_with_provider(
         Arc::new(roots(authority)?),
         Arc::new(provider::default_provider()),
@@ -126,6 +131,7 @@ pub fn verify_by_node(
     let dns = ServerName::try_from(name.dns()).map_err(|error| unusable(&error))?;
     let then = UnixTime::since_unix_epoch(Duration::from_secs(at));
     verifier.verify_server_cert(&node, &[], &dns, &[], then).map_err(|error| unusable(&error))?;
+
     verify_signature(certificate, message, signature).map(|()| name)
 }
 

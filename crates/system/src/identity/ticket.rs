@@ -96,6 +96,7 @@ impl Ticket {
                 "unsupported format version {format}, expected {TICKET_FORMAT}"
             )));
         }
+
         let identity = NodeIdentity {
             ca: file.ca,
             node: CertifiedKey { certificate: file.node_certificate, key: file.node_key },

@@ -99,10 +99,10 @@ fn chain(certified: &CertifiedKey) -> Result<Vec<CertificateDer<'static>>, Ident
 pub(super) fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, IdentityError> {
     CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<_, _>>()
-        .map_err(|_quotes| IdentityError::unusable("certificate", INVALID_PEM))
+        .map_err(|_may_quote_secret| IdentityError::unusable("certificate", INVALID_PEM))
 }
 
 fn key(certified: &CertifiedKey) -> Result<PrivateKeyDer<'static>, IdentityError> {
     PrivateKeyDer::from_pem_slice(certified.key.reveal().as_bytes())
-        .map_err(|_quotes| IdentityError::unusable("private key", INVALID_PEM))
+        .map_err(|_may_quote_secret| IdentityError::unusable("private key", INVALID_PEM))
 }
