@@ -22,13 +22,14 @@ pub struct DurationError(String);
 /// # Errors
 /// Fails if the unit is unknown, or if the duration is zero or too long.
 pub fn parse(text: &str) -> Result<Duration, DurationError> {
-    let bad = || DurationError(text.to_owned());
+    let invalid = || DurationError(text.to_owned());
     let lower = text.trim().to_lowercase();
     let split = lower.find(|c: char| !c.is_ascii_digit()).unwrap_or(lower.len());
     let (number, unit) = lower.split_at(split);
-    let number: u64 = number.parse().map_err(|_unspecified| bad())?;
-    let (ms, _) = UNITS.iter().find(|(_, names)| names.contains(&unit.trim())).ok_or_else(bad)?;
-    number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(bad)
+
+    let number: u64 = number.parse().map_err(|_unspecified| invalid())?;
+    let (ms, _) = UNITS.iter().find(|(_, names)| names.contains(&unit.trim())).ok_or_else(invalid)?;
+    number.checked_mul(*ms).filter(|ms| *ms > 0).map(Duration::from_millis).ok_or_else(invalid)
 }
 
 /// Returns a warning if `text` is a nonzero number without a unit. [`parse`] reads it as seconds, which may not be what
@@ -42,6 +43,7 @@ pub fn missing_unit_warning(text: &str) -> Option<String> {
 /// Formats milliseconds in the largest unit that divides them evenly, so that [`parse`] returns the same duration.
 #[must_use]
 pub fn format(ms: u64) -> String {
+    // Weeks are accepted as input, but are written as days.
     let whole = UNITS.iter().skip(1).find(|(unit, _)| ms.is_multiple_of(*unit));
     whole.map_or_else(|| format!("{ms}ms"), |(unit, names)| format!("{}{}", ms / unit, names[0]))
 }

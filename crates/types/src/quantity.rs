@@ -95,22 +95,28 @@ pub fn bytes(text: &str) -> Result<u64, QuantityError> {
         .iter()
         .find_map(|(unit, power)| lower.strip_suffix(unit).map(|number| (number.trim_end(), *power)))
         .unwrap_or((lower.as_str(), 0));
-    let wrong = || QuantityError::Malformed(text.to_owned());
+
+    let malformed = || QuantityError::Malformed(text.to_owned());
     let (whole, decimals) = number.split_once('.').unwrap_or((number, "0"));
     let is_number = |digits: &str| !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     if !is_number(whole) || !is_number(decimals) || decimals.len() > MAX_DECIMALS {
-        return Err(wrong());
+        return Err(malformed());
     }
-    // In some locales, 500.000 means 500,000.
-    if number.contains('.') && (decimals.len() == 3 || number == lower) {
+
+    // In some locales, 500.000 means 500,000. Without a unit, a point cannot be meant as a decimal point either.
+    let has_unit = number != lower;
+    if number.contains('.') && (decimals.len() == 3 || !has_unit) {
         return Err(QuantityError::Ambiguous(text.to_owned()));
     }
+
+    // Integer arithmetic keeps large sizes exact: 1.5 KB is 1 * 1024 + 5 * 1024 / 10.
     let too_large = || QuantityError::TooLarge(text.to_owned());
-    let (whole, unit): (u64, u64) = (whole.parse().map_err(|_too_large| too_large())?, 1 << (10 * power));
-    let part: u128 = decimals.parse().map_err(|_not_digits| wrong())?;
+    let unit: u64 = 1 << (10 * power);
+    let whole: u64 = whole.parse().map_err(|_too_large| too_large())?;
+    let fraction: u128 = decimals.parse().map_err(|_not_digits| malformed())?;
     let scale = decimals.bytes().fold(1_u128, |scale, _| scale * 10);
-    let part = u64::try_from((part * u128::from(unit)).div_ceil(scale)).map_err(|_too_large| too_large())?;
-    whole.checked_mul(unit).and_then(|whole| whole.checked_add(part)).ok_or_else(too_large)
+    let fraction = u64::try_from((fraction * u128::from(unit)).div_ceil(scale)).map_err(|_too_large| too_large())?;
+    whole.checked_mul(unit).and_then(|whole| whole.checked_add(fraction)).ok_or_else(too_large)
 }
 
 /// Returns the power of 1024 of the largest unit that does not exceed `amount`.
@@ -141,6 +147,7 @@ pub fn human(bytes: u64) -> String {
 pub fn at_least(amount: u64) -> String {
     let power = largest_power(amount);
     let hundredths = to_hundredths(amount, power);
+    // A number below 10 gets two decimals, and a larger one gets one.
     let step = if hundredths < 1_000 { 1 } else { 10 };
     let below = hundredths / step * step;
 
@@ -181,7 +188,8 @@ fn exact_power(amount: u64) -> usize {
 }
 
 /// Formats usage against a quota in the quota's unit, such as `14438 GB of 32798 GB`. Usage is rounded away from the
-/// quota, so that a small difference stays visible. It gets a smaller unit only if it would otherwise have fewer than two digits.
+/// quota, so that a small difference stays visible: one byte more than 400 GB is `400.1 GB of 400 GB`. It gets a
+/// smaller unit only if it would otherwise have fewer than two digits.
 #[must_use]
 pub fn used_of(used: u64, quota: u64) -> String {
     // A long number of bytes is not readable, so such a quota is rounded.
@@ -192,6 +200,7 @@ pub fn used_of(used: u64, quota: u64) -> String {
     };
     let limit = format_hundredths(to_hundredths(quota, power), power);
 
+    // Usage gets two decimals below 10, one below 1000, and none from there on.
     let hundredths = to_hundredths(used, power);
     let step = match hundredths {
         0..10 if used > 0 && power > 0 => return format!("{} of {limit}", human(used)),

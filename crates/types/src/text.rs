@@ -28,9 +28,10 @@ const BINARY: [(&[u8], &str); 6] = [
 /// Fails if the input is neither UTF-8 nor UTF-16 with a byte-order mark. The error names the format, but never quotes
 /// the input.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
-    if let Some((_, what)) = BINARY.iter().find(|(begin, _)| bytes.starts_with(begin)) {
-        return Err(EncodingError((*what).into()));
+    if let Some((_, message)) = BINARY.iter().find(|(magic, _)| bytes.starts_with(magic)) {
+        return Err(EncodingError((*message).into()));
     }
+
     match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes).map(Cow::Owned),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes).map(Cow::Owned),
@@ -41,9 +42,9 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
             Ok(text) => Ok(without_marks(text)),
             Err(error) => {
                 let line = bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count() + 1;
-                let what =
+                let message =
                     format!("not UTF-8 on line {line} (possibly Windows-1252 or another code page); save it as UTF-8");
-                Err(EncodingError(what.into()))
+                Err(EncodingError(message.into()))
             }
         },
     }
@@ -84,6 +85,7 @@ pub fn read_bytes(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
     let too_large = || io::Error::new(io::ErrorKind::FileTooLarge, format!("larger than {max_bytes} bytes"));
     let file = File::open(path)?;
     let size = usize::try_from(file.metadata()?.len()).ok().filter(|size| *size <= max_bytes).ok_or_else(too_large)?;
+
     // A limit can be larger than the memory that is available, and `with_capacity` would abort the process.
     let mut bytes = Vec::new();
     bytes.try_reserve_exact(size)?;
@@ -117,10 +119,11 @@ pub const INVALID_PEM: &str = "invalid PEM: expected BEGIN and END lines with ba
 pub fn without_values(message: &str) -> String {
     let is_quoting =
         ["invalid type: ", "invalid value: ", "unknown variant "].iter().any(|one| message.starts_with(one));
-    let Some((found, expected)) = message.rsplit_once(", expected ").filter(|_| is_quoting) else {
-        return message.to_owned();
-    };
-    format!("{}, expected {expected}", found.split(['"', '`']).next().unwrap_or_default().trim_end())
+    if is_quoting && let Some((found, expected)) = message.rsplit_once(", expected ") {
+        let before_value = found.split(['"', '`']).next().unwrap_or_default();
+        return format!("{}, expected {expected}", before_value.trim_end());
+    }
+    message.to_owned()
 }
 
 /// Formats a parse error with the line number of `offset`, without quoting the file's contents.
@@ -171,13 +174,13 @@ pub fn slave_name_warning(name: &str) -> Option<String> {
 }
 
 /// Returns a warning if `name` looks like a pattern or a list. Such a name is valid, but it is matched literally.
-/// `what` is the kind of object, such as `source`.
+/// `kind` is the kind of object, such as `source`.
 #[must_use]
-pub fn literal_name_warning(what: &str, name: &str) -> Option<String> {
+pub fn literal_name_warning(kind: &str, name: &str) -> Option<String> {
     if name.contains(['*', '?', '[']) {
-        Some(format!("`{name}` looks like a pattern, but it matches only a {what} with exactly that name"))
+        Some(format!("`{name}` looks like a pattern, but it matches only a {kind} with exactly that name"))
     } else if name.contains([',', ';']) {
-        Some(format!("`{name}` looks like a list, but it is the name of a single {what}"))
+        Some(format!("`{name}` looks like a list, but it is the name of a single {kind}"))
     } else {
         None
     }
@@ -196,6 +199,7 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
     if !text.contains(is_escaped) {
         return text.into();
     }
+
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if is_escaped(c) {

@@ -12,6 +12,7 @@ use super::{
     SourceLicense, SourceMeter, SourceVerdict, Timestamp, TokenKind, TrustRule,
 };
 
+/// Defines `Event` from a list of variants, so that each of them gets the same attributes.
 macro_rules! events {
     ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* $(,)? })*) => {
         /// An event in the journal. The `event` field identifies its type.

@@ -40,8 +40,13 @@ impl PeriodPreset {
     #[must_use]
     pub fn days(self, Date(today): Date) -> Option<(Date, Date)> {
         let ago = |days| today.checked_sub_days(Days::new(days));
+        // The year is divided into periods of 1, 3 or 12 months. On May 20, `start(3)` is April 1, and `previous(3)` is
+        // January 1 to March 31.
         let start = |months: u32| today.with_day(1)?.with_month0(today.month0() / months * months);
-        let previous = |months| start(months)?.checked_sub_months(Months::new(months)).zip(start(months)?.pred_opt());
+        let previous = |months: u32| {
+            let current = start(months)?;
+            Some((current.checked_sub_months(Months::new(months))?, current.pred_opt()?))
+        };
 
         let (from, to) = match self {
             PeriodPreset::LastMonth => previous(1)?,

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::Timestamp;
 
+/// Defines `Refusal` and its codes from a table with the variant, the code and the fields of each refusal.
 macro_rules! refusals {
     ($($name:ident = $code:literal { $($(#[$attribute:meta])* $field:ident: $type:ty),* })*) => {
         /// The error code and associated values for a command that a rule refused.

@@ -134,14 +134,18 @@ impl ExpiringContract {
     #[must_use]
     pub fn shortfalls(&self) -> String {
         const MAX_NAMED: usize = 3;
+
+        if self.short.is_empty() {
+            return match self.unobserved {
+                0 => "none seen".to_owned(),
+                count => format!("unknown: {count} not read in this period"),
+            };
+        }
+
         let describe =
             |loss: &ExpiryLoss| format!("{} (peak {}, {} left)", loss.name, loss.peak.unwrap_or(0), loss.after);
         let named = self.short.iter().take(MAX_NAMED).map(describe).collect::<Vec<_>>().join(", ");
         match self.short.len().saturating_sub(MAX_NAMED) {
-            _ if self.short.is_empty() && self.unobserved > 0 => {
-                format!("unknown: {} not read in this period", self.unobserved)
-            }
-            _ if self.short.is_empty() => "none seen".to_owned(),
             0 => named,
             more => format!("{named} and {more} more"),
         }

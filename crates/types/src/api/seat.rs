@@ -213,7 +213,12 @@ impl Seat {
     #[must_use]
     pub fn why_waiting(&self) -> Option<String> {
         let source = self.stale_source.as_deref().unwrap_or_default();
-        let reason = self.reason.or_else(|| self.stale_source.as_ref().map(|_| WaitReason::NoReading))?;
+        let reason = match self.reason {
+            Some(reason) => reason,
+            None if self.stale_source.is_some() => WaitReason::NoReading,
+            None => return None,
+        };
+
         Some(match reason {
             WaitReason::NotAllowed => format!("{} is not allowed to take these seats", self.user),
             WaitReason::Limit => format!("the limit of {} has no room", self.limit_of.as_deref()?),

@@ -98,8 +98,12 @@ impl SourceReading {
         for meter in self.meters.iter_mut().flatten().filter(|meter| verdict.estimated.contains(&meter.name)) {
             meter.used = None;
         }
-        let problem = verdict.unlicensed.then_some(SourceProblem::Unlicensed);
-        self.problem = self.problem.or(problem).or(verdict.violation.then_some(SourceProblem::Violation));
+
+        if verdict.unlicensed {
+            self.problem.get_or_insert(SourceProblem::Unlicensed);
+        } else if verdict.violation {
+            self.problem.get_or_insert(SourceProblem::Violation);
+        }
         self
     }
 }

@@ -33,8 +33,9 @@ impl FromStr for Cents {
             text.contains('.') && !units.starts_with(',') && units.split(',').skip(1).all(|group| group.len() == 3);
         let units = if is_grouped { &units.replace(',', "") } else { units };
 
-        let fits =
-            |digits: &str, most| (1..=most).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit());
+        let fits = |digits: &str, max_digits| {
+            (1..=max_digits).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit())
+        };
         if !fits(units, MAX_COST_DIGITS) || !fits(cents, 2) {
             return Err(CentsError);
         }
