@@ -531,6 +531,7 @@ fn builder() -> Result<PrometheusBuilder, BuildError> {
 fn describe(recorder: &dyn ::metrics::Recorder) {
     const METADATA: ::metrics::Metadata<'static> =
         ::metrics::Metadata::new("quartermaster", ::metrics::Level::INFO, Some(module_path!()));
+
     for metric in ALL.iter().filter(|metric| metric.source == Source::Recorded) {
         let name = KeyName::from(metric.name);
         let help = SharedString::from(metric.help);
@@ -539,6 +540,7 @@ fn describe(recorder: &dyn ::metrics::Recorder) {
             Kind::Gauge => recorder.describe_gauge(name, None, help),
             Kind::Histogram => recorder.describe_histogram(name, None, help),
         }
+
         for key in first_series(metric) {
             match metric.kind {
                 Kind::Counter => recorder.register_counter(&key, &METADATA).increment(0),

@@ -18,19 +18,19 @@ const MAX_CONCURRENT_BACKUPS: usize = 1;
 const CANCELLED: &str = "cancelled";
 
 /// Limits the number of concurrent backups.
-pub(crate) struct Turns {
+pub(crate) struct BackupLimit {
     permits: Arc<Semaphore>,
     /// The directory of the latest backup, which no longer exists if that backup has ended.
     latest: Mutex<Option<PathBuf>>,
 }
 
-impl Default for Turns {
-    fn default() -> Turns {
-        Turns { permits: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)), latest: Mutex::default() }
+impl Default for BackupLimit {
+    fn default() -> BackupLimit {
+        BackupLimit { permits: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)), latest: Mutex::default() }
     }
 }
 
-impl Turns {
+impl BackupLimit {
     /// Removes the files of the backup in progress without waiting for its reader, which fails at its next file.
     pub(crate) fn cancel(&self) {
         let Some(dir) = self.latest.lock().take() else { return };
@@ -58,7 +58,7 @@ pub struct BackupFiles {
     pub seq: u64,
     /// The journal's digest at that record.
     pub digest: Hash,
-    _turn: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl BackupFiles {
@@ -90,12 +90,14 @@ pub(crate) async fn copy(shared: &Arc<Shared>) -> Result<BackupFiles, Unavailabl
 }
 
 async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
-    let turn = Arc::clone(&shared.backups.permits).try_acquire_owned().map_err(|_none| Unavailable::Busy)?;
+    let permit = Arc::clone(&shared.backups.permits).try_acquire_owned().map_err(|_exhausted| Unavailable::Busy)?;
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "backup");
     let failed = |error: &dyn std::fmt::Display| Unavailable::NotServing(format!("cannot create a backup: {error}"));
+
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
     *shared.backups.latest.lock() = Some(dir.clone());
-    let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _turn: turn };
+
+    let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _permit: permit };
     let last = shared.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;
     Ok(files)

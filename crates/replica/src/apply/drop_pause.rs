@@ -1,5 +1,6 @@
-//! Remembers that dropping days has not freed the expected space, for example because file system snapshots still hold the
-//! deleted files. It is a file, because a node on a full disk may restart every few seconds.
+//! Pauses the early dropping of usage records if the last drop has not freed the expected space, for example because
+//! file system snapshots still hold the deleted files. The pause is stored in a file, because a node on a full disk may
+//! restart every few seconds.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,11 +10,13 @@ use crate::cluster::clock::wall;
 /// Time to wait before dropping more days.
 const PAUSE_MS: u64 = 3_600_000;
 
-/// The path of a file with the time of a drop, and the free space that shows that it has worked.
+/// The path of a file with two numbers: the time of a drop, and the free space above which that drop counts as
+/// successful.
 pub(super) struct DropPause(pub(super) PathBuf);
 
 impl DropPause {
-    /// The sizes of days are estimates, so half of the expected gain is enough to end the pause.
+    /// Begins a pause after a drop that should raise the free space from `free` to `expected_free` bytes. That is an
+    /// estimate, so half of the expected gain is enough to end the pause.
     pub(super) fn begin(&self, free: u64, expected_free: u64) {
         if let Err(error) = fs::write(&self.0, format!("{} {}", wall().0, free.midpoint(expected_free))) {
             tracing::warn!(%error, "cannot record that usage records are dropped early");
@@ -24,6 +27,7 @@ impl DropPause {
         crate::ignore(fs::remove_file(&self.0));
     }
 
+    /// Returns true if the last drop is recent, and the `free` bytes have not exceeded its target.
     pub(super) fn is_active(&self, free: u64) -> bool {
         let Ok(text) = fs::read_to_string(&self.0) else { return false };
         if let Some((began, target)) = text.split_once(' ')

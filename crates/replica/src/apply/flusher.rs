@@ -8,11 +8,11 @@ use std::sync::mpsc::RecvTimeoutError;
 use std::time::Duration;
 
 use ::metrics::{gauge, histogram};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use super::journal::{Position, Unreadable};
+use super::journal::{JournalError, Position};
 use super::kept_checkpoints;
 use crate::host::{self, Receiver, SyncSender, sync_channel};
 use crate::log::LogId;
@@ -83,7 +83,7 @@ impl FlushPolicy {
 /// A request to the flusher.
 pub(crate) enum Order {
     /// Write and flush all applied records, then hard-link the database into a new directory.
-    Snapshot(PathBuf, oneshot::Sender<Result<Position, Unreadable>>),
+    Snapshot(PathBuf, oneshot::Sender<Result<Position, JournalError>>),
     /// Begin a checkpoint now, unless one is being written.
     Checkpoint,
     /// Write and flush all applied records, then exit.
@@ -106,21 +106,17 @@ impl Flusher {
     /// Creates a handle for a database flushed up to `position`, and the receiver to pass to [`Flusher::start`].
     #[must_use]
     pub(crate) fn new(position: &Position, day_starts: Vec<FrozenState>) -> (Flusher, Receiver<Order>) {
-        let (orders, received) = sync_channel(MAX_QUEUED_ORDERS);
+        let (orders, receiver) = sync_channel(MAX_QUEUED_ORDERS);
         let flushed = watch::Sender::new(position.log.map_or(0, |log| log.index));
         let day_starts = Mutex::new(day_starts.into());
-        (Flusher { orders, thread: Mutex::default(), day_starts, flushed }, received)
-    }
-
-    fn day_starts(&self) -> MutexGuard<'_, VecDeque<FrozenState>> {
-        self.day_starts.lock()
+        (Flusher { orders, thread: Mutex::default(), day_starts, flushed }, receiver)
     }
 
     /// Queues the first states of new days for checkpoints, at which as-of history starts once the earlier days are
     /// dropped. Call this after their records are in the journal, and before a later state is published.
     pub(crate) fn save_day_starts(&self, states: Vec<FrozenState>) {
         for state in states {
-            let mut waiting = self.day_starts();
+            let mut waiting = self.day_starts.lock();
             if waiting.len() >= MAX_WAITING_DAYS {
                 waiting.pop_front();
             }
@@ -147,7 +143,7 @@ impl Flusher {
             // All nodes apply the same entries, so without an offset they would all checkpoint and slow down at once.
             checkpoint_offset: flush_policy.checkpoint_bytes / PHASES * (shared.node % PHASES),
             bytes_at_checkpoint: 0,
-            extra: Extra::from_now(shared),
+            extra: ExtraSchedule::from_now(shared),
             checkpoint: None,
         };
 
@@ -180,10 +176,10 @@ impl Flusher {
     ///
     /// # Errors
     /// Fails on an I/O error, or when the journal is closed.
-    pub(crate) async fn snapshot(&self, dir: PathBuf) -> Result<Position, Unreadable> {
+    pub(crate) async fn snapshot(&self, dir: PathBuf) -> Result<Position, JournalError> {
         let (done, wait) = oneshot::channel();
         ignore(host::send(&self.orders, Order::Snapshot(dir, done)).await);
-        wait.await.unwrap_or(Err(Unreadable::Closed))
+        wait.await.unwrap_or(Err(JournalError::Closed))
     }
 
     /// Sends a final request and blocks until the thread has exited.
@@ -198,6 +194,7 @@ impl Flusher {
     }
 }
 
+/// The state of the flusher thread.
 struct Worker {
     shared: Arc<Shared>,
     flush_policy: FlushPolicy,
@@ -211,13 +208,13 @@ struct Worker {
     checkpoint_offset: u64,
     /// The log byte count when the last checkpoint began.
     bytes_at_checkpoint: u64,
-    extra: Extra,
+    extra: ExtraSchedule,
     /// The thread that is writing, or wrote, the latest checkpoint.
     checkpoint: Option<host::Thread>,
 }
 
 /// The schedule of extra checkpoints. It is separate so that it does not shift the staggered regular checkpoints.
-struct Extra {
+struct ExtraSchedule {
     /// The number of log bytes applied as of the last checkpoint, whether regular or extra.
     log_bytes: u64,
     /// The time of that checkpoint.
@@ -226,9 +223,9 @@ struct Extra {
     bytes: Option<u64>,
 }
 
-impl Extra {
-    fn from_now(shared: &Shared) -> Extra {
-        Extra { log_bytes: shared.counters.log_bytes(), at: Instant::now(), bytes: None }
+impl ExtraSchedule {
+    fn from_now(shared: &Shared) -> ExtraSchedule {
+        ExtraSchedule { log_bytes: shared.counters.log_bytes(), at: Instant::now(), bytes: None }
     }
 
     /// Returns true if the state is small and the log has grown enough.
@@ -241,14 +238,14 @@ impl Extra {
             return false;
         }
 
-        let now = Extra::from_now(shared);
+        let now = ExtraSchedule::from_now(shared);
         let has_grown = now.log_bytes - self.log_bytes >= MIN_EXTRA_BYTES.max(MIN_EXTRA_RATIO * bytes);
         has_grown && now.at - self.at >= MIN_EXTRA_INTERVAL
     }
 }
 
 /// Returns the size of the newest checkpoint.
-fn newest_bytes(shared: &Shared) -> Result<u64, Unreadable> {
+fn newest_bytes(shared: &Shared) -> Result<u64, JournalError> {
     shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
 }
 
@@ -257,11 +254,11 @@ impl Worker {
         loop {
             match orders.recv_timeout(self.flush_policy.write) {
                 Ok(Order::Snapshot(dir, done)) => {
-                    let made = self.flush_all().and_then(|position| {
+                    let result = self.flush_all().and_then(|position| {
                         self.shared.journal.with_db(|db| db.snapshot_to(&dir))?;
                         Ok(position)
                     });
-                    ignore(done.send(made));
+                    ignore(done.send(result));
                 }
                 Ok(Order::Checkpoint) => self.checkpoint(),
                 Ok(Order::Stop) => {
@@ -287,7 +284,7 @@ impl Worker {
             return;
         }
 
-        let has_day_starts = !self.shared.flusher.day_starts().is_empty();
+        let has_day_starts = !self.shared.flusher.day_starts.lock().is_empty();
         match self.checkpoint_due() {
             Ok(true) => self.checkpoint(),
             Ok(false) if self.is_writing_checkpoint() => {}
@@ -298,10 +295,10 @@ impl Worker {
         }
     }
 
-    fn fail(&self, context: &str, error: Unreadable) {
+    fn fail(&self, context: &str, error: JournalError) {
         match error {
             // A snapshot is being installed, and the new database already includes these records.
-            Unreadable::Closed => {}
+            JournalError::Closed => {}
             error => self.shared.fail(&format!("{context}: {error}")),
         }
     }
@@ -310,7 +307,7 @@ impl Worker {
         self.checkpoint.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    fn checkpoint_due(&self) -> Result<bool, Unreadable> {
+    fn checkpoint_due(&self) -> Result<bool, JournalError> {
         if self.is_writing_checkpoint() {
             return Ok(false);
         }
@@ -331,21 +328,22 @@ impl Worker {
     /// Writes new records and membership changes. Log entries that produced neither are replayed after a crash instead,
     /// so that the blank entries of an idle cluster do not create a table with every flush. The hourly state digest is
     /// a record, which limits that replay.
-    fn write(&mut self) -> Result<(), Unreadable> {
-        let now = self.shared.journal.position();
-        if self.written.as_ref().is_none_or(|written| written.seq != now.seq || written.membership != now.membership) {
+    fn write(&mut self) -> Result<(), JournalError> {
+        let applied = self.shared.journal.position();
+        let is_outdated = |written: &Position| written.seq != applied.seq || written.membership != applied.membership;
+        if self.written.as_ref().is_none_or(is_outdated) {
             self.written = Some(self.shared.journal.write_tail()?);
         }
         Ok(())
     }
 
     /// Flushes everything that has been applied, including log entries that produced no record.
-    fn flush_all(&mut self) -> Result<Position, Unreadable> {
+    fn flush_all(&mut self) -> Result<Position, JournalError> {
         self.written = Some(self.shared.journal.write_tail()?);
         self.flush()
     }
 
-    fn flush(&mut self) -> Result<Position, Unreadable> {
+    fn flush(&mut self) -> Result<Position, JournalError> {
         self.write()?;
 
         let started = Instant::now();
@@ -374,12 +372,12 @@ impl Worker {
     }
 
     /// Runs `write` on a separate thread, because the checkpoint of a large state takes seconds.
-    fn start_checkpoints(&mut self, write: fn(&Shared) -> Result<(), Unreadable>) {
-        self.extra = Extra::from_now(&self.shared);
+    fn start_checkpoints(&mut self, write: fn(&Shared) -> Result<(), JournalError>) {
+        self.extra = ExtraSchedule::from_now(&self.shared);
         let shared = Arc::clone(&self.shared);
         let work = move || {
             stop_on_panic(&shared, "checkpoint", || match write(&shared) {
-                Ok(()) | Err(Unreadable::Closed) => {}
+                Ok(()) | Err(JournalError::Closed) => {}
                 Err(error) => shared.fail(&format!("cannot write a checkpoint: {error}")),
             });
         };
@@ -392,15 +390,15 @@ impl Worker {
 }
 
 /// Writes a checkpoint of the published state.
-fn write_newest(shared: &Shared) -> Result<(), Unreadable> {
+fn write_newest(shared: &Shared) -> Result<(), JournalError> {
     let newest = shared.published.newest();
     // Earlier days come first, because a restart only finds the missing ones after the newest checkpoint.
     write_day_starts(shared)?;
     write_checkpoint(shared, &newest)
 }
 
-fn write_day_starts(shared: &Shared) -> Result<(), Unreadable> {
-    let waiting = std::mem::take(&mut *shared.flusher.day_starts());
+fn write_day_starts(shared: &Shared) -> Result<(), JournalError> {
+    let waiting = std::mem::take(&mut *shared.flusher.day_starts.lock());
     for start in waiting {
         // The node can run without this checkpoint, so it must not fill the disk with it.
         let space = shared.journal.with_db(StateDb::space)?;
@@ -413,7 +411,7 @@ fn write_day_starts(shared: &Shared) -> Result<(), Unreadable> {
     Ok(())
 }
 
-fn write_checkpoint(shared: &Shared, frozen: &FrozenState) -> Result<(), Unreadable> {
+fn write_checkpoint(shared: &Shared, frozen: &FrozenState) -> Result<(), JournalError> {
     if matches!(*shared.phase.borrow(), Phase::Failed(_)) {
         // The state machine may have stopped in the middle of a record, so the state may be inconsistent.
         return Ok(());

@@ -23,26 +23,35 @@ pub(super) struct Growth {
 
 impl Growth {
     /// Returns the number of hours until the journal grows by more than `room`, or `None` if it never does. At most
-    /// `days` days and `bytes` bytes are retained. A negative `room` means that the journal is already too large by
-    /// that much.
-    pub(super) fn hours_until_full(&self, room: i128, days: u32, bytes: u64) -> Option<u32> {
+    /// `max_days` closed days and `max_bytes` bytes are retained. A negative `room` means that the journal is already
+    /// too large by that much.
+    ///
+    /// The journal is simulated hour by hour. For example, an empty journal that grows by 24 MB a day fills 60 MB in 60
+    /// hours. If only one closed day is retained, it peaks at 48 MB and never fills them.
+    pub(super) fn hours_until_full(&self, room: i128, max_days: u32, max_bytes: u64) -> Option<u32> {
         let mut closed = self.closed.clone();
         let mut open = self.open;
-        let before = closed.iter().sum::<u64>() + open + self.audit;
-        let mut size = before;
-        for hour in 0..=(days.max(MIN_DAYS) + 1) * 24 {
-            while (closed.len() > days as usize || size > bytes)
+        let initial_size = closed.iter().sum::<u64>() + open + self.audit;
+        let mut size = initial_size;
+
+        for hour in 0..=(max_days.max(MIN_DAYS) + 1) * 24 {
+            while (closed.len() > max_days as usize || size > max_bytes)
                 && let Some(oldest) = closed.pop_front()
             {
                 size -= oldest;
             }
-            let grown = if hour == 0 { 0 } else { self.usage_per_day / 24 };
-            open += grown;
-            size += grown + if hour == 0 { 0 } else { self.audit_per_day / 24 };
-            if i128::from(size) - i128::from(before) > room {
+
+            // Hour 0 is the present, so nothing has been added yet.
+            if hour > 0 {
+                open += self.usage_per_day / 24;
+                size += self.usage_per_day / 24 + self.audit_per_day / 24;
+            }
+            if i128::from(size) - i128::from(initial_size) > room {
                 return Some(hour.saturating_sub(1));
             }
-            if hour >= self.open_hours && (hour - self.open_hours).is_multiple_of(24) {
+
+            let is_end_of_day = hour >= self.open_hours && (hour - self.open_hours).is_multiple_of(24);
+            if is_end_of_day {
                 closed.push_back(std::mem::take(&mut open));
             }
         }
@@ -57,7 +66,7 @@ mod tests {
     const MB: u64 = 1 << 20;
     const GB: u64 = 1 << 30;
 
-    /// At midnight, after so many days of 768 MB each: about what 10,000 slaves report.
+    /// Returns the growth at midnight after `days` days of 768 MB each, which is about what 10,000 slaves report.
     fn after(days: usize) -> Growth {
         Growth { closed: vec![768 * MB; days].into(), usage_per_day: 768 * MB, open_hours: 24, ..Growth::default() }
     }

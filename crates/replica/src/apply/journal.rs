@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use openraft::alias::{LogIdOf, StoredMembershipOf};
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, RwLock};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::command::Class;
@@ -64,7 +64,7 @@ impl Position {
 
 /// An error while reading the journal.
 #[derive(Debug, thiserror::Error)]
-pub enum Unreadable {
+pub enum JournalError {
     /// A database error.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -102,13 +102,13 @@ pub(crate) fn row(stored: &Stored) -> Row<'_> {
 ///
 /// # Errors
 /// Fails if the row is too short to begin with a digest.
-pub(crate) fn stored(row: StoredRow) -> Result<Stored, Unreadable> {
+pub(crate) fn stored(row: StoredRow) -> Result<Stored, JournalError> {
     let StoredRow { seq, retention: row_retention, bytes } = row;
     let class = match row_retention {
         Retention::Audit => Class::Audit,
         Retention::Bulk => Class::Bulk,
     };
-    let digest: Hash = bytes.get(..DIGEST_BYTES).and_then(|head| head.try_into().ok()).ok_or(Unreadable::Row(seq))?;
+    let digest: Hash = bytes.get(..DIGEST_BYTES).and_then(|head| head.try_into().ok()).ok_or(JournalError::Row(seq))?;
     Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..), follows: None })
 }
 
@@ -207,18 +207,14 @@ impl Journal {
         }
     }
 
-    fn tail(&self) -> MutexGuard<'_, Tail> {
-        self.tail.lock()
-    }
-
     /// Runs `work` on the database, keeping it open for the duration. This function blocks.
     ///
     /// # Errors
     /// Fails if `work` fails or the journal is closed.
-    pub(crate) fn with_db<T>(&self, work: impl FnOnce(&StateDb) -> Result<T, StoreError>) -> Result<T, Unreadable> {
+    pub(crate) fn with_db<T>(&self, work: impl FnOnce(&StateDb) -> Result<T, StoreError>) -> Result<T, JournalError> {
         host::may_block();
         let db = self.db.read();
-        Ok(work(db.as_ref().ok_or(Unreadable::Closed)?)?)
+        Ok(work(db.as_ref().ok_or(JournalError::Closed)?)?)
     }
 
     /// Appends newly applied records. They are visible to readers immediately.
@@ -226,7 +222,7 @@ impl Journal {
         self.rules.require(rules);
         let seq = position.seq;
         {
-            let mut tail = self.tail();
+            let mut tail = self.tail.lock();
             tail.push(records);
             tail.position = position;
         }
@@ -237,30 +233,30 @@ impl Journal {
     ///
     /// # Errors
     /// Fails on an I/O error or if the journal is closed. The tail then stays in memory.
-    pub(crate) fn write_tail(&self) -> Result<Position, Unreadable> {
+    pub(crate) fn write_tail(&self) -> Result<Position, JournalError> {
         let _one_at_a_time = self.writing.lock();
         let (chunks, position) = {
-            let tail = self.tail();
+            let tail = self.tail.lock();
             (tail.chunks.iter().cloned().collect::<Vec<_>>(), tail.position.clone())
         };
-        self.rules.store().map_err(Unreadable::RulesMark)?;
+        self.rules.store().map_err(JournalError::RulesMark)?;
 
         let rows = chunks.iter().flat_map(|chunk| &chunk.rows).map(row);
         self.with_db(|db| db.append(rows, &[(POSITION_KEY, &position.encode())]))?;
-        self.tail().forget(chunks.len());
+        self.tail.lock().forget(chunks.len());
         Ok(position)
     }
 
     /// Returns the size of the records that are only in memory.
     #[must_use]
     pub(crate) fn tail_bytes(&self) -> usize {
-        self.tail().bytes
+        self.tail.lock().bytes
     }
 
     /// Returns the journal's end position.
     #[must_use]
     pub(crate) fn position(&self) -> Position {
-        self.tail().position.clone()
+        self.tail.lock().position.clone()
     }
 
     /// Subscribes to the position of the last record.
@@ -273,23 +269,26 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<Stored>, Unreadable> {
+    pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<Stored>, JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
-        let (first, from_tail) = {
-            let tail = self.tail();
+        let (tail_start, from_tail) = {
+            let tail = self.tail.lock();
             let from_tail: Vec<_> = tail.rows_from(after + 1).take(limit).cloned().collect();
             (tail.first().unwrap_or(u64::MAX), from_tail)
         };
-        if after + 1 >= first {
+        if after + 1 >= tail_start {
             return Ok(from_tail);
         }
+
         let rows = self.with_db(|db| db.range(after, limit, MAX_PAGE_BYTES))?;
         let nothing_older = rows.is_empty();
         let mut page = Vec::with_capacity(rows.len());
-        for row in rows.into_iter().filter(|row| row.seq < first) {
+        for row in rows.into_iter().filter(|row| row.seq < tail_start) {
             page.push(stored(row)?);
         }
-        if nothing_older || page.last().map_or(after, |last| last.seq) + 1 == first {
+
+        // The tail may only be added if it continues the page, which the size limit may have cut short.
+        if nothing_older || page.last().map_or(after, |last| last.seq) + 1 == tail_start {
             let room = limit.saturating_sub(page.len());
             page.extend(from_tail.into_iter().take(room));
         }
@@ -300,18 +299,20 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), Unreadable> {
+    pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (chunks, end) = {
-            let tail = self.tail();
+            let tail = self.tail.lock();
             (tail.chunks.clone(), tail.position.seq)
         };
+
         let mut rows = self.with_db(|db| db.audit_range(after, limit, MAX_PAGE_BYTES))?;
         // A crash may have left rows beyond the journal's end.
         rows.retain(|row| row.seq <= end);
         if !rows.is_empty() {
             return Ok((rows.into_iter().map(stored).collect::<Result<_, _>>()?, end));
         }
+
         let tail = Tail { chunks, ..Tail::default() };
         let audit = tail.rows_from(after.saturating_add(1)).filter(|stored| stored.class == Class::Audit);
         Ok((audit.take(limit).cloned().collect(), end))
@@ -321,17 +322,18 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
+    pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
-        let (first, mut records) = {
-            let tail = self.tail();
-            let fits = |stored: &&Stored| !page.audit_only || stored.class == Class::Audit;
-            let from_tail: Vec<_> = tail.rows_before(page.before).filter(fits).take(page.limit).cloned().collect();
+        let (tail_start, mut records) = {
+            let tail = self.tail.lock();
+            let is_wanted = |stored: &&Stored| !page.audit_only || stored.class == Class::Audit;
+            let from_tail: Vec<_> = tail.rows_before(page.before).filter(is_wanted).take(page.limit).cloned().collect();
             (tail.first().unwrap_or(u64::MAX), from_tail)
         };
+
         let room = page.limit.saturating_sub(records.len());
         if room > 0 {
-            let before = page.before.min(first);
+            let before = page.before.min(tail_start);
             let rows = self.with_db(|db| db.newest_before(before, room, MAX_PAGE_BYTES, page.audit_only))?;
             for row in rows {
                 records.push(stored(row)?);
@@ -344,8 +346,8 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn get(&self, seq: u64) -> Result<Option<Stored>, Unreadable> {
-        let in_tail = self.tail().get(seq);
+    pub(crate) fn get(&self, seq: u64) -> Result<Option<Stored>, JournalError> {
+        let in_tail = self.tail.lock().get(seq);
         if in_tail.is_some() {
             return Ok(in_tail);
         }
@@ -353,24 +355,24 @@ impl Journal {
     }
 
     /// Like [`Journal::get`], but uses a blocking thread unless the record is still in memory.
-    pub(crate) async fn fetch(self: &Arc<Self>, seq: u64) -> Result<Option<Stored>, Unreadable> {
-        let in_tail = self.tail().get(seq);
+    pub(crate) async fn fetch(self: &Arc<Self>, seq: u64) -> Result<Option<Stored>, JournalError> {
+        let in_tail = self.tail.lock().get(seq);
         if in_tail.is_some() {
             return Ok(in_tail);
         }
 
-        let turn = Arc::clone(&self.fetching).lock_owned().await;
+        let guard = Arc::clone(&self.fetching).lock_owned().await;
         let journal = Arc::clone(self);
         let read = host::spawn_blocking(move || {
-            let _turn = turn;
+            let _guard = guard;
             journal.get(seq)
         });
-        read.await.unwrap_or(Err(Unreadable::Closed))
+        read.await.unwrap_or(Err(JournalError::Closed))
     }
 
     /// Returns the digest after the first record without accessing the disk.
     pub(crate) fn first_digest(&self) -> Option<Hash> {
-        self.tail().first_digest
+        self.tail.lock().first_digest
     }
 
     /// Closes the database, lets `swap` replace it, and switches to the new database with an empty tail.
@@ -381,11 +383,12 @@ impl Journal {
         let _nothing_is_written = self.writing.lock();
         let mut db = self.db.write();
         drop(db.take());
+
         let (new, position) = swap()?;
         let seq = position.seq;
         let tail = Tail::after(&new, position);
         *db = Some(new);
-        *self.tail() = tail;
+        *self.tail.lock() = tail;
         drop(db);
         self.last_seq.send_replace(seq);
         Ok(())

@@ -22,7 +22,7 @@ const SHARE: u64 = 4;
 
 /// A checkpoint's position and size.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Kept {
+pub(super) struct CheckpointSize {
     pub seq: u64,
     pub bytes: u64,
 }
@@ -33,42 +33,76 @@ pub(super) struct Kept {
 /// Fails on an I/O error.
 pub(crate) fn thin_out(db: &StateDb, days: &[(Day, u64)], settings: &Settings) -> Result<(), StoreError> {
     let dropped = dropped(db)?;
-    let (gone, older): (Vec<_>, Vec<_>) = older(db)?.into_iter().partition(|kept| kept.seq < dropped);
-    let surplus = surplus(older, days, settings.retention_bytes / SHARE, |from, to| db.bytes_between(from, to));
-    gone.iter().map(|kept| kept.seq).chain(surplus).try_for_each(|seq| db.remove_checkpoint(seq))
+    let (expired, retained): (Vec<_>, Vec<_>) = older(db)?.into_iter().partition(|checkpoint| checkpoint.seq < dropped);
+    let surplus = surplus(retained, days, settings.retention_bytes / SHARE, |from, to| db.bytes_between(from, to));
+
+    for seq in expired.iter().map(|checkpoint| checkpoint.seq).chain(surplus) {
+        db.remove_checkpoint(seq)?;
+    }
+    Ok(())
 }
 
 /// Returns the total size of the checkpoints that are kept only for as-of queries.
 pub(super) fn bytes(db: &StateDb) -> Result<u64, StoreError> {
-    Ok(older(db)?.iter().map(|kept| kept.bytes).sum())
+    Ok(older(db)?.iter().map(|checkpoint| checkpoint.bytes).sum())
+}
+
+/// Returns the total size of the `checkpoints` before the position `end`.
+pub(super) fn bytes_before(checkpoints: &[CheckpointSize], end: u64) -> u64 {
+    checkpoints.iter().filter(|checkpoint| checkpoint.seq < end).map(|checkpoint| checkpoint.bytes).sum()
 }
 
 /// Lists the checkpoints that are not needed for a restart, oldest first. Another thread may delete some of them
 /// concurrently.
-pub(super) fn older(db: &StateDb) -> Result<Vec<Kept>, StoreError> {
+pub(super) fn older(db: &StateDb) -> Result<Vec<CheckpointSize>, StoreError> {
     let older = db.checkpoints()?.into_iter().skip(FOR_RESTART).rev();
-    Ok(older.filter_map(|found| Some(Kept { seq: found.seq(), bytes: found.bytes().ok()? })).collect())
+    Ok(older.filter_map(|file| Some(CheckpointSize { seq: file.seq(), bytes: file.bytes().ok()? })).collect())
 }
 
-/// Returns the checkpoints to delete. Only the newest journal range is measured; older ones were checked earlier.
-fn surplus(mut kept: Vec<Kept>, days: &[(Day, u64)], budget: u64, stretch: impl Fn(u64, u64) -> u64) -> Vec<u64> {
-    let day = |seq: u64| days.partition_point(|(_, closed)| *closed <= seq);
-    let before = |kept: &[Kept], at: usize| at.checked_sub(1).map_or(0, |before| kept[before].seq);
-    let may_go = |kept: &[Kept], at: usize| day(before(kept, at)) == day(kept[at].seq);
+/// Returns the positions of the checkpoints to delete from `kept`, which is sorted oldest first. `journal_bytes`
+/// measures the journal between two positions. The first checkpoint after a day was closed is never deleted.
+///
+/// For example, take checkpoints of 5 MB at the positions 10, 15 and 18 of one day, and records of 1 MB. The one at 18
+/// is deleted, because only 3 MB of records lead up to it. With a `budget` of 5 MB, the one at 15 is deleted too.
+fn surplus(
+    mut kept: Vec<CheckpointSize>,
+    days: &[(Day, u64)],
+    budget: u64,
+    journal_bytes: impl Fn(u64, u64) -> u64,
+) -> Vec<u64> {
     let mut surplus = Vec::new();
-    if let Some(last) = kept.len().checked_sub(1).filter(|last| may_go(&kept, *last))
-        && stretch(before(&kept, last), kept[last].seq) < kept[last].bytes.max(MIN_STRETCH_BYTES)
+
+    // Only the newest checkpoint can be too close to its predecessor, because earlier calls have checked the others.
+    if let Some(last) = kept.len().checked_sub(1)
+        && !is_first_of_day(&kept, last, days)
+        && journal_bytes(previous_seq(&kept, last), kept[last].seq) < kept[last].bytes.max(MIN_STRETCH_BYTES)
     {
         surplus.push(kept.remove(last).seq);
     }
+
+    // Until the rest fits, delete the checkpoint that saves the least replay: the one closest to its predecessor.
     loop {
-        let spare: Vec<usize> = (0..kept.len()).filter(|at| may_go(&kept, *at)).collect();
-        let fits = spare.len() <= MAX_CHECKPOINTS && spare.iter().map(|at| kept[*at].bytes).sum::<u64>() <= budget;
-        match spare.into_iter().min_by_key(|at| kept[*at].seq - before(&kept, *at)) {
-            Some(densest) if !fits => surplus.push(kept.remove(densest).seq),
-            Some(_) | None => return surplus,
+        let optional: Vec<usize> = (0..kept.len()).filter(|&index| !is_first_of_day(&kept, index, days)).collect();
+        let optional_bytes: u64 = optional.iter().map(|&index| kept[index].bytes).sum();
+        if optional.len() <= MAX_CHECKPOINTS && optional_bytes <= budget {
+            return surplus;
         }
+
+        let closest = optional.into_iter().min_by_key(|&index| kept[index].seq - previous_seq(&kept, index));
+        let Some(closest) = closest else { return surplus };
+        surplus.push(kept.remove(closest).seq);
     }
+}
+
+/// Returns the position of the checkpoint before the one at `index`, or 0 if there is none.
+fn previous_seq(checkpoints: &[CheckpointSize], index: usize) -> u64 {
+    if index == 0 { 0 } else { checkpoints[index - 1].seq }
+}
+
+/// Returns true if a day was closed between the checkpoint at `index` and the one before it.
+fn is_first_of_day(checkpoints: &[CheckpointSize], index: usize, days: &[(Day, u64)]) -> bool {
+    let closed_days = |seq: u64| days.partition_point(|(_, closed)| *closed <= seq);
+    closed_days(previous_seq(checkpoints, index)) != closed_days(checkpoints[index].seq)
 }
 
 #[cfg(test)]
@@ -77,11 +111,12 @@ mod tests {
 
     const MB: u64 = 1 << 20;
 
-    /// Returns the checkpoints kept if one follows each of 30 records. Each record takes 1 MB, and record 17 closes a day.
+    /// Returns the checkpoints kept if one follows each of 30 records. Each record takes 1 MB, and record 17 closes a
+    /// day.
     fn kept(bytes: u64, budget: u64) -> Vec<u64> {
         let mut kept = Vec::new();
         for seq in 1..=30 {
-            kept.push(Kept { seq, bytes });
+            kept.push(CheckpointSize { seq, bytes });
             let surplus = surplus(kept.clone(), &[(Day(1), 17)], budget, |from, to| (to - from) * MB);
             kept.retain(|kept| !surplus.contains(&kept.seq));
         }

@@ -1,17 +1,27 @@
 //! Frees space on a nearly full disk by dropping the oldest days of usage records early. This only needs the state
 //! database, so a starting node can do it before it opens its log.
+//!
+//! The node estimates its free space after dropping 0, 1, 2 or more days, and picks the highest [`Goal`] that any of
+//! these reaches. For example, suppose that it needs 512 MB for its reserve and 32 MB to run:
+//!
+//! ```text
+//! free MB after dropping 0, 1, 2, 3 days    goal       days dropped
+//!  16, 400, 700, 900                        Reserve    2
+//! 100, 200, 300, 400                        Run        0
+//!  16,  30,  44,  58                        Run        2
+//! ```
 
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_system::space::Space;
 
 use super::drop_pause::DropPause;
-use super::room::{Now, droppable};
+use super::room::{RetentionInputs, droppable};
 use super::{kept_checkpoints, retention};
 use crate::store::{Ballast, StateDb, StoreError};
 
 /// Explains why no records are dropped even though the disk is nearly full.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Kept {
+pub(super) enum KeepReason {
     #[error("drop_when_full is off")]
     TurnedOff,
     #[error("dropping records requires upgrading every node and running `quartermaster cluster upgrade --finalize`")]
@@ -30,7 +40,8 @@ pub(super) enum Outcome {
     /// The reserve is available without dropping anything.
     Enough,
     Dropped,
-    Kept(Kept),
+    /// Space is short, but the records were kept.
+    Kept(KeepReason),
 }
 
 /// An amount of free space to regain. A node pursues the highest goal that it can reach. If other files fill the disk,
@@ -60,7 +71,7 @@ impl Goal {
 
 /// The numbers that determine whether a node has to drop records.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Disk {
+pub(super) struct DiskBudget {
     /// The ballast counts as free space here, so that it never causes a drop.
     pub space: Space,
     /// The space that backups and snapshots hold until they end. It never causes a drop either.
@@ -71,14 +82,15 @@ pub(super) struct Disk {
     is_starting: bool,
 }
 
-impl Disk {
-    pub(super) fn measure(db: &StateDb, ballast: &Ballast) -> Result<Disk, StoreError> {
+impl DiskBudget {
+    pub(super) fn measure(db: &StateDb, ballast: &Ballast) -> Result<DiskBudget, StoreError> {
         let mut space = db.space()?;
         space.free = space.free.saturating_add(ballast.bytes());
         let checkpoint = db.newest_checkpoint()?.and_then(|newest| newest.bytes().ok()).unwrap_or(0);
-        Ok(Disk { space, temporary: 0, checkpoint, is_starting: false })
+        Ok(DiskBudget { space, temporary: 0, checkpoint, is_starting: false })
     }
 
+    /// Returns the free space that `goal` requires.
     pub(super) fn bytes_for(&self, goal: Goal) -> u64 {
         let bytes = match goal {
             Goal::Start => Ballast::full_bytes(self.space) / 4,
@@ -98,6 +110,7 @@ impl Disk {
         }
     }
 
+    /// Returns the space that a merge may plan with.
     fn for_merges(&self, space: Space) -> Space {
         if self.is_starting { space.without_other_writers() } else { space }
     }
@@ -105,10 +118,10 @@ impl Disk {
     /// Estimates the free space after dropping the records up to each of these positions.
     fn free_after(&self, db: &StateDb, ends: &[u64]) -> Result<Vec<u64>, StoreError> {
         let checkpoints = kept_checkpoints::older(db)?;
-        let before = |end: u64| checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum::<u64>();
+        let checkpoint_bytes = |end: u64| kept_checkpoints::bytes_before(&checkpoints, end);
         let space = Space { free: self.space.free + self.temporary, ..self.space };
         let freed = db.freed_by_dropping(ends, self.for_merges(space))?;
-        Ok(ends.iter().zip(freed).map(|(end, freed)| space.free + freed + before(*end)).collect())
+        Ok(ends.iter().zip(freed).map(|(end, freed)| space.free + freed + checkpoint_bytes(*end)).collect())
     }
 
     /// Returns the highest goal that can be reached, and the number of days to drop for it.
@@ -130,10 +143,10 @@ impl LastResort {
 
     /// Allows early drops only under rules version 8. Under earlier rules, a downgrade is still possible, and older
     /// versions expect the full retention period.
-    pub(super) fn may_drop(&self, rules: u32) -> Result<(), Kept> {
+    pub(super) fn may_drop(&self, rules: u32) -> Result<(), KeepReason> {
         match (self.drop_when_full, rules.drops_usage_when_full()) {
-            (false, _) => Err(Kept::TurnedOff),
-            (true, false) => Err(Kept::OldRules),
+            (false, _) => Err(KeepReason::TurnedOff),
+            (true, false) => Err(KeepReason::OldRules),
             (true, true) => Ok(()),
         }
     }
@@ -143,38 +156,38 @@ impl LastResort {
         &self,
         db: &StateDb,
         ballast: &Ballast,
-        now: &Now,
-        disk: Disk,
+        inputs: &RetentionInputs,
+        disk: DiskBudget,
     ) -> Result<Outcome, StoreError> {
         disk.end_pauses(ballast);
         if disk.has(Goal::Reserve) {
             return Ok(Outcome::Enough);
         }
-        if let Err(why) = self.may_drop(now.rules) {
-            return Ok(Outcome::Kept(why));
+        if let Err(reason) = self.may_drop(inputs.rules) {
+            return Ok(Outcome::Kept(reason));
         }
 
         let dropped = retention::dropped(db)?;
-        let days = droppable(&now.position.days, now.calendar.today, dropped);
+        let days = droppable(&inputs.position.days, inputs.calendar.today, dropped);
         // Prefer to drop nothing: a merge may still have to free the space of an earlier drop.
         let ends: Vec<u64> = std::iter::once(dropped).chain(days.iter().map(|(_, end)| *end)).collect();
         let free_after = disk.free_after(db, &ends)?;
         let plan = disk.plan(&free_after);
         let Some((goal, count)) = plan.filter(|(goal, _)| !disk.has(*goal)) else {
-            return Ok(Outcome::Kept(Kept::NotEnough));
+            return Ok(Outcome::Kept(KeepReason::NotEnough));
         };
-        if count > 0
-            && Goal::HIGHEST_FIRST
-                .into_iter()
-                .any(|unmet| unmet <= goal && unmet.pause(ballast).is_active(disk.space.free))
-        {
-            return Ok(Outcome::Kept(Kept::NotFreed));
+
+        // If an earlier drop for this goal or a lower one has not freed its space, another would only lose more
+        // records.
+        let is_paused = |other: Goal| other <= goal && other.pause(ballast).is_active(disk.space.free);
+        if count > 0 && Goal::HIGHEST_FIRST.into_iter().any(is_paused) {
+            return Ok(Outcome::Kept(KeepReason::NotFreed));
         }
 
         ballast.lend(|| {
             if let Some(&(last_day, upto)) = days[..count].last() {
-                if !retention::drop_upto(db, upto, &now.position, &now.settings, retention::Cause::NoRoom)? {
-                    return Ok(Outcome::Kept(Kept::NoCheckpoint));
+                if !retention::drop_upto(db, upto, &inputs.position, &inputs.settings, retention::Cause::NoRoom)? {
+                    return Ok(Outcome::Kept(KeepReason::NoCheckpoint));
                 }
                 goal.pause(ballast).begin(disk.space.free, free_after[count]);
                 tracing::warn!(
@@ -193,21 +206,26 @@ impl LastResort {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub(crate) fn before_start(db: &StateDb, ballast: &Ballast, now: &Now, drop_when_full: bool) -> Result<(), StoreError> {
-    if Disk::measure(db, ballast)?.has(Goal::Reserve) {
+pub(crate) fn before_start(
+    db: &StateDb,
+    ballast: &Ballast,
+    inputs: &RetentionInputs,
+    drop_when_full: bool,
+) -> Result<(), StoreError> {
+    if DiskBudget::measure(db, ballast)?.has(Goal::Reserve) {
         return Ok(());
     }
 
     ballast.lend(|| {
-        retention::sweep_db(db, &now.position, &now.settings, now.calendar.today)?;
+        retention::sweep_db(db, &inputs.position, &inputs.settings, inputs.calendar.today)?;
         db.free_dropped(db.space()?.without_other_writers())
     })?;
 
-    let disk = Disk { is_starting: true, ..Disk::measure(db, ballast)? };
-    if let Outcome::Kept(why) = LastResort::new(drop_when_full).make_room(db, ballast, now, disk)? {
-        tracing::warn!(free_bytes = disk.space.free, %why, "starting on a nearly full disk");
+    let disk = DiskBudget { is_starting: true, ..DiskBudget::measure(db, ballast)? };
+    if let Outcome::Kept(reason) = LastResort::new(drop_when_full).make_room(db, ballast, inputs, disk)? {
+        tracing::warn!(free_bytes = disk.space.free, why = %reason, "starting on a nearly full disk");
     }
-    Disk::measure(db, ballast)?.end_pauses(ballast);
+    DiskBudget::measure(db, ballast)?.end_pauses(ballast);
     Ok(())
 }
 
@@ -215,9 +233,13 @@ pub(crate) fn before_start(db: &StateDb, ballast: &Ballast, now: &Now, drop_when
 /// space after dropping `n` days. The target is 25% above the goal, because the sizes are estimates and the journal
 /// keeps growing.
 fn days_to_drop(free: &[u64], goal: u64) -> Option<usize> {
-    let first = free.iter().position(|free| *free >= goal)?;
-    let ample = free.iter().position(|free| *free >= goal + goal / 4);
-    Some(if first == 0 { 0 } else { ample.unwrap_or(free.len() - 1) })
+    let fewest = free.iter().position(|free| *free >= goal)?;
+    if fewest == 0 {
+        return Some(0);
+    }
+
+    let with_margin = free.iter().position(|free| *free >= goal + goal / 4);
+    Some(with_margin.unwrap_or(free.len() - 1))
 }
 
 #[cfg(test)]
@@ -237,13 +259,14 @@ mod tests {
     #[test]
     fn dropping_needs_the_setting_and_rules_8() {
         assert_eq!(LastResort::new(true).may_drop(RULES_8), Ok(()));
-        assert_eq!(LastResort::new(true).may_drop(RULES_7), Err(Kept::OldRules));
-        assert_eq!(LastResort::new(false).may_drop(RULES_8), Err(Kept::TurnedOff));
+        assert_eq!(LastResort::new(true).may_drop(RULES_7), Err(KeepReason::OldRules));
+        assert_eq!(LastResort::new(false).may_drop(RULES_8), Err(KeepReason::TurnedOff));
     }
 
     #[test]
     fn without_a_way_to_the_reserve_days_are_dropped_only_to_keep_running() {
-        let disk = Disk { space: Space { free: 0, total: 100 << 30 }, temporary: 0, checkpoint: 0, is_starting: false };
+        let disk =
+            DiskBudget { space: Space { free: 0, total: 100 << 30 }, temporary: 0, checkpoint: 0, is_starting: false };
         let plan = |free_mb: [u64; 4]| disk.plan(&free_mb.map(|mb| mb << 20));
         assert_eq!(plan([16, 400, 700, 900]), Some((Goal::Reserve, 2)));
         assert_eq!(plan([100, 200, 300, 400]), Some((Goal::Run, 0)));

@@ -9,10 +9,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::journal::Unreadable;
+use super::journal::JournalError;
 use crate::host;
 use crate::node::shared::Shared;
-use crate::store::{Damage, Scrubbed, StateDb, StoreError};
+use crate::store::{Damage, ScrubProgress, StateDb, StoreError};
 use crate::types::{Room, ShortPast};
 
 /// Bytes scrubbed after each flush. At this rate, scrubbing 64 GB takes six hours.
@@ -39,7 +39,7 @@ pub(crate) struct Findings {
 pub(crate) struct Maintenance {
     findings: Mutex<Findings>,
     dropping: Mutex<()>,
-    is_scrub_asked: AtomicBool,
+    is_scrub_requested: AtomicBool,
     /// Allows only one scrub request to read the disk at a time.
     requests: Arc<Semaphore>,
 }
@@ -49,7 +49,7 @@ impl Default for Maintenance {
         Maintenance {
             findings: Mutex::default(),
             dropping: Mutex::default(),
-            is_scrub_asked: AtomicBool::new(false),
+            is_scrub_requested: AtomicBool::new(false),
             requests: Arc::new(Semaphore::new(1)),
         }
     }
@@ -68,33 +68,37 @@ impl Maintenance {
 
     /// Schedules a full scrub, unless one is in progress.
     pub(crate) fn scrub_soon(&self) {
-        self.is_scrub_asked.store(true, Ordering::Relaxed);
+        self.is_scrub_requested.store(true, Ordering::Relaxed);
     }
 }
 
 /// Runs maintenance until the task is aborted. The first scrub begins at startup.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut flushed = shared.flusher.flushed.subscribe();
-    let mut next = Some(0);
-    let mut ended = Instant::now();
+    // This is `None` between two full scrubs.
+    let mut scrub_from = Some(0);
+    let mut last_scrub = Instant::now();
+
     while flushed.changed().await.is_ok() {
-        if shared.maintenance.is_scrub_asked.swap(false, Ordering::Relaxed) || ended.elapsed() >= SCRUB_PAUSE {
-            next = next.or(Some(0));
+        if shared.maintenance.is_scrub_requested.swap(false, Ordering::Relaxed) || last_scrub.elapsed() >= SCRUB_PAUSE {
+            scrub_from = scrub_from.or(Some(0));
         }
+
         let round = async {
             // Scrub before merging, so that the scrub makes progress even if merging fails.
-            if let Some(from) = next {
-                next = on_db(&shared, move |db| db.scrub(from, SCRUB_BYTES)).await?.next;
-                ended = Instant::now();
+            if let Some(from) = scrub_from {
+                scrub_from = on_db(&shared, move |db| db.scrub(from, SCRUB_BYTES)).await?.next;
+                last_scrub = Instant::now();
             }
             while on_db(&shared, StateDb::compact).await? {}
             Ok(())
         };
-        let done = round.await;
-        let lacks_room = matches!(done, Err(Unreadable::Store(StoreError::NoRoom { .. })));
+        let result = round.await;
+
+        let lacks_room = matches!(result, Err(JournalError::Store(StoreError::NoRoom { .. })));
         let lacked_room = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
-        match done {
-            Ok(()) | Err(Unreadable::Closed) => {}
+        match result {
+            Ok(()) | Err(JournalError::Closed) => {}
             // Do not pause: smaller merges can still succeed, including the one that frees dropped rows.
             Err(_) if lacks_room && lacked_room => {}
             Err(error) if lacks_room => tracing::warn!(%error, "not enough disk space to merge the journal's files"),
@@ -110,10 +114,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 ///
 /// # Errors
 /// Fails on an I/O error other than corruption.
-pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(Scrubbed, Damage), Unreadable> {
+pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(ScrubProgress, Damage), JournalError> {
     // Move the permit into the blocking work, which continues even if the request is cancelled.
-    let turn = Arc::clone(&shared.maintenance.requests).acquire_owned().await;
-    let (scrubbed, _turn) = on_db(shared, move |db| Ok((db.scrub(from, REQUEST_BYTES)?, turn))).await?;
+    let permit = Arc::clone(&shared.maintenance.requests).acquire_owned().await;
+    let (scrubbed, _permit) = on_db(shared, move |db| Ok((db.scrub(from, REQUEST_BYTES)?, permit))).await?;
     Ok((scrubbed, shared.maintenance.findings().damage.clone()))
 }
 
@@ -121,15 +125,15 @@ pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(Scrubbed, 
 async fn on_db<T: Send + 'static>(
     shared: &Arc<Shared>,
     work: impl FnOnce(&StateDb) -> Result<T, StoreError> + Send + 'static,
-) -> Result<T, Unreadable> {
+) -> Result<T, JournalError> {
     let shared = Arc::clone(shared);
-    let done = host::spawn_blocking(move || {
+    let task = host::spawn_blocking(move || {
         shared.journal.with_db(|db| {
-            let done = work(db);
+            let result = work(db);
             let damage = db.damage();
             shared.maintenance.findings().damage = damage;
-            done
+            result
         })
     });
-    done.await.unwrap_or(Err(Unreadable::Closed))
+    task.await.unwrap_or(Err(JournalError::Closed))
 }

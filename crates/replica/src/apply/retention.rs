@@ -5,7 +5,7 @@ use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;
 
 use super::flusher::Order;
-use super::journal::{Position, Unreadable};
+use super::journal::{JournalError, Position};
 use super::kept_checkpoints;
 use crate::node::shared::Shared;
 use crate::store::{Retention, StateDb, StoreError};
@@ -30,7 +30,7 @@ pub(super) enum Cause {
 ///
 /// # Errors
 /// Fails on an I/O error.
-pub(crate) fn sweep(shared: &Shared) -> Result<(), Unreadable> {
+pub(crate) fn sweep(shared: &Shared) -> Result<(), JournalError> {
     let published = shared.published.newest();
     let settings = &published.state.settings;
     let today = published.state.calendar.today;
@@ -49,7 +49,7 @@ pub(super) fn note_short_past(
     position: &Position,
     settings: &Settings,
     today: Day,
-) -> Result<(), Unreadable> {
+) -> Result<(), JournalError> {
     let (dropped, cause, audit_bytes) =
         shared.journal.with_db(|db| Ok((dropped(db)?, last_cause(db)?, db.bytes_of(Retention::Audit))))?;
     let mut findings = shared.maintenance.findings();
@@ -63,6 +63,7 @@ pub(crate) fn sweep_db(db: &StateDb, position: &Position, settings: &Settings, t
     let dropped = dropped(db)?;
     let bytes = db.sizes().tables + kept_checkpoints::bytes(db)?;
     let Some(upto) = due(position, settings, today, dropped, bytes) else { return Ok(false) };
+
     let is_dropped = drop_upto(db, upto, position, settings, Cause::Expired)?;
     if is_dropped {
         tracing::info!(first = dropped + 1, last = upto, "dropped expired bulk records; each day's chain head is kept");
@@ -117,10 +118,10 @@ fn position_in(db: &StateDb, key: &str) -> Result<u64, StoreError> {
 /// the rows exceed the size limit, the end of the oldest day.
 fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes: u64) -> Option<u64> {
     let kept = || position.days.iter().filter(|(_, end)| *end > dropped);
-    let oldest = today.back(settings.retention_days);
+    let cutoff = today.back(settings.retention_days);
     // Check the number of days as well as their dates, so that a clock set too far ahead cannot expire recent records.
     let surplus = kept().count().saturating_sub(settings.retention_days as usize);
-    let too_old = kept().take(surplus).filter(|(day, _)| *day < oldest).map(|(_, end)| *end).max();
+    let too_old = kept().take(surplus).filter(|(day, _)| *day < cutoff).map(|(_, end)| *end).max();
     if too_old.is_some() {
         return too_old;
     }
@@ -132,7 +133,10 @@ fn due(position: &Position, settings: &Settings, today: Day, dropped: u64, bytes
 fn days_if_short(position: &Position, settings: &Settings, today: Day, dropped: u64) -> Option<u32> {
     let (gone, kept) = position.days.split_at(position.days.partition_point(|(_, end)| *end <= dropped));
     let is_short = gone.last().is_some_and(|(day, _)| *day >= today.back(settings.retention_days));
-    u32::try_from(kept.len()).ok().filter(|days| is_short && *days < settings.retention_days)
+    if !is_short {
+        return None;
+    }
+    u32::try_from(kept.len()).ok().filter(|days| *days < settings.retention_days)
 }
 
 #[cfg(test)]

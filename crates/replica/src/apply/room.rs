@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::flusher::Order;
 use super::forecast::Growth;
-use super::journal::{Position, Unreadable, stored};
-use super::last_resort::{Disk, Goal, Kept, LastResort, Outcome};
+use super::journal::{JournalError, Position, stored};
+use super::last_resort::{DiskBudget, Goal, KeepReason, LastResort, Outcome};
 use super::{kept_checkpoints, retention};
 use crate::node::shared::Shared;
 use crate::store::{Ballast, Retention, StateDb, StoreError, bytes_held_by};
@@ -34,7 +34,7 @@ const REMINDER: Duration = Duration::from_secs(24 * 3_600);
 const HOUR_MS: u64 = 3_600_000;
 
 /// Values copied out of the state, so that no reference to the state is held during disk I/O.
-pub(crate) struct Now {
+pub(crate) struct RetentionInputs {
     time: Moment,
     pub(super) calendar: Calendar,
     pub(super) rules: u32,
@@ -42,28 +42,28 @@ pub(crate) struct Now {
     pub(super) position: Position,
 }
 
-impl Now {
-    pub(crate) fn new(state: &State, position: Position) -> Now {
+impl RetentionInputs {
+    pub(crate) fn new(state: &State, position: Position) -> RetentionInputs {
         let settings = Settings::clone(&state.settings);
-        Now { time: state.now, calendar: state.calendar, rules: state.rules, settings, position }
+        RetentionInputs { time: state.now, calendar: state.calendar, rules: state.rules, settings, position }
     }
 }
 
 /// Watches one node's disk.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Watch {
+pub(crate) struct DiskWatcher {
     last_resort: LastResort,
     forecast_at: Option<Instant>,
     /// The time of the last forecast warning, and the number of remaining days that it reported.
     warned: Option<(Instant, u32)>,
     /// The most recently logged reason for not dropping records while the disk is nearly full.
-    kept: Option<Kept>,
+    logged_reason: Option<KeepReason>,
 }
 
-impl Watch {
+impl DiskWatcher {
     /// Creates a watcher that drops days only if `drop_when_full` is true.
-    pub(crate) fn new(drop_when_full: bool) -> Watch {
-        Watch { last_resort: LastResort::new(drop_when_full), ..Watch::default() }
+    pub(crate) fn new(drop_when_full: bool) -> DiskWatcher {
+        DiskWatcher { last_resort: LastResort::new(drop_when_full), ..DiskWatcher::default() }
     }
 
     /// Checks the free space, drops days if the disk is nearly full, and updates the forecast if it is due. This
@@ -71,35 +71,46 @@ impl Watch {
     ///
     /// # Errors
     /// Fails on an I/O error.
-    pub(crate) fn look(&mut self, shared: &Shared) -> Result<(), Unreadable> {
-        let now = Now::new(&shared.published.newest().state, shared.journal.position());
+    pub(crate) fn check(&mut self, shared: &Shared) -> Result<(), JournalError> {
+        let inputs = RetentionInputs::new(&shared.published.newest().state, shared.journal.position());
         let ballast = Ballast::of(&shared.dirs.root);
-        self.make_room(shared, &ballast, &now)?;
+        self.make_room(shared, &ballast, &inputs)?;
         ballast.fill();
 
         if self.forecast_at.is_none_or(|at| at.elapsed() >= FORECAST_INTERVAL) {
             self.forecast_at = Some(Instant::now());
-            let may_drop = self.last_resort.may_drop(now.rules).is_ok();
-            let fills_up = shared.journal.with_db(|db| {
-                // Count dropped rows that are waiting for a merge as free space.
-                let disk = Disk::measure(db, &ballast)?;
-                let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], disk.space)?.into_iter().sum();
-                let free = disk.space.free.saturating_add(freed);
-                let reserve = disk.bytes_for(Goal::Reserve);
-                Ok(forecast(&growth(db, &now)?, &now.settings, free, may_drop.then_some(reserve)))
-            })?;
-            shared.maintenance.findings().room.fills_up = fills_up;
-            if let Some(fills_up) = fills_up {
-                self.warn(fills_up);
-            }
-            retention::note_short_past(shared, &now.position, &now.settings, now.calendar.today)?;
+            self.update_forecast(shared, &ballast, &inputs)?;
+            retention::note_short_past(shared, &inputs.position, &inputs.settings, inputs.calendar.today)?;
+        }
+        Ok(())
+    }
+
+    fn update_forecast(
+        &mut self,
+        shared: &Shared,
+        ballast: &Ballast,
+        inputs: &RetentionInputs,
+    ) -> Result<(), JournalError> {
+        let may_drop = self.last_resort.may_drop(inputs.rules).is_ok();
+        let fills_up = shared.journal.with_db(|db| {
+            // Count dropped rows that are waiting for a merge as free space.
+            let disk = DiskBudget::measure(db, ballast)?;
+            let freed: u64 = db.freed_by_dropping(&[retention::dropped(db)?], disk.space)?.into_iter().sum();
+            let free = disk.space.free.saturating_add(freed);
+            let reserve = disk.bytes_for(Goal::Reserve);
+            Ok(forecast(&growth(db, inputs)?, &inputs.settings, free, may_drop.then_some(reserve)))
+        })?;
+
+        shared.maintenance.findings().room.fills_up = fills_up;
+        if let Some(fills_up) = fills_up {
+            self.warn(fills_up);
         }
         Ok(())
     }
 
     /// Frees space if the disk is nearly full, or logs why that is not possible.
-    fn make_room(&mut self, shared: &Shared, ballast: &Ballast, now: &Now) -> Result<(), Unreadable> {
-        let measure = || shared.journal.with_db(|db| Disk::measure(db, ballast));
+    fn make_room(&mut self, shared: &Shared, ballast: &Ballast, inputs: &RetentionInputs) -> Result<(), JournalError> {
+        let measure = || shared.journal.with_db(|db| DiskBudget::measure(db, ballast));
         let mut disk = measure()?;
         let mut outgoing = 0;
         if !disk.has(Goal::Reserve) {
@@ -111,7 +122,7 @@ impl Watch {
             disk.temporary = outgoing + incoming;
         }
 
-        let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, now, disk))?;
+        let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, inputs, disk))?;
         // Hard links keep deleted files on disk. A transfer that holds little may continue, because it would otherwise
         // never finish on a disk that is always nearly full.
         if outcome == Outcome::Dropped || outgoing > disk.space.free / 2 {
@@ -121,14 +132,14 @@ impl Watch {
             self.forecast_at = None;
         }
 
-        let Outcome::Kept(why) = outcome else {
-            self.kept = None;
+        let Outcome::Kept(reason) = outcome else {
+            self.logged_reason = None;
             return Ok(());
         };
-        if self.kept.replace(why) != Some(why) {
+        if self.logged_reason.replace(reason) != Some(reason) {
             let free_bytes = disk.space.free;
-            tracing::warn!(free_bytes, %why, "the disk is nearly full, but no usage records can be dropped");
-            if why == Kept::NoCheckpoint {
+            tracing::warn!(free_bytes, why = %reason, "the disk is nearly full, but no usage records can be dropped");
+            if reason == KeepReason::NoCheckpoint {
                 shared.flusher.order(Order::Checkpoint);
             }
         }
@@ -156,53 +167,68 @@ impl Watch {
 pub(super) fn droppable(days: &[(Day, u64)], today: Day, dropped: u64) -> &[(Day, u64)] {
     let kept = &days[days.partition_point(|(_, end)| *end <= dropped)..];
     let older = &kept[..kept.len().saturating_sub(MIN_KEPT_DAYS as usize)];
-    &older[..older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS)).map_or(0, |last| last + 1)]
+    let last_old_enough = older.iter().rposition(|(day, _)| *day < today.back(MIN_KEPT_DAYS));
+    &older[..last_old_enough.map_or(0, |last| last + 1)]
 }
 
 /// Forecasts when the disk will be full. If `reserve` is given, old days will be dropped to keep that much space free,
 /// so the time of the first drop is forecast instead.
 fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64>) -> Option<FillsUp> {
-    let spare = reserve.map(|reserve| i128::from(free) - i128::from(reserve));
-    let spare =
-        spare.filter(|spare| growth.hours_until_full(*spare, MIN_KEPT_DAYS, settings.retention_bytes).is_none());
-    let hours =
-        growth.hours_until_full(spare.unwrap_or(free.into()), settings.retention_days, settings.retention_bytes)?;
+    let mut room = i128::from(free);
+    let mut drops_records = false;
+    if let Some(reserve) = reserve {
+        // Dropping only keeps the node running if the days that are never dropped fit next to the reserve.
+        let above_reserve = room - i128::from(reserve);
+        if growth.hours_until_full(above_reserve, MIN_KEPT_DAYS, settings.retention_bytes).is_none() {
+            room = above_reserve;
+            drops_records = true;
+        }
+    }
+
+    let hours = growth.hours_until_full(room, settings.retention_days, settings.retention_bytes)?;
     let bytes_per_day = growth.usage_per_day + growth.audit_per_day;
-    Some(FillsUp { days_left: hours / 24, bytes_per_day, drops_records: spare.is_some() })
+    Some(FillsUp { days_left: hours / 24, bytes_per_day, drops_records })
 }
 
 /// Derives the journal's growth from its files and record times, so that the measurement survives a restart.
-fn growth(db: &StateDb, now: &Now) -> Result<Growth, StoreError> {
+fn growth(db: &StateDb, inputs: &RetentionInputs) -> Result<Growth, StoreError> {
     let dropped = retention::dropped(db)?;
     let checkpoints = kept_checkpoints::older(db)?;
     let usage = |from: u64, to: u64| {
         let checkpoints = checkpoints.iter().filter(|kept| (from..to).contains(&kept.seq));
         db.bytes_within(Retention::Bulk, from, to) + checkpoints.map(|kept| kept.bytes).sum::<u64>()
     };
+
     // Each retained day starts after one of these audit records: the end of a day, or the very first record.
-    let ends = now.position.days.iter().map(|(_, end)| *end).filter(|end| *end > dropped);
+    let ends = inputs.position.days.iter().map(|(_, end)| *end).filter(|end| *end > dropped);
     let starts: Vec<u64> = std::iter::once(dropped.max(1)).chain(ends).collect();
     let mut growth = Growth {
         closed: starts.windows(2).map(|day| usage(day[0], day[1])).collect(),
         open: usage(starts[starts.len() - 1], u64::MAX),
         audit: db.bytes_of(Retention::Audit),
-        open_hours: u32::try_from(now.calendar.ends.0.saturating_sub(now.time.0).div_ceil(HOUR_MS)).unwrap_or(24),
+        open_hours: u32::try_from(inputs.calendar.ends.0.saturating_sub(inputs.time.0).div_ceil(HOUR_MS)).unwrap_or(24),
         ..Growth::default()
     };
+
+    // Each rate is the size of the records since the start of a window, divided by the age of that start.
     for days in MEASURED_DAYS {
         let from = starts[starts.len().saturating_sub(days + 1)];
         let record =
             db.audit_range(from - 1, 1, 0)?.pop().and_then(|row| Record::decode(&stored(row).ok()?.bytes).ok());
         // A record's timestamp can be in the future if cluster time was set back.
-        let Some(ms) = record.and_then(|record| now.time.0.checked_sub(record.at.0)) else { continue };
-        let per_day = |bytes: u64| {
-            u64::try_from(u128::from(bytes) * u128::from(24 * HOUR_MS) / u128::from(ms.max(MIN_MEASURED_MS)))
-                .unwrap_or(0)
-        };
-        growth.usage_per_day = growth.usage_per_day.max(per_day(usage(from, u64::MAX)));
-        growth.audit_per_day = growth.audit_per_day.max(per_day(db.bytes_within(Retention::Audit, from, u64::MAX)));
+        let Some(elapsed_ms) = record.and_then(|record| inputs.time.0.checked_sub(record.at.0)) else { continue };
+
+        let usage_bytes = usage(from, u64::MAX);
+        let audit_bytes = db.bytes_within(Retention::Audit, from, u64::MAX);
+        growth.usage_per_day = growth.usage_per_day.max(daily_rate(usage_bytes, elapsed_ms));
+        growth.audit_per_day = growth.audit_per_day.max(daily_rate(audit_bytes, elapsed_ms));
     }
     Ok(growth)
+}
+
+fn daily_rate(bytes: u64, elapsed_ms: u64) -> u64 {
+    let rate = u128::from(bytes) * u128::from(24 * HOUR_MS) / u128::from(elapsed_ms.max(MIN_MEASURED_MS));
+    u64::try_from(rate).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -222,11 +248,11 @@ mod tests {
     fn the_forecast_says_whether_dropping_will_save_the_node() {
         let growth = Growth { usage_per_day: 2_400, open_hours: 24, ..Growth::default() };
         let settings = Settings::default();
-        let told =
+        let predict =
             |free, reserve| forecast(&growth, &settings, free, reserve).map(|at| (at.days_left, at.drops_records));
-        assert_eq!(told(24_000, Some(4_800)), Some((8, true)));
-        assert_eq!(told(24_000, None), Some((10, false)));
-        assert_eq!(told(14_400, Some(4_800)), Some((6, false)), "four closed days and the open one do not fit");
-        assert_eq!(told(100_000, Some(4_800)), None);
+        assert_eq!(predict(24_000, Some(4_800)), Some((8, true)));
+        assert_eq!(predict(24_000, None), Some((10, false)));
+        assert_eq!(predict(14_400, Some(4_800)), Some((6, false)), "four closed days and the open one do not fit");
+        assert_eq!(predict(100_000, Some(4_800)), None);
     }
 }

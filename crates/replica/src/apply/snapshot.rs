@@ -9,12 +9,12 @@ use ::metrics::histogram;
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::{SnapshotMetaOf, SnapshotOf};
 use openraft::async_runtime::WatchReceiver;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::journal::Position;
 use super::retention;
-use super::state::{self, AppliedState, Unloadable};
+use super::state::{self, AppliedState, LoadError, LoadedState};
 use crate::node::shared::Shared;
 use crate::store::{StateDb, StoreError};
 use crate::types::{OwnedDir, SnapshotFiles, TypeConfig};
@@ -22,13 +22,19 @@ use crate::{host, metrics};
 
 type Meta = SnapshotMetaOf<TypeConfig>;
 
+/// A snapshot of this node's database. Its files are removed on drop.
+struct LocalSnapshot {
+    dir: OwnedDir,
+    meta: Meta,
+}
+
 /// This node's newest snapshot, and the counter used to name snapshot directories.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     /// The last log entry in the newest snapshot.
     index: Mutex<Option<u64>>,
     /// The files of the newest snapshot, which are kept only briefly.
-    current: Mutex<Option<Arc<(OwnedDir, Meta)>>>,
+    current: Mutex<Option<Arc<LocalSnapshot>>>,
     /// The last log entry in the snapshot that this process installed last.
     installed: Mutex<Option<u64>>,
     next: AtomicU64,
@@ -37,37 +43,33 @@ pub(crate) struct Snapshots {
 impl Snapshots {
     /// Returns an unused directory path for a snapshot.
     #[must_use]
-    pub(crate) fn fresh_dir(&self, root: &Path, what: &str) -> PathBuf {
-        root.join(format!("{what}-{}", self.next.fetch_add(1, Ordering::Relaxed)))
+    pub(crate) fn fresh_dir(&self, root: &Path, prefix: &str) -> PathBuf {
+        root.join(format!("{prefix}-{}", self.next.fetch_add(1, Ordering::Relaxed)))
     }
 
     /// Makes `dir` the newest snapshot and removes the previous one.
-    fn replace(&self, dir: PathBuf, meta: Meta) -> Arc<(OwnedDir, Meta)> {
-        *lock(&self.index) = meta.last_log_id.map(|log| log.index);
-        Arc::clone(lock(&self.current).insert(Arc::new((OwnedDir(dir), meta))))
+    fn replace(&self, dir: PathBuf, meta: Meta) -> Arc<LocalSnapshot> {
+        *self.index.lock() = meta.last_log_id.map(|log| log.index);
+        Arc::clone(self.current.lock().insert(Arc::new(LocalSnapshot { dir: OwnedDir(dir), meta })))
     }
 
     /// Removes the newest snapshot's files, because their hard links would keep merged tables and dropped days on disk.
     /// A peer that needs a snapshot gets a new one.
     pub(crate) fn release(&self) {
-        lock(&self.current).take();
+        self.current.lock().take();
     }
 
     /// Returns the index of the last log entry in the snapshot that this process installed last.
     #[must_use]
     pub(crate) fn installed(&self) -> Option<u64> {
-        *lock(&self.installed)
+        *self.installed.lock()
     }
 
     /// Returns the index of the last log entry in the newest snapshot.
     #[must_use]
     pub(crate) fn index(&self) -> Option<u64> {
-        *lock(&self.index)
+        *self.index.lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 /// Builds a snapshot while entries continue to be applied.
@@ -88,19 +90,19 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<TypeConfig, SnapshotFiles>, io::Error> {
         let built = build(&self.shared).await?;
-        let dir = built.0.0.clone();
-        let meta = built.1.clone();
+        let dir = built.dir.0.clone();
+        let meta = built.meta.clone();
         // openraft keeps only the metadata; `for_peer` provides the files.
         Ok(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: SnapshotFiles::new(dir) })
     }
 }
 
 /// Takes a new snapshot and makes it the current one.
-async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
-    let begun = Instant::now();
+async fn build(shared: &Shared) -> Result<Arc<LocalSnapshot>, io::Error> {
+    let started = Instant::now();
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "own");
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(io::Error::other)?;
-    histogram!(metrics::RAFT_SNAPSHOT_BUILD).record(begun.elapsed());
+    histogram!(metrics::RAFT_SNAPSHOT_BUILD).record(started.elapsed());
     Ok(shared.snapshots.replace(dir, meta(&position)))
 }
 
@@ -112,7 +114,7 @@ async fn build(shared: &Shared) -> Result<Arc<(OwnedDir, Meta)>, io::Error> {
 pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
     let mut current = {
-        let current = lock(&shared.snapshots.current);
+        let current = shared.snapshots.current.lock();
         if shared.snapshots.index() >= purged { current.clone() } else { None }
     };
     if !shared.peers.snapshot_errors().is_empty() {
@@ -121,6 +123,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
         shared.maintenance.scrub_soon();
         current = None;
     }
+
     let current = match current {
         Some(current) => current,
         None if purged.is_none() && shared.snapshots.index().is_none() => return Ok(None),
@@ -128,10 +131,10 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     };
 
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
-    let meta = current.1.clone();
+    let meta = current.meta.clone();
     let mut files = SnapshotFiles::temporary(dir);
     files.delta = Some(super::delta::send);
-    let linked = host::spawn_blocking(move || link_all(&current.0.0, &files.dir).map(|()| files));
+    let linked = host::spawn_blocking(move || link_all(&current.dir.0, &files.dir).map(|()| files));
     let snapshot = linked.await.map_err(io::Error::other)??;
     Ok(Some(SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot }))
 }
@@ -157,7 +160,7 @@ fn link_all(from: &Path, to: &Path) -> io::Result<()> {
 /// Fails with a description of the damage or the conflict.
 pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
     let heads = shared.published.newest().state.heads;
-    let read = move || {
+    let continues_journal = move || {
         StateDb::verify_files(&dir)?;
         let db = StateDb::open_read_only(&dir)?;
         match db.get(heads.seq)? {
@@ -166,7 +169,7 @@ pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
         }
     };
 
-    match host::spawn_blocking(read).await? {
+    match host::spawn_blocking(continues_journal).await? {
         Ok(true) => Ok(()),
         Ok(false) => Err(io::Error::other(format!("the snapshot does not contain this node's record {}", heads.seq))),
         Err(StoreError::Damaged { what, detail, .. }) => {
@@ -185,22 +188,24 @@ pub(crate) fn install(
     shared: &Shared,
     expected: &Meta,
     files: &SnapshotFiles,
-) -> Result<(AppliedState, Position), Unloadable> {
-    let begun = Instant::now();
+) -> Result<(AppliedState, Position), LoadError> {
+    let started = Instant::now();
     tracing::info!(snapshot = %files.dir.display(), "installing a snapshot because this node is too far behind");
+
     let mut day_starts = Vec::new();
     let (loaded, position) = {
         let db = StateDb::open(&files.dir)?;
-        let (loaded, position, _) = state::load_with_day_starts(&db, |_, _| {}, |start| day_starts.push(start))?;
+        let LoadedState { applied_state: loaded, position, .. } =
+            state::load_with_day_starts(&db, |_, _| {}, |start| day_starts.push(start))?;
         // Replaying a record verifies the checkpoint before it, but there may have been none to replay.
         if db.get(position.seq)?.is_some_and(|row| !row.bytes.starts_with(&loaded.ledger.state.journal_digest())) {
-            return Err(Unloadable::Damaged("the snapshot's state does not match its last record".to_owned()));
+            return Err(LoadError::Damaged("the snapshot's state does not match its last record".to_owned()));
         }
         (loaded, position)
     };
-    check(shared, expected, &loaded, &position)?;
+    check_cluster_and_position(shared, expected, &loaded, &position)?;
     shared.journal.rules.require(loaded.ledger.state.rules);
-    shared.journal.rules.store().map_err(Unloadable::RulesMark)?;
+    shared.journal.rules.store().map_err(LoadError::RulesMark)?;
 
     let state = shared.dirs.state();
     shared.journal.replace(|| {
@@ -210,22 +215,29 @@ pub(crate) fn install(
     })?;
     shared.flusher.mark_flushed(&position);
     shared.flusher.save_day_starts(day_starts);
-    *lock(&shared.snapshots.installed) = position.log.map(|log| log.index);
-    histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(begun.elapsed());
-    tracing::info!(seq = position.seq, took = ?begun.elapsed(), "snapshot installed");
+    *shared.snapshots.installed.lock() = position.log.map(|log| log.index);
+
+    histogram!(metrics::RAFT_SNAPSHOT_INSTALL).record(started.elapsed());
+    tracing::info!(seq = position.seq, took = ?started.elapsed(), "snapshot installed");
     Ok((loaded, position))
 }
 
-fn check(shared: &Shared, expected: &Meta, loaded: &AppliedState, position: &Position) -> Result<(), Unloadable> {
+fn check_cluster_and_position(
+    shared: &Shared,
+    expected: &Meta,
+    loaded: &AppliedState,
+    position: &Position,
+) -> Result<(), LoadError> {
     let ours = shared.published.newest();
     let ours = &ours.state.cluster_id;
     let theirs = &loaded.ledger.state.cluster_id;
     if !ours.is_empty() && ours != theirs {
-        return Err(Unloadable::Damaged("the snapshot belongs to another cluster".to_owned()));
+        return Err(LoadError::Damaged("the snapshot belongs to another cluster".to_owned()));
     }
+
     if position.log != expected.last_log_id {
         let found = position.log.map_or(0, |log| log.index);
-        return Err(Unloadable::Damaged(format!(
+        return Err(LoadError::Damaged(format!(
             "the snapshot ends at log entry {found}, which does not match its metadata"
         )));
     }

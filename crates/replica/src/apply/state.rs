@@ -54,9 +54,19 @@ pub(crate) struct AppliedState {
     pub usage: UsageHistory,
 }
 
+/// The state that was loaded from a database.
+#[derive(Default)]
+pub(crate) struct LoadedState {
+    pub applied_state: AppliedState,
+    /// The position at which the database ends.
+    pub position: Position,
+    /// The number of rows that were replayed after the checkpoint.
+    pub replayed: u64,
+}
+
 /// An error while loading the state from a database.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unloadable {
+pub(crate) enum LoadError {
     /// A database error.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -84,11 +94,12 @@ impl AppliedState {
         &mut self,
         stamp: &Stamp,
         intents: impl IntoIterator<Item = Intent>,
-        mut each: impl FnMut(Applied),
+        mut on_applied: impl FnMut(Applied),
     ) -> Vec<FrozenState> {
         let AppliedState { ledger, usage } = self;
         let mut sums = Sums::default();
         let mut day_starts = Vec::new();
+
         ledger.apply(stamp, intents, |state, applied, counted| {
             usage.fold_record(&applied.record, counted, &mut sums);
             usage.read_counters(&applied.record, state);
@@ -96,7 +107,7 @@ impl AppliedState {
                 usage.add(&mut sums);
                 day_starts.push(day_start(state, usage));
             }
-            each(applied);
+            on_applied(applied);
         });
         usage.add(&mut sums);
         day_starts
@@ -115,9 +126,9 @@ impl AppliedState {
     }
 
     /// Applies a stored row, and verifies that it continues the journal's chain.
-    pub(crate) fn replay_row(&mut self, row: crate::store::StoredRow) -> Result<(), Unloadable> {
-        let stored = stored(row).map_err(|error| Unloadable::Damaged(error.to_string()))?;
-        self.replay(&[stored], Scope::Everything).map_err(|error| Unloadable::Damaged(error.to_string()))
+    pub(crate) fn replay_row(&mut self, row: crate::store::StoredRow) -> Result<(), LoadError> {
+        let stored = stored(row).map_err(|error| LoadError::Damaged(error.to_string()))?;
+        self.replay(&[stored], Scope::Everything).map_err(|error| LoadError::Damaged(error.to_string()))
     }
 
     /// Applies stored records. With [`Scope::Everything`], verifies that they continue the journal's chain.
@@ -177,33 +188,31 @@ pub(crate) fn chunks<E>(frozen: &FrozenState, mut put: impl FnMut(&[u8]) -> Resu
         tagged(STATE, &chunk)?;
     }
 
-    let usage = codec::encode(USAGE_FORMAT, &*frozen.usage);
-    usage.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(USAGE, chunk))?;
-    if frozen.usage.hours.since().is_some() {
-        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.hours);
-        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(HOURS, chunk))?;
-    }
-    if frozen.usage.pool_hours.is_counted() {
-        let hours = codec::encode(USAGE_FORMAT, &frozen.usage.pool_hours);
-        hours.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOL_HOURS, chunk))?;
-    }
-    if frozen.usage.pools.is_counted() {
-        let pools = codec::encode(USAGE_FORMAT, &frozen.usage.pools);
-        pools.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(POOLS, chunk))?;
-    }
-    if let Some(indexes) = &frozen.usage.archived_indexes {
-        codec::encode(USAGE_FORMAT, indexes).chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(INDEXES, chunk))?;
-    }
+    let usage = &*frozen.usage;
+    let mut put_part = |tag: u8, encoded: Vec<u8>| encoded.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(tag, chunk));
+    put_part(USAGE, codec::encode(USAGE_FORMAT, usage))?;
 
-    if !frozen.state.rules.checkpoints_slave_usage() || frozen.usage.slaves.is_empty() {
-        return Ok(());
+    // The other parts are only written once they are tracked, because older versions reject unknown tags.
+    if usage.hours.since().is_some() {
+        put_part(HOURS, codec::encode(USAGE_FORMAT, &usage.hours))?;
     }
-    let slaves = codec::encode(USAGE_FORMAT, &frozen.usage.slaves);
-    slaves.chunks(CHUNK_BYTES).try_for_each(|chunk| tagged(SLAVES, chunk))
+    if usage.pool_hours.is_counted() {
+        put_part(POOL_HOURS, codec::encode(USAGE_FORMAT, &usage.pool_hours))?;
+    }
+    if usage.pools.is_counted() {
+        put_part(POOLS, codec::encode(USAGE_FORMAT, &usage.pools))?;
+    }
+    if let Some(indexes) = &usage.archived_indexes {
+        put_part(INDEXES, codec::encode(USAGE_FORMAT, indexes))?;
+    }
+    if frozen.state.rules.checkpoints_slave_usage() && !usage.slaves.is_empty() {
+        put_part(SLAVES, codec::encode(USAGE_FORMAT, &usage.slaves))?;
+    }
+    Ok(())
 }
 
 /// Reads a checkpoint.
-pub(crate) fn read(checkpoint: &Checkpoint, scope: Scope) -> Result<AppliedState, Unloadable> {
+pub(crate) fn read(checkpoint: &Checkpoint, scope: Scope) -> Result<AppliedState, LoadError> {
     from_chunks(checkpoint.seq(), checkpoint.chunks()?, scope)
 }
 
@@ -212,9 +221,9 @@ pub(crate) fn from_chunks(
     seq: u64,
     chunks: impl Iterator<Item = Result<Vec<u8>, StoreError>>,
     scope: Scope,
-) -> Result<AppliedState, Unloadable> {
-    let damaged = |what: &str| Unloadable::Damaged(format!("the checkpoint at record {seq} {what}"));
-    let broken = |error: codec::Malformed| damaged(&format!("cannot be decoded: {error}"));
+) -> Result<AppliedState, LoadError> {
+    let damaged = |problem: &str| LoadError::Damaged(format!("the checkpoint at record {seq} {problem}"));
+    let undecodable = |error: codec::Malformed| damaged(&format!("cannot be decoded: {error}"));
 
     let mut state = Loader::default();
     let mut usage = Vec::new();
@@ -227,7 +236,7 @@ pub(crate) fn from_chunks(
         let chunk = chunk?;
         match chunk.split_first() {
             Some((&tag, chunk)) if scope == Scope::WithoutUsage && (tag != STATE || is_about_slaves(chunk)) => {}
-            Some((&STATE, chunk)) => state.take(chunk).map_err(broken)?,
+            Some((&STATE, chunk)) => state.take(chunk).map_err(undecodable)?,
             Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),
             Some((&SLAVES, chunk)) => slaves.extend_from_slice(chunk),
             Some((&HOURS, chunk)) => hours.extend_from_slice(chunk),
@@ -238,7 +247,7 @@ pub(crate) fn from_chunks(
         }
     }
 
-    let state = state.finish().map_err(broken)?;
+    let state = state.finish().map_err(undecodable)?;
     if state.heads.seq != seq {
         return Err(damaged("contains the state as of a different record"));
     }
@@ -247,31 +256,31 @@ pub(crate) fn from_chunks(
     }
 
     // The optional parts have no chunks in a checkpoint from before they were tracked.
-    let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(broken)?;
+    let mut usage: UsageHistory = codec::decode(USAGE_FORMAT, &usage).map_err(undecodable)?;
     if !hours.is_empty() {
-        usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(broken)?;
+        usage.hours = codec::decode(USAGE_FORMAT, &hours).map_err(undecodable)?;
     }
     if !pool_hours.is_empty() {
-        usage.pool_hours = codec::decode(USAGE_FORMAT, &pool_hours).map_err(broken)?;
+        usage.pool_hours = codec::decode(USAGE_FORMAT, &pool_hours).map_err(undecodable)?;
     }
     if !pools.is_empty() {
-        usage.pools = codec::decode(USAGE_FORMAT, &pools).map_err(broken)?;
+        usage.pools = codec::decode(USAGE_FORMAT, &pools).map_err(undecodable)?;
     }
     if !indexes.is_empty() {
-        usage.archived_indexes = Some(codec::decode(USAGE_FORMAT, &indexes).map_err(broken)?);
+        usage.archived_indexes = Some(codec::decode(USAGE_FORMAT, &indexes).map_err(undecodable)?);
     }
     if !slaves.is_empty() {
-        usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(broken)?;
+        usage.slaves = codec::decode(USAGE_FORMAT, &slaves).map_err(undecodable)?;
     }
     Ok(AppliedState { ledger: Ledger { state }, usage })
 }
 
 /// Loads the state from the newest readable checkpoint and replays the rows after it. `progress` receives the number of
-/// replayed rows and the total. Also returns the database's position and the number of replayed rows.
+/// replayed rows and the total.
 ///
 /// # Errors
 /// Fails if a row is missing, malformed or out of sequence.
-pub(crate) fn load(db: &StateDb, progress: impl FnMut(u64, u64)) -> Result<(AppliedState, Position, u64), Unloadable> {
+pub(crate) fn load(db: &StateDb, progress: impl FnMut(u64, u64)) -> Result<LoadedState, LoadError> {
     load_with_day_starts(db, progress, drop)
 }
 
@@ -281,12 +290,12 @@ pub(crate) fn load_with_day_starts(
     db: &StateDb,
     mut progress: impl FnMut(u64, u64),
     mut on_day_start: impl FnMut(FrozenState),
-) -> Result<(AppliedState, Position, u64), Unloadable> {
+) -> Result<LoadedState, LoadError> {
     let Some(position) = db.meta(POSITION_KEY)? else {
-        return Ok((AppliedState::default(), Position::default(), 0));
+        return Ok(LoadedState::default());
     };
     let position = Position::decode(&position)
-        .map_err(|error| Unloadable::Damaged(format!("cannot decode the state database's position: {error}")))?;
+        .map_err(|error| LoadError::Damaged(format!("cannot decode the state database's position: {error}")))?;
 
     let mut applied_state = AppliedState::default();
     for checkpoint in db.checkpoints()?.iter().filter(|checkpoint| checkpoint.seq() <= position.seq) {
@@ -308,8 +317,9 @@ pub(crate) fn load_with_day_starts(
         progress(after - from, total);
         let rows = db.range(after, ROWS_AT_A_TIME, ROW_BYTES_AT_A_TIME)?;
         if rows.is_empty() {
-            return Err(Unloadable::Damaged(format!("the journal has no row after {after}")));
+            return Err(LoadError::Damaged(format!("the journal has no row after {after}")));
         }
+
         for row in rows.into_iter().filter(|row| row.seq <= position.seq) {
             applied_state.replay_row(row)?;
             if day_ends.next_if(|end| *end <= applied_state.ledger.state.heads.seq).is_some() {
@@ -317,6 +327,7 @@ pub(crate) fn load_with_day_starts(
             }
         }
     }
+
     progress(total, total);
-    Ok((applied_state, position, total))
+    Ok(LoadedState { applied_state, position, replayed: total })
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::state::State;
@@ -17,11 +17,11 @@ const MAX_DIGESTS: usize = 8;
 /// The most recent digests of this node's state, and the nodes whose digests did not match.
 #[derive(Clone, Default)]
 pub(crate) struct StateDigests {
-    inner: Arc<Mutex<Known>>,
+    inner: Arc<Mutex<DigestHistory>>,
 }
 
 #[derive(Default)]
-struct Known {
+struct DigestHistory {
     digests: BTreeMap<u64, Hash>,
     /// The nodes whose digest did not match in the latest comparison.
     differing: BTreeSet<u64>,
@@ -31,81 +31,77 @@ struct Known {
 }
 
 impl StateDigests {
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.inner.lock()
-    }
-
     /// Computes the digest of a state on a separate thread, because a large state takes seconds.
     ///
-    /// Marks can arrive faster than that, so only the newest state waits for the thread. Nodes may skip different
-    /// marks, but all of them compute the last one.
+    /// Each `StateMarked` event (a mark) asks for a digest. Marks can arrive faster than digests are computed, so only
+    /// the newest state waits for the thread. Nodes may skip different marks, but all of them compute the last one.
     pub(crate) fn compute(&self, seq: u64, state: Arc<State>) {
         {
-            let mut known = self.lock();
-            known.waiting = Some((seq, state));
-            if known.has_thread {
+            let mut history = self.inner.lock();
+            history.waiting = Some((seq, state));
+            if history.has_thread {
                 return;
             }
-            known.has_thread = true;
+            history.has_thread = true;
         }
 
         let digests = self.clone();
         if let Err(error) = host::spawn_thread("state-digest", move || digests.compute_waiting()) {
             tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
-            let mut known = self.lock();
-            known.waiting = None;
-            known.has_thread = false;
+            let mut history = self.inner.lock();
+            history.waiting = None;
+            history.has_thread = false;
         }
     }
 
     fn compute_waiting(&self) {
         while let Some((seq, state)) = self.take_waiting() {
             let digest = Ledger { state: State::clone(&state) }.state_digest();
-            let mut known = self.lock();
-            known.digests.insert(seq, digest);
-            while known.digests.len() > MAX_DIGESTS {
-                known.digests.pop_first();
+            let mut history = self.inner.lock();
+            history.digests.insert(seq, digest);
+            while history.digests.len() > MAX_DIGESTS {
+                history.digests.pop_first();
             }
         }
     }
 
     /// Returns the next state. If there is none, the thread must end, because the next mark starts another.
     fn take_waiting(&self) -> Option<(u64, Arc<State>)> {
-        let mut known = self.lock();
-        known.has_thread = known.waiting.is_some();
-        known.waiting.take()
+        let mut history = self.inner.lock();
+        history.has_thread = history.waiting.is_some();
+        history.waiting.take()
     }
 
     /// Returns the digests with their positions, oldest first.
     #[must_use]
     pub(crate) fn digests(&self) -> Vec<(u64, Hash)> {
-        self.lock().digests.iter().map(|(&seq, &digest)| (seq, digest)).collect()
+        self.inner.lock().digests.iter().map(|(&seq, &digest)| (seq, digest)).collect()
     }
 
     /// Compares this node's state with that of `node`, using the newest position for which both have a digest.
     pub(crate) fn compare(&self, node: u64, theirs: &[(u64, Hash)]) {
-        let mut known = self.lock();
-        let common = theirs.iter().rev().find_map(|(seq, digest)| Some((seq, known.digests.get(seq)? != digest)));
-        match common {
-            Some((seq, true)) if known.differing.insert(node) => {
-                tracing::error!(
-                    "the state at record {seq} differs from that of node {node}; `quartermaster status` shows the next step"
-                );
-            }
-            Some((_, false)) => _ = known.differing.remove(&node),
-            Some(_) | None => {}
+        let mut history = self.inner.lock();
+        let newest_common = theirs.iter().rev().find(|(seq, _)| history.digests.contains_key(seq));
+        let Some((seq, their_digest)) = newest_common else { return };
+
+        if history.digests[seq] == *their_digest {
+            history.differing.remove(&node);
+        } else if history.differing.insert(node) {
+            tracing::error!(
+                "the state at record {seq} differs from that of node {node}; `quartermaster status` shows the next step"
+            );
         }
     }
 
     /// Discards the results for nodes that are no longer members.
     pub(crate) fn keep(&self, is_member: impl Fn(u64) -> bool) {
-        self.lock().differing.retain(|&node| is_member(node));
+        self.inner.lock().differing.retain(|&node| is_member(node));
     }
 
     /// Returns true if the state of `node` differs from this node's.
     #[must_use]
     pub(crate) fn differs_from(&self, node: u64) -> bool {
-        self.lock().differing.contains(&node)
+        self.inner.lock().differing.contains(&node)
     }
 }
 
@@ -116,7 +112,7 @@ mod tests {
     #[test]
     fn a_node_differs_from_its_digest_until_a_later_one_is_equal_or_it_is_removed() {
         let digests = StateDigests::default();
-        digests.lock().digests.extend([(10, [1; 32]), (20, [2; 32])]);
+        digests.inner.lock().digests.extend([(10, [1; 32]), (20, [2; 32])]);
         digests.compare(2, &[(9, [9; 32]), (10, [1; 32])]);
         assert!(!digests.differs_from(2));
         digests.compare(2, &[(10, [2; 32])]);

@@ -50,7 +50,7 @@ struct Replies {
 
 /// Results of applied entries that have not been published yet.
 #[derive(Default)]
-struct Unpublished {
+struct PendingOutput {
     rows: Vec<Stored>,
     own_records: Vec<Record>,
     /// The position of an [`Event::StateMarked`] in the entry that is being applied.
@@ -66,7 +66,7 @@ struct Unpublished {
     departures: Departures,
 }
 
-impl Unpublished {
+impl PendingOutput {
     /// Keeps the parts of a record that are needed for publishing and drops the rest.
     fn add(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
         let Applied { record, stored } = applied;
@@ -117,7 +117,7 @@ impl Machine {
         self.shared.queue_watch.wake(&Departures::ANY);
     }
 
-    fn apply_entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+    fn apply_entry(&mut self, entry: EntryOf<TypeConfig>, unpublished: &mut PendingOutput) -> io::Result<()> {
         match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(batch) => self.apply_batch(&batch, entry.log_id, unpublished)?,
@@ -132,11 +132,16 @@ impl Machine {
         Ok(())
     }
 
-    fn apply_batch(&mut self, batch: &Batch, at: LogIdOf<TypeConfig>, unpublished: &mut Unpublished) -> io::Result<()> {
+    fn apply_batch(
+        &mut self,
+        batch: &Batch,
+        log_id: LogIdOf<TypeConfig>,
+        unpublished: &mut PendingOutput,
+    ) -> io::Result<()> {
         unpublished.log_bytes += batch.0.len() as u64;
         let opened = quartermaster_core::domain::stored::batch::open_batch(&batch.0).map_err(EntryError::Malformed);
         let decided = opened.and_then(|(stamp, intents)| self.apply_intents(&stamp, intents, unpublished));
-        decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", at.index)))?;
+        decided.map_err(|reason| self.fatal(&format!("log entry {}: {reason}", log_id.index)))?;
 
         self.position.seq = self.applied_state.ledger.state.heads.seq;
         if let Some(seq) = unpublished.mark_seq.take() {
@@ -152,7 +157,7 @@ impl Machine {
         &mut self,
         stamp: &Stamp,
         intents: impl Iterator<Item = Result<Intent, Malformed>>,
-        unpublished: &mut Unpublished,
+        unpublished: &mut PendingOutput,
     ) -> Result<(), EntryError> {
         let Machine { shared, applied_state: state, position } = self;
 
@@ -185,7 +190,7 @@ impl Machine {
         host::yield_thread();
 
         let update = shared.published.begin_update();
-        let mut unpublished = Unpublished::default();
+        let mut unpublished = PendingOutput::default();
         let mut responders = Vec::new();
         for (entry, responder) in entries {
             self.apply_entry(entry, &mut unpublished)?;
@@ -204,8 +209,8 @@ impl Machine {
         Ok(replies)
     }
 
-    fn publish(&self, unpublished: Unpublished, update: StateUpdate<'_>) -> Replies {
-        let Unpublished {
+    fn publish(&self, unpublished: PendingOutput, update: StateUpdate<'_>) -> Replies {
+        let PendingOutput {
             rows, own_records, marked_state, day_starts, log_bytes, settings_changed, departures, ..
         } = unpublished;
         let published = Arc::new(self.applied_state.publish(&self.position));
@@ -293,7 +298,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
     {
         let started = Instant::now();
-        let from = self.position.seq;
+        let seq_before = self.position.seq;
 
         let mut has_published = false;
         loop {
@@ -320,7 +325,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
         let counters = &self.shared.counters;
         counters.apply_duration.record(started.elapsed());
-        counters.apply_batch.record(metrics::value(self.position.seq - from));
+        counters.apply_batch.record(metrics::value(self.position.seq - seq_before));
         Ok(())
     }
 

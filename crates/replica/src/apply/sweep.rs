@@ -6,7 +6,9 @@ use std::time::Duration;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 
-use super::room::Watch;
+use super::journal::JournalError;
+use super::retention;
+use super::room::DiskWatcher;
 use crate::host;
 use crate::node::shared::Shared;
 
@@ -18,37 +20,41 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Drops whole days of bulk records that are too old or take too much space, and frees unused as-of states and
 /// snapshots. Also watches free disk space.
 pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
-    let mut watch = Watch::new(drop_when_full);
-    let mut swept = Instant::now();
+    let mut watch = DiskWatcher::new(drop_when_full);
+    let mut last_sweep = Instant::now();
     loop {
         sleep(DISK_CHECK_INTERVAL).await;
-        let is_due = swept.elapsed() >= SWEEP_INTERVAL;
+        let is_due = last_sweep.elapsed() >= SWEEP_INTERVAL;
         if is_due {
-            swept = Instant::now();
+            last_sweep = Instant::now();
         }
+
+        // The blocking task works on a copy, so that `watch` is not lost if the task is cancelled.
         let shared = Arc::clone(&shared);
-        let mut next = watch.clone();
-        let done = host::spawn_blocking(move || {
+        let mut updated_watch = watch.clone();
+        let task = host::spawn_blocking(move || {
             let _dropping = shared.maintenance.lock_dropping();
-            let expired = if is_due {
-                shared.as_of.free_unused();
-                shared.snapshots.release();
-                crate::apply::retention::sweep(&shared)
-            } else {
-                Ok(())
-            };
-            (expired.and(next.look(&shared)), next)
+            let swept = if is_due { sweep(&shared) } else { Ok(()) };
+            let checked = updated_watch.check(&shared);
+            (swept.and(checked), updated_watch)
         });
-        let (done, next) = match done.await.map_err(JoinError::try_into_panic) {
+
+        let (result, updated_watch) = match task.await.map_err(JoinError::try_into_panic) {
             Ok(result) => result,
             // The node must not keep running without watching its disk.
             Err(Ok(panic)) => std::panic::resume_unwind(panic),
             Err(Err(_cancelled)) => continue,
         };
-        watch = next;
+        watch = updated_watch;
 
-        if is_due && let Err(error) = done {
+        if is_due && let Err(error) = result {
             tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");
         }
     }
+}
+
+fn sweep(shared: &Shared) -> Result<(), JournalError> {
+    shared.as_of.free_unused();
+    shared.snapshots.release();
+    retention::sweep(shared)
 }

@@ -1,6 +1,11 @@
 //! Verifies a stopped node's journal: recomputes both hash chains from the stored bytes, and compares them with the
 //! stored digests and with the chain head recorded at the end of each day.
 //!
+//! Audit records form one chain that never ends. Bulk records form another, which starts again each day, and the audit
+//! record that closes a day contains its head. The journal's digest combines both heads. For example, if the bulk
+//! records 2 to 4 were dropped and record 6 closes their day, the digest of audit record 5 cannot be checked. But
+//! record 5 still extends the audit chain, so a change to it shows at record 6, where both heads are known again.
+//!
 //! Anyone who can write the files can also compute matching chains. To prove that the journal is unchanged, compare its
 //! last digest with another node's digest at the same position, or with a digest that was recorded elsewhere.
 
@@ -12,7 +17,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::Heads;
 
-use super::journal::{POSITION_KEY, Position, Unreadable, stored};
+use super::journal::{JournalError, POSITION_KEY, Position, stored};
 use super::retention::dropped;
 use crate::node::shared::Dirs;
 use crate::store::{StateDb, StoreError};
@@ -24,7 +29,7 @@ const PAGE_BYTES: usize = 4 << 20;
 
 /// The result of a successful verification.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Verified {
+pub struct Verification {
     /// The last record's position.
     pub seq: u64,
     /// The journal's digest at that record.
@@ -40,13 +45,13 @@ pub struct Verified {
 
 /// An error found while verifying a journal.
 #[derive(Debug, thiserror::Error)]
-pub enum Broken {
+pub enum VerifyError {
     /// The database cannot be read, for example because a running node has locked it.
     #[error("{0}; stop the node first")]
     Store(#[from] StoreError),
     /// A row cannot be read.
     #[error(transparent)]
-    Row(#[from] Unreadable),
+    Row(#[from] JournalError),
     /// The bytes do not decode as a record.
     #[error("cannot decode record {seq}: {why}")]
     NoRecord {
@@ -77,27 +82,32 @@ pub enum Broken {
     },
 }
 
-/// Recomputes the hash chains of the journal in `data_dir`. Calls `seen` with the current and final positions.
+/// Recomputes the hash chains of the journal in `data_dir`. Calls `progress` with the current and final positions.
 ///
 /// # Errors
 /// Fails if the journal cannot be read, or is invalid.
-pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, Broken> {
-    verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, asked, seen)
+pub fn verify(
+    data_dir: &Path,
+    requested_seq: Option<u64>,
+    progress: impl FnMut(u64, u64),
+) -> Result<Verification, VerifyError> {
+    verify_database(&StateDb::open_read_only(&Dirs { root: data_dir.to_owned() }.state())?, requested_seq, progress)
 }
 
 /// Recomputes the chains of the journal in a database.
 pub(crate) fn verify_database(
     db: &StateDb,
-    asked: Option<u64>,
-    mut seen: impl FnMut(u64, u64),
-) -> Result<Verified, Broken> {
+    requested_seq: Option<u64>,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<Verification, VerifyError> {
     let position = match db.meta(POSITION_KEY)? {
         Some(bytes) => {
-            Position::decode(&bytes).map_err(|error| Broken::NoRecord { seq: 0, why: error.to_string() })?.seq
+            Position::decode(&bytes).map_err(|error| VerifyError::NoRecord { seq: 0, why: error.to_string() })?.seq
         }
         None => 0,
     };
-    let mut chains = Chains { asked, ..Chains::new(dropped(db)?) };
+
+    let mut chains = Chains { requested_seq, ..Chains::new(dropped(db)?) };
     loop {
         let rows = db.range(chains.heads.seq, PAGE_ROWS, PAGE_BYTES)?;
         if rows.is_empty() {
@@ -106,18 +116,19 @@ pub(crate) fn verify_database(
         for row in rows {
             chains.take(&stored(row)?)?;
         }
-        seen(chains.heads.seq, position);
+        progress(chains.heads.seq, position);
     }
+
     if chains.heads.seq < position {
-        return Err(Broken::Short { last: chains.heads.seq, position });
+        return Err(VerifyError::Short { last: chains.heads.seq, position });
     }
-    let digest = chains.last;
-    Ok(Verified {
+    let digest = chains.last_digest;
+    Ok(Verification {
         seq: chains.heads.seq,
         digest,
         records: chains.records,
         dropped: chains.dropped,
-        asked: chains.found,
+        asked: chains.requested_hashes,
     })
 }
 
@@ -130,10 +141,11 @@ pub(super) struct Chains {
     bulk_head_known: bool,
     /// Bulk records up to this position may have been dropped.
     droppable: u64,
-    /// The position to report in [`Verified::asked`].
-    asked: Option<u64>,
-    found: Option<(Hash, Option<Hash>)>,
-    last: Hash,
+    /// The position to report in [`Verification::asked`].
+    requested_seq: Option<u64>,
+    /// The audit chain's head and the journal's digest at that position, once it has been reached.
+    requested_hashes: Option<(Hash, Option<Hash>)>,
+    last_digest: Hash,
     records: u64,
     dropped: u64,
 }
@@ -145,9 +157,9 @@ impl Chains {
             rules: 0,
             bulk_head_known: true,
             droppable,
-            asked: None,
-            found: None,
-            last: Hash::default(),
+            requested_seq: None,
+            requested_hashes: None,
+            last_digest: Hash::default(),
             records: 0,
             dropped: 0,
         }
@@ -170,42 +182,54 @@ impl Chains {
     }
 
     /// Verifies the next record.
-    pub(super) fn take(&mut self, stored: &Stored) -> Result<(), Broken> {
+    pub(super) fn take(&mut self, stored: &Stored) -> Result<(), VerifyError> {
         let seq = stored.seq;
-        let missing = seq.checked_sub(self.heads.seq + 1).ok_or(Broken::Misplaced(seq))?;
-        if missing > 0 {
-            if seq - 1 > self.droppable {
-                return Err(Broken::Missing(self.heads.seq.max(self.droppable) + 1));
-            }
-            if self.asked.is_some_and(|asked| self.heads.seq < asked && asked < seq) {
-                self.found = Some((self.heads.audit, None));
-            }
-            self.dropped += missing;
-            self.bulk_head_known = false;
-            self.heads.seq = seq - 1;
-        }
-        let record = Record::decode(&stored.bytes).map_err(|error| Broken::NoRecord { seq, why: error.to_string() })?;
+        self.skip_dropped_before(seq)?;
+
+        let record =
+            Record::decode(&stored.bytes).map_err(|error| VerifyError::NoRecord { seq, why: error.to_string() })?;
         if record.seq != seq || record.class() != stored.class {
-            return Err(Broken::Misplaced(seq));
+            return Err(VerifyError::Misplaced(seq));
         }
-        let bulk = self.heads.bulk;
+
+        let day_head = self.heads.bulk;
         self.rules = rules_of(&record).unwrap_or(self.rules);
         self.heads = self.heads.after(self.rules, stored.class, &stored.bytes);
         if let Some(head) = day_closed(&record) {
-            if self.bulk_head_known && head != bulk {
-                return Err(Broken::DayChanged(seq));
+            if self.bulk_head_known && head != day_head {
+                return Err(VerifyError::DayChanged(seq));
             }
             self.heads.bulk = Hash::default();
             self.bulk_head_known = true;
         }
         if self.bulk_head_known && self.heads.digest() != stored.digest {
-            return Err(Broken::Changed(seq));
+            return Err(VerifyError::Changed(seq));
         }
-        if self.asked == Some(seq) {
-            self.found = Some((self.heads.audit, self.bulk_head_known.then_some(stored.digest)));
+
+        if self.requested_seq == Some(seq) {
+            self.requested_hashes = Some((self.heads.audit, self.bulk_head_known.then_some(stored.digest)));
         }
-        self.last = stored.digest;
+        self.last_digest = stored.digest;
         self.records += 1;
+        Ok(())
+    }
+
+    /// Skips any gap before the record `seq`. Fails unless the missing records may have been dropped.
+    fn skip_dropped_before(&mut self, seq: u64) -> Result<(), VerifyError> {
+        let missing = seq.checked_sub(self.heads.seq + 1).ok_or(VerifyError::Misplaced(seq))?;
+        if missing == 0 {
+            return Ok(());
+        }
+        if seq - 1 > self.droppable {
+            return Err(VerifyError::Missing(self.heads.seq.max(self.droppable) + 1));
+        }
+
+        if self.requested_seq.is_some_and(|requested| self.heads.seq < requested && requested < seq) {
+            self.requested_hashes = Some((self.heads.audit, None));
+        }
+        self.dropped += missing;
+        self.bulk_head_known = false;
+        self.heads.seq = seq - 1;
         Ok(())
     }
 }
@@ -282,7 +306,7 @@ mod tests {
         Stored { seq: record.seq, class: kind.class(), bytes, digest: heads.digest(), follows: None }
     }
 
-    fn check(journal: &[Stored], droppable: u64) -> Result<Chains, Broken> {
+    fn check(journal: &[Stored], droppable: u64) -> Result<Chains, VerifyError> {
         let mut chains = Chains::new(droppable);
         journal.iter().try_for_each(|stored| chains.take(stored)).map(|()| chains)
     }
@@ -291,7 +315,7 @@ mod tests {
     fn an_intact_journal_verifies_and_returns_its_digest() {
         let journal = journal();
         let chains = check(&journal, 0).expect("untouched");
-        assert_eq!((chains.records, chains.dropped, chains.last), (6, 0, journal[5].digest));
+        assert_eq!((chains.records, chains.dropped, chains.last_digest), (6, 0, journal[5].digest));
     }
 
     #[test]
@@ -312,9 +336,9 @@ mod tests {
     fn a_dropped_record_has_an_audit_head_but_no_digest() {
         let journal = journal();
         let found = |journal: &[Stored], seq| {
-            let mut chains = Chains { asked: Some(seq), ..Chains::new(4) };
+            let mut chains = Chains { requested_seq: Some(seq), ..Chains::new(4) };
             journal.iter().try_for_each(|stored| chains.take(stored)).expect("untouched");
-            chains.found
+            chains.requested_hashes
         };
         assert_eq!(found(&journal, 2), Some((Hash::default(), Some(journal[1].digest))));
         assert_eq!(found(&journal[3..], 2), Some((Hash::default(), None)));
@@ -328,10 +352,10 @@ mod tests {
         old.drain(0..3);
         let chains = check(&old, 4).expect("the day's head stands for them");
         assert_eq!((chains.records, chains.dropped), (3, 3));
-        assert!(matches!(check(&old, 2), Err(Broken::Missing(3))));
+        assert!(matches!(check(&old, 2), Err(VerifyError::Missing(3))));
         let mut young = journal();
         young.remove(4);
-        assert!(matches!(check(&young, 4), Err(Broken::Missing(5))));
+        assert!(matches!(check(&young, 4), Err(VerifyError::Missing(5))));
     }
 
     #[test]
@@ -340,6 +364,6 @@ mod tests {
         journal.truncate(2);
         let mut heads = Heads { seq: 2, bulk: [7; 32], ..Heads::default() };
         journal.push(next(&mut heads, 0, CommandKind::CloseDay));
-        assert!(matches!(check(&journal, 0), Err(Broken::DayChanged(3))));
+        assert!(matches!(check(&journal, 0), Err(VerifyError::DayChanged(3))));
     }
 }

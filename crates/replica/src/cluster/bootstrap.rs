@@ -47,13 +47,13 @@ pub(crate) fn write(path: &Path, first: &impl Serialize) -> io::Result<()> {
     durable::replace(path, &codec::encode(FORMAT, first), durable::PUBLIC)
 }
 
-fn failed(why: impl ToString) -> StartError {
-    StartError::Other(why.to_string())
+fn failed(cause: impl ToString) -> StartError {
+    StartError::Other(cause.to_string())
 }
 
 fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, StartError> {
-    let failed = |what: &str, error: &dyn std::fmt::Display| {
-        StartError::Other(format!("cannot {what} {}: {error}", path.display()))
+    let failed = |action: &str, error: &dyn std::fmt::Display| {
+        StartError::Other(format!("cannot {action} {}: {error}", path.display()))
     };
     match quartermaster_types::text::read_bytes(path, quartermaster_types::text::MAX_FILE_BYTES) {
         Ok(bytes) => codec::decode(FORMAT, &bytes).map(Some).map_err(|error| failed("decode", &error)),
@@ -92,6 +92,7 @@ pub(crate) async fn make_only_member(log: &mut LogStore, node: u64, member: &Mem
     let state = log.get_log_state().await.map_err(failed)?;
     let Some(mut id) = state.last_log_id else { return Ok(()) };
     id.index += 1;
+
     let only = Membership::new(vec![BTreeSet::from([node])], BTreeMap::from([(node, member.clone())]));
     let entry = EntryOf::<TypeConfig>::new_membership(id, only.map_err(failed)?);
     log.blocking_append([entry]).await.map_err(failed)
@@ -103,29 +104,38 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
         let members = BTreeMap::from([(shared.node, shared.member.clone())]);
         raft.initialize(members).await.map_err(|error| failed(format!("cannot bootstrap the cluster: {error}")))?;
     }
+
     let file = match first {
         FirstCommand::Init(init) => {
-            apply(shared, |state| !state.cluster_id.is_empty(), || Command::InitCluster(init.clone())).await?;
+            propose_until(shared, |state| !state.cluster_id.is_empty(), || Command::InitCluster(init.clone())).await?;
             for command in cluster::initial_commands() {
-                grant(shared, &command).await;
+                propose_initial(shared, &command).await;
             }
             shared.dirs.init()
         }
         FirstCommand::Restore(restore) => {
-            apply(shared, |state| state.rules >= NEWEST_RULES, || Command::UpgradeRules { rules: NEWEST_RULES })
-                .await?;
+            propose_until(
+                shared,
+                |state| state.rules >= NEWEST_RULES,
+                || Command::UpgradeRules { rules: NEWEST_RULES },
+            )
+            .await?;
             let command =
                 || Command::RestoreCluster(Box::new(RestoreCluster { now: clock::wall(), ..restore.clone() }));
-            apply(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
+            propose_until(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
+
             shared.clock.release();
             forget_old_cluster(shared, raft).await?;
             tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "cluster restored");
             shared.dirs.restore()
         }
     };
+
+    // If the node is stopping, the command may not have been applied, so the next start needs the file.
     if !shared.phase.borrow().runs() {
         return Ok(());
     }
+
     // Sync the removal. If the file reappeared after a power failure, a later version would adopt its own rules without
     // consulting the other members.
     let path = file.clone();
@@ -147,7 +157,7 @@ async fn forget_old_cluster(shared: &Shared, raft: &Raft) -> Result<(), StartErr
 }
 
 /// Proposes a command until the state shows that it is applied.
-async fn apply(
+async fn propose_until(
     shared: &Arc<Shared>,
     is_applied: impl Fn(&State) -> bool,
     command: impl Fn() -> Command,
@@ -165,7 +175,7 @@ async fn apply(
 }
 
 /// Proposes one of a new cluster's initial commands. A refusal is harmless: it means the command was already applied.
-async fn grant(shared: &Arc<Shared>, command: &Command) {
+async fn propose_initial(shared: &Arc<Shared>, command: &Command) {
     while shared.phase.borrow().runs() {
         match propose(shared, command).await {
             Ok(_) => return,

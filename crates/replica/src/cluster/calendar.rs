@@ -20,8 +20,8 @@ const MAX_DAYS_AHEAD: u32 = MAX_LATE_DAYS as u32;
 #[must_use]
 pub(crate) fn calendar(zone: &TimeZone, moment: Moment, open: Day) -> Calendar {
     let today = day_of(zone, moment);
-    let ahead = open.0.saturating_sub(number(today));
-    around(zone, later(today, if ahead <= MAX_DAYS_AHEAD { ahead } else { 0 }))
+    let ahead = open.0.saturating_sub(day_number(today));
+    around(zone, add_days(today, if ahead <= MAX_DAYS_AHEAD { ahead } else { 0 }))
 }
 
 /// Returns the calendar at `moment` if the state's current day has ended. Since rules version 7, the next day opens
@@ -37,7 +37,7 @@ pub fn next_calendar(state: &State, zone: &TimeZone, moment: Moment) -> Option<C
 /// stays closed. Later days were closed under wrong dates and are ignored.
 #[must_use]
 pub(crate) fn calendar_back(zone: &TimeZone, moment: Moment, closed: impl Fn(Day) -> bool) -> Calendar {
-    let today = number(day_of(zone, moment));
+    let today = day_number(day_of(zone, moment));
     let first = (today..=today + MAX_DAYS_AHEAD).map(Day).find(|day| !closed(*day));
     calendar(zone, moment, first.unwrap_or(Day(today)))
 }
@@ -50,7 +50,7 @@ fn around(zone: &TimeZone, today: Date) -> Calendar {
         *start = start_of(zone, day);
         day = day.yesterday().unwrap_or(day);
     }
-    Calendar { today: Day(number(today)), starts, ends: start_of(zone, later(today, 1)) }
+    Calendar { today: Day(day_number(today)), starts, ends: start_of(zone, add_days(today, 1)) }
 }
 
 /// Returns the last day that has begun at `moment`. This is not always the local date: if clocks are set back across
@@ -58,14 +58,14 @@ fn around(zone: &TimeZone, today: Date) -> Calendar {
 fn day_of(zone: &TimeZone, moment: Moment) -> Date {
     let ms = i64::try_from(moment.0).unwrap_or(i64::MAX);
     let local = zone.to_datetime(Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX)).date();
-    let next = later(local, 1);
+    let next = add_days(local, 1);
     if start_of(zone, next) <= moment { next } else { local }
 }
 
 /// Returns the first moment of a day: midnight, the earlier of two midnights, or the end of the gap if there is none.
 fn start_of(zone: &TimeZone, day: Date) -> Moment {
     let midnight = day.at(0, 0, 0, 0);
-    let found = (0..=MAX_GAP_MINUTES).find_map(|minute| {
+    let start = (0..=MAX_GAP_MINUTES).find_map(|minute| {
         let local = midnight.checked_add(SignedDuration::from_mins(minute)).ok()?;
         match zone.to_ambiguous_timestamp(local).offset() {
             AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
@@ -74,16 +74,16 @@ fn start_of(zone: &TimeZone, day: Date) -> Moment {
             AmbiguousOffset::Gap { .. } => None,
         }
     });
-    Moment(found.and_then(|at| u64::try_from(at.as_millisecond()).ok()).unwrap_or(0))
+    Moment(start.and_then(|at| u64::try_from(at.as_millisecond()).ok()).unwrap_or(0))
 }
 
 /// Adds `days` to a date, saturating at the maximum date.
-fn later(day: Date, days: u32) -> Date {
+fn add_days(day: Date, days: u32) -> Date {
     day.checked_add(SignedDuration::from_hours(24 * i64::from(days))).unwrap_or(day)
 }
 
 /// Returns the number of days since 1970-01-01.
-fn number(day: Date) -> u32 {
+fn day_number(day: Date) -> u32 {
     u32::try_from(day.duration_since(Date::constant(1970, 1, 1)).as_hours() / 24).unwrap_or(0)
 }
 
@@ -115,7 +115,7 @@ mod tests {
     fn setting_time_back_does_not_reopen_a_closed_day() {
         let zone = TimeZone::UTC;
         let noon = at("2026-12-21T12:00:00Z");
-        let today = number(Date::constant(2026, 12, 21));
+        let today = day_number(Date::constant(2026, 12, 21));
         let open = |closed: &[u32]| {
             let calendar = calendar_back(&zone, noon, |day| closed.contains(&(day.0 - today)));
             assert!(calendar.day_of(noon).is_some(), "a report of now is not too old");

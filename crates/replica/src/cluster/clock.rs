@@ -1,12 +1,23 @@
 //! Cluster time, which the leader uses to timestamp batches. It follows the monotonic clock and is slewed toward the
 //! wall clock. It never goes backward, and only takes a large step forward if a majority of the voters' clocks agree.
 //! Only this file reads the wall clock.
+//!
+//! Each stamp starts from the *natural* time, which is the last stamp plus the monotonic time since then, and moves
+//! toward the wall clock. For example, one second after a stamp of 100 s:
+//!
+//! ```text
+//! wall clock   next stamp
+//!   101 s        101 s      no correction
+//!   111 s        101.5 s    slewed: 1.5 times the normal speed
+//!    90 s        100.5 s    slewed: half the normal speed
+//!   900 s        900 s      stepped if a majority of the clocks supports it, otherwise 101 s
+//! ```
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use tokio::sync::Notify;
@@ -98,7 +109,9 @@ pub(crate) struct Clock {
 
 #[derive(Debug)]
 struct ClockState {
+    /// The cluster time of the last stamp or applied record. It is 0 if there has been none.
     last: Moment,
+    /// The monotonic time that corresponds to `last`.
     read: Instant,
     /// Number of times an administrator has set cluster time, as of the last applied entry.
     times_set: u32,
@@ -109,7 +122,7 @@ struct ClockState {
     held: bool,
     rules: u32,
     /// The result and time of the last poll of the clocks.
-    asked: Option<(Clocks, Reading)>,
+    last_poll: Option<(Clocks, Reading)>,
     /// The target time of the step in progress. It is cleared when a batch with that time is applied.
     stepping: Option<Moment>,
     /// The name of the zone that `calendar` was computed for.
@@ -128,7 +141,7 @@ impl Clock {
             fresh: true,
             held: false,
             rules: 0,
-            asked: None,
+            last_poll: None,
             stepping: None,
             zone: String::new(),
             calendar: Calendar::default(),
@@ -136,21 +149,20 @@ impl Clock {
         Clock { inner: Mutex::new(inner), is_slow: AtomicBool::new(false), awaited: Notify::new() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, ClockState> {
-        self.inner.lock()
-    }
-
     /// Advances the clock to the time of the last applied record. The clock moves back to that time only if an
     /// administrator has set it.
     pub(crate) fn observe(&self, state: &State) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let was_set = state.times_set > inner.times_set;
         inner.rules = state.rules;
+
+        // A step is over once the log has nearly reached its target, or an administrator has overruled it.
         inner.stepping.take_if(|to| was_set || *to <= state.now.plus_ms(FREE_STEP_MS));
         if was_set && state.now >= state.calendar.ends {
             // The day is not closed until the next batch, so the step is still in progress.
             inner.stepping = Some(state.now);
         }
+
         if state.now > inner.last || was_set {
             inner.last = state.now;
             inner.times_set = state.times_set;
@@ -160,13 +172,13 @@ impl Clock {
 
     /// Records that the batch with this stamp was applied, even if it produced no record.
     pub(crate) fn stamp_applied(&self, stamp: &Stamp) {
-        self.lock().stepping.take_if(|to| *to <= stamp.at);
+        self.inner.lock().stepping.take_if(|to| *to <= stamp.at);
     }
 
     /// Abandons an unfinished step and returns to the last record's time, because the new leader may not take that
     /// step.
     pub(super) fn abandon_step(&self, state: &State) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.stepping.take().is_some() {
             inner.last = state.now;
             inner.read = Instant::now();
@@ -175,7 +187,7 @@ impl Clock {
 
     /// Records that this node became leader. Its first stamp may step to its wall clock by up to [`FREE_STEP_MS`].
     pub(crate) fn leadership_began(&self) {
-        self.lock().fresh = true;
+        self.inner.lock().fresh = true;
     }
 
     /// Creates a clock that continues from `state`. If `held` is true, time is frozen until [`Clock::release`] is
@@ -184,13 +196,13 @@ impl Clock {
     pub(crate) fn beginning(state: &State, held: bool) -> Clock {
         let clock = Clock::new();
         clock.observe(state);
-        clock.lock().held = held;
+        clock.inner.lock().held = held;
         clock
     }
 
     /// Unfreezes the clock.
     pub(crate) fn release(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.held = false;
         inner.fresh = true;
         inner.read = Instant::now();
@@ -199,38 +211,39 @@ impl Clock {
     /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and current
     /// day.
     pub(crate) fn stamp(&self, name: &str, zone: &TimeZone, open: Day) -> Stamp {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
         Stamp { at, calendar: inner.calendar(name, zone, at, open), times_set: inner.times_set, after_outage: false }
     }
 
     /// Returns the current cluster time. Does not advance the clock.
     pub(crate) fn now(&self) -> Moment {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         inner.last.plus_ms(ms(inner.read.elapsed()))
     }
 
     /// Returns the result of the last poll, or `None` if the clocks must be polled again.
     pub(super) fn clocks(&self) -> Option<Clocks> {
-        self.lock().clocks(Reading::now())
+        self.inner.lock().clocks(Reading::now())
     }
 
     /// Records the result of a poll that started at `when`.
     pub(super) fn note(&self, clocks: Clocks, when: Reading) {
-        self.lock().note(clocks, when);
+        self.inner.lock().note(clocks, when);
         let is_slow = matches!(clocks, Clocks::Agree(ahead) if ahead > FREE_STEP_MS.cast_signed());
         self.is_slow.store(is_slow, Ordering::Relaxed);
     }
 
     /// Returns the status of cluster time. The threshold for a pending step depends on whether this node is the leader.
     pub(crate) fn status(&self, leads: bool) -> TimeStatus {
-        self.lock().status(Reading::now(), leads)
+        self.inner.lock().status(Reading::now(), leads)
     }
 
     /// Returns the pending forward step in milliseconds, which is usually 0. Until the clocks have been polled, this
     /// node's own clock is used.
     pub(crate) fn pending_step_ms(&self) -> u64 {
-        Some(self.lock().lag_ms(Reading::now())).filter(|lag| *lag > FREE_STEP_MS).unwrap_or(0)
+        let lag = self.inner.lock().lag_ms(Reading::now());
+        if lag > FREE_STEP_MS { lag } else { 0 }
     }
 
     /// Returns true if `moment` will have passed once the pending step is taken. Takes no lock for a future moment.
@@ -253,18 +266,21 @@ impl Default for Clock {
 }
 
 impl ClockState {
+    /// Returns the cluster time without any correction toward the wall clock.
     fn natural(&self, now: Reading) -> Moment {
         self.last.plus_ms(now.ms_since(self.read))
     }
 
     /// Returns the result of the last poll, unless the wall clock has jumped since (as when a paused machine resumes).
     fn clocks(&self, now: Reading) -> Option<Clocks> {
-        let (clocks, then) = self.asked?;
-        (then.wall.plus_ms(now.ms_since(then.monotonic)).0.abs_diff(now.wall.0) <= PRECISION_MS).then_some(clocks)
+        let (clocks, polled) = self.last_poll?;
+        let expected_wall = polled.wall.plus_ms(now.ms_since(polled.monotonic));
+        let has_jumped = expected_wall.0.abs_diff(now.wall.0) > PRECISION_MS;
+        if has_jumped { None } else { Some(clocks) }
     }
 
     fn note(&mut self, clocks: Clocks, when: Reading) {
-        let is_first = self.asked.replace((clocks, when)).is_none();
+        let is_first = self.last_poll.replace((clocks, when)).is_none();
         // Even after a short downtime, reads must not use the time of the last record.
         let lag = self.lag_ms(when);
         if is_first && !self.held && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
@@ -307,12 +323,14 @@ impl ClockState {
             return TimeStatus::InSync;
         }
         let Some(clocks) = self.clocks(now) else { return TimeStatus::Unpolled };
+
         // A follower only waits for a step if it is so large that the leader must detect it too.
         let step = if leads {
             self.step_ms(now)
         } else {
             Some(self.lag_ms(now)).filter(|lag| *lag > FREE_STEP_MS + PRECISION_MS)
         };
+
         match step {
             Some(step) if !self.is_too_far(step) => TimeStatus::Behind,
             Some(_) if matches!(clocks, Clocks::Agree(_)) => TimeStatus::MustBeSet,
@@ -321,12 +339,15 @@ impl ClockState {
         }
     }
 
+    /// Advances cluster time to the reading `now`, and returns it.
     fn advance(&mut self, now: Reading) -> Moment {
         let elapsed = now.ms_since(self.read);
         let natural = self.natural(now);
         let wall = self.target(now);
         let ahead = wall.0.saturating_sub(natural.0);
+
         let at = if self.last == Moment(0) || (self.fresh && ahead <= FREE_STEP_MS) {
+            // A new cluster starts at the wall clock, and a new leader may take a small step on its own.
             wall.max(natural_or_slower(self.last, elapsed, wall))
         } else if wall < natural {
             natural_or_slower(self.last, elapsed, wall)
@@ -336,10 +357,12 @@ impl ClockState {
             self.stepping = Some(wall);
             wall
         } else if ahead > FREE_STEP_MS {
+            // The step lacks a majority or needs approval, so the wall clock is not trusted.
             natural
         } else {
             natural.plus_ms(ahead.min(elapsed / 2))
         };
+
         self.last = at;
         // Advance by whole milliseconds, so that the remainder counts at the next reading.
         self.read += Duration::from_millis(elapsed);
@@ -361,8 +384,8 @@ impl ClockState {
 /// Cluster time never stops or goes backward.
 fn natural_or_slower(last: Moment, elapsed: u64, wall: Moment) -> Moment {
     let natural = last.plus_ms(elapsed);
-    let waits = wall < natural && natural.0 - wall.0 <= MAX_WAIT_MS;
-    if waits { last.plus_ms(elapsed / 2).max(wall.min(natural)) } else { natural }
+    let slows_down = wall < natural && natural.0 - wall.0 <= MAX_WAIT_MS;
+    if slows_down { last.plus_ms(elapsed / 2).max(wall.min(natural)) } else { natural }
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -377,7 +400,7 @@ mod tests {
     use super::*;
 
     fn running(last: u64, fresh: bool) -> (ClockState, Instant) {
-        let clock = Clock::new().inner.into_inner().unwrap();
+        let clock = Clock::new().inner.into_inner();
         let read = clock.read;
         (ClockState { last: Moment(last), fresh, rules: NEWEST_RULES, ..clock }, read)
     }
@@ -390,7 +413,8 @@ mod tests {
     fn clock_polls_determine_the_time_status_and_the_stamp() {
         use TimeStatus::{Behind, InSync, MustBeSet};
         let days = |days: i64| Clocks::Agree(days * DAY_MS.cast_signed());
-        // Cluster time is day 1. This node's day, the clocks, the status of a leader and a follower, the stamp's day.
+        // Cluster time is day 1. The columns are this node's day, the result of the poll, the status of a leader and of
+        // a follower, and the day of the stamp.
         for (own, clocks, leader, follower, stamped) in [
             (1, days(0), InSync, InSync, 1),
             (3, days(0), Behind, Behind, 3),

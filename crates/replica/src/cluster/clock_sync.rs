@@ -52,30 +52,28 @@ pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
 /// Polls the peers' clocks and steps cluster time when needed.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let started = Instant::now();
-    let mut waits_since = started;
-    let mut stamped = None;
-    let mut warned = None;
+    let mut waiting_since = started;
+    let mut last_stamp_request = None;
+    let mut last_warning = None;
     loop {
-        let when = Reading::now();
-        let (clocks, is_final) = ask(&shared, when).await;
-        let known = shared.clock.clocks();
-        if known.is_some() || stats::quorum_lost(&shared).is_some() {
-            waits_since = Instant::now();
+        let reading = Reading::now();
+        let (clocks, is_final) = poll_clocks(&shared, reading).await;
+        let previous = shared.clock.clocks();
+        if previous.is_some() || stats::quorum_lost(&shared).is_some() {
+            waiting_since = Instant::now();
         }
-        // Keep an earlier agreement while the nodes that agreed are unreachable.
-        if is_final
-            || known.map_or(waits_since.elapsed() > MAJORITY_TIMEOUT, |known| !matches!(known, Clocks::Agree(_)))
-        {
-            shared.clock.note(clocks, when);
+
+        if is_final || accepts_incomplete_poll(previous, waiting_since) {
+            shared.clock.note(clocks, reading);
         }
 
         // A follower that is still applying old records would not see a new stamp, and each request for one makes every
         // node compute a digest of its whole state.
-        let has_caught_up = shared.published.was_fresh_after(stamped.unwrap_or(started));
+        let has_caught_up = shared.published.was_fresh_after(last_stamp_request.unwrap_or(started));
         let leader = shared.leadership.borrow().leader;
         match (shared.clock.status(shared.leads()), leader) {
             (TimeStatus::Behind, Some(leader)) if leader == shared.node => shared.proposals.tick(),
-            (TimeStatus::Behind, Some(leader)) if has_caught_up && is_due(&mut stamped, INTERVAL) => {
+            (TimeStatus::Behind, Some(leader)) if has_caught_up && is_due(&mut last_stamp_request, INTERVAL) => {
                 shared.clock.abandon_step(&shared.published.newest().state);
                 ask_for_stamp(&shared, leader).await;
             }
@@ -85,12 +83,24 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         // `is_due` restarts the interval, so it must be the last condition.
         if let Some(problem) = problem(&shared)
             && shared.leads()
-            && is_due(&mut warned, WARN_AGAIN)
+            && is_due(&mut last_warning, WARN_AGAIN)
         {
             tracing::warn!(cluster = %shared.clock.now(), clock = %clock::wall(), "{problem}");
         }
+
         sleep(RETRY).await;
         ignore(timeout(INTERVAL, shared.clock.awaited.notified()).await);
+    }
+}
+
+/// Returns true if a poll that lacks some responses may replace the `previous` result.
+fn accepts_incomplete_poll(previous: Option<Clocks>, waiting_since: Instant) -> bool {
+    let has_timed_out = waiting_since.elapsed() > MAJORITY_TIMEOUT;
+    match previous {
+        // Keep an earlier agreement while the nodes that agreed are unreachable.
+        Some(Clocks::Agree(_)) => false,
+        Some(Clocks::NoEarlier | Clocks::Disagree) => true,
+        None => has_timed_out,
     }
 }
 
@@ -105,31 +115,36 @@ fn is_due(last: &mut Option<Instant>, interval: Duration) -> bool {
 
 /// Polls the voters' clocks until a majority agrees. The returned flag is true if further responses cannot change the
 /// result.
-async fn ask(shared: &Shared, when: Reading) -> (Clocks, bool) {
+async fn poll_clocks(shared: &Shared, reading: Reading) -> (Clocks, bool) {
     let voters: Vec<u64> = shared.published.newest().membership.voter_ids().collect();
-    let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node, when)).collect();
+    let mut responses: FuturesUnordered<_> = voters.iter().map(|&node| clock_ahead_ms(shared, node, reading)).collect();
+
     let mut clocks = vec![None; voters.len()];
     while let Some(clock) = responses.next().await {
+        // The order does not matter, so the number of outstanding responses serves as a free index.
         clocks[responses.len()] = clock;
         if let Some(ahead) = majority(&clocks) {
             return (Clocks::Agree(ahead), true);
         }
     }
+
     let no_earlier = clocks.iter().flatten().filter(|ahead| **ahead >= -FREE_STEP_MS.cast_signed()).count();
-    let said = if no_earlier * 2 > clocks.len() { Clocks::NoEarlier } else { Clocks::Disagree };
-    (said, !clocks.is_empty() && !clocks.contains(&None))
+    let result = if no_earlier * 2 > clocks.len() { Clocks::NoEarlier } else { Clocks::Disagree };
+    let have_all_responded = !clocks.is_empty() && !clocks.contains(&None);
+    (result, have_all_responded)
 }
 
-/// Returns how far a node's wall clock is ahead of this node's reading `when`. The result is stored with that reading,
-/// so it must not include a jump of this node's clock in the meantime.
-async fn clock_ahead_ms(shared: &Shared, node: u64, when: Reading) -> Option<i64> {
+/// Returns how far a node's wall clock is ahead of this node's `reading`. The result is stored with that reading, so it
+/// must not include a jump of this node's clock in the meantime.
+async fn clock_ahead_ms(shared: &Shared, node: u64, reading: Reading) -> Option<i64> {
     if node == shared.node {
         return Some(0);
     }
+
     let deadline = Instant::now() + TIMEOUT;
     let Ok(PeerReply::Status(status)) = shared.peers.call(node, PeerCall::Status, deadline).await else { return None };
     // A process that was suspended may find an outdated response when it resumes.
-    (Instant::now() <= deadline).then(|| status.wall_ms.saturating_sub_unsigned(when.extrapolated().0))
+    (Instant::now() <= deadline).then(|| status.wall_ms.saturating_sub_unsigned(reading.extrapolated().0))
 }
 
 /// Makes the leader write a record, which reveals its time. An idle cluster would otherwise write none for an hour.
@@ -147,6 +162,7 @@ fn problem(shared: &Shared) -> Option<&'static str> {
             correct the clocks",
         );
     };
+
     if must_be_set(shared.clock.behind_ms().saturating_add(ahead), shared.published.newest().state.rules) {
         return Some(
             "cluster time is far from the nodes' clocks: correct the clocks, or run `quartermaster cluster time \

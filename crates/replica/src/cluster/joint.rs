@@ -35,6 +35,7 @@ pub(crate) async fn change_voters(raft: &Raft, current: &Members, voters: BTreeS
     complete(raft, &joint).await
 }
 
+/// Commits the second step, after which only the new voters count.
 async fn complete(raft: &Raft, joint: &Members) -> Result<(), Unavailable> {
     let voters = joint.get_joint_config().last().cloned().unwrap_or_default();
     append(raft, joint, vec![voters]).await.map(drop)
@@ -57,21 +58,21 @@ async fn append(raft: &Raft, current: &Members, voter_sets: Vec<BTreeSet<u64>>) 
 
 /// Watches for interrupted changes until the task is aborted.
 pub(crate) async fn finish(shared: Arc<Shared>, raft: Raft) {
-    let mut before = None;
+    let mut previous_entry = None;
     loop {
         tokio::time::sleep(TIMEOUT).await;
         let members = Arc::clone(&raft.metrics().borrow_watched().membership_config);
         let is_joint = members.membership().get_joint_config().len() > 1;
         let can_finish = is_joint && shared.leads() && shared.phase.borrow().serves();
-        let half_done = if can_finish { *members.log_id() } else { None };
+        let joint_entry = if can_finish { *members.log_id() } else { None };
 
         // Every change of voters passes through a joint configuration, so only one that lasts counts as interrupted.
-        if half_done.is_some() && half_done == before {
+        if joint_entry.is_some() && joint_entry == previous_entry {
             match complete(&raft, &members).await {
                 Ok(()) => tracing::info!("completed an interrupted membership change"),
                 Err(error) => tracing::debug!(%error, "cannot complete an interrupted membership change yet"),
             }
         }
-        before = half_done;
+        previous_entry = joint_entry;
     }
 }

@@ -46,7 +46,7 @@ pub(crate) fn system() -> Actor {
 /// # Errors
 /// Fails if the change is not possible, or no leader carries it out before `deadline`.
 pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
-    let mut maybe_done = false;
+    let mut may_be_applied = false;
     let mut leadership = shared.leadership.subscribe();
     let work = async {
         loop {
@@ -60,25 +60,28 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
                     None => Err(Unavailable::NoLeader),
                 }
             };
+
             // If the deadline ends this attempt, it may still take effect.
-            let before = std::mem::replace(&mut maybe_done, true);
-            let done = host::select! {
-                done = attempt => done,
+            let earlier_may_be_applied = std::mem::replace(&mut may_be_applied, true);
+            let result = host::select! {
+                result = attempt => result,
                 // A leader whose disk hangs may never respond.
                 Ok(_) = leadership.wait_for(|now| now.leader.is_some() && now.leader != leader) => Err(Unavailable::Unknown),
             };
-            match done {
-                Err(Unavailable::NoLeader | Unavailable::Busy) => maybe_done = before,
+
+            match result {
+                Err(Unavailable::NoLeader | Unavailable::Busy) => may_be_applied = earlier_may_be_applied,
                 // All of the changes are idempotent, so they can be requested again.
                 Err(Unavailable::Unknown) => {}
-                done => return done,
+                result => return result,
             }
             sleep(RETRY_DELAY).await;
         }
     };
+
     match timeout_at(deadline, work).await {
-        Ok(done) => done,
-        Err(_) if maybe_done => Err(Unavailable::Unknown),
+        Ok(result) => result,
+        Err(_) if may_be_applied => Err(Unavailable::Unknown),
         Err(_) => Err(Unavailable::NoLeader),
     }
 }
@@ -86,7 +89,7 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
 async fn ask_leader(shared: &Shared, leader: u64, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
     match shared.peers.call(leader, PeerCall::Members(change), deadline).await {
         Ok(PeerReply::Done) => Ok(()),
-        Ok(PeerReply::Refused(why)) => Err(Unavailable::Membership(why)),
+        Ok(PeerReply::Refused(reason)) => Err(Unavailable::Membership(reason)),
         Ok(PeerReply::NotLeader { .. } | PeerReply::Busy) => Err(Unavailable::NoLeader),
         Err(failed) if failed.surely_not_sent() => Err(Unavailable::NoLeader),
         Ok(_) | Err(_) => Err(Unavailable::Unknown),
@@ -136,9 +139,9 @@ fn member_roles(raft: &Raft) -> MemberRoles {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let membership = metrics.membership_config.membership();
-    let last = metrics.last_log_index.map_or(0, |index| index + 1);
+    let log_length = metrics.last_log_index.map_or(0, |index| index + 1);
     let lag = |matched: &Option<openraft::alias::LogIdOf<TypeConfig>>| {
-        last - matched.map_or(0, |log| log.index + 1).min(last)
+        log_length - matched.map_or(0, |log| log.index + 1).min(log_length)
     };
     let replication = metrics.replication.iter().flatten();
     MemberRoles {
@@ -157,13 +160,15 @@ async fn promote(raft: &Raft, node: u64) -> Result<(), Unavailable> {
     if !roles.learners.contains(&node) {
         return Err(refused(format!("node {node} is not a learner; it must join the cluster first")));
     }
+
     let lag = roles.lag.get(&node).copied().unwrap_or(u64::MAX);
     if lag > MAX_PROMOTE_LAG {
         return Err(refused(format!("node {node} lags by {lag} log entries; wait until it has caught up")));
     }
+
     let mut after = roles.voters.clone();
     after.insert(node);
-    check_harmless(raft, Some(node), &roles.voters, &after).await?;
+    check_quorum_survives(raft, Some(node), &roles.voters, &after).await?;
     joint::change_voters(raft, &roles.members, after).await
 }
 
@@ -174,9 +179,11 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
     if rest.is_empty() {
         return Err(refused(format!("node {node} is the only voter; promote another node first")));
     }
+
     if roles.voters.contains(&node) {
-        check_harmless(raft, None, &roles.voters, &rest).await?;
+        check_quorum_survives(raft, None, &roles.voters, &rest).await?;
         if node == shared.node {
+            // A leader does not remove itself. The caller repeats the request with the successor.
             let next = wait_for_successor(shared, || successor::find(shared, raft, Reason::Removed)).await?;
             let next = next.ok_or_else(|| refused("no other live voter can take over as leader".to_owned()))?;
             return hand_over(shared, raft, next).await;
@@ -190,48 +197,50 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
 
 /// Checks that the cluster can commit during and after a change of voters, and that the node `needed` takes part. The
 /// only reliable test is to write a log entry.
-async fn check_harmless(
+async fn check_quorum_survives(
     raft: &Raft,
     needed: Option<u64>,
     before: &BTreeSet<u64>,
     after: &BTreeSet<u64>,
 ) -> Result<(), Unavailable> {
-    let harm = |synced: &BTreeSet<u64>| {
-        if let Some(node) = needed.filter(|node| !synced.contains(node)) {
+    let problem = |synced: &BTreeSet<u64>| {
+        if let Some(node) = needed
+            && !synced.contains(&node)
+        {
             return Some(format!(
                 "node {node} is not acknowledging writes: it is down or lagging, or its disk is unresponsive"
             ));
         }
-        [(before, "are"), (after, "would be")].into_iter().find_map(|(voters, are)| {
+
+        for (voters, verb) in [(before, "are"), (after, "would be")] {
             let live = voters.intersection(synced).count();
             let count = voters.len();
-            (live * 2 <= count).then(|| {
-                format!("only {live} of {count} voters {are} live, which is not a quorum; start another voter first")
-            })
-        })
+            if live * 2 <= count {
+                return Some(format!(
+                    "only {live} of {count} voters {verb} live, which is not a quorum; start another voter first"
+                ));
+            }
+        }
+        None
     };
-    let synced = commits::probe(raft, |synced| harm(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
-    harm(&synced).map_or(Ok(()), |why| Err(refused(why)))
+
+    let synced = commits::probe(raft, |synced| problem(synced).is_none()).await.ok_or(Unavailable::NoLeader)?;
+    match problem(&synced) {
+        Some(reason) => Err(refused(reason)),
+        None => Ok(()),
+    }
 }
 
 /// Records the removal in the replicated state, so that the id is never used again.
 async fn record_removal(shared: &Arc<Shared>, node: u64) -> Result<(), Unavailable> {
-    let known = shared.published.newest().state.nodes.by_id.get(&node).map(|node| node.removed.is_some());
-    match known {
+    let is_removed = shared.published.newest().state.nodes.by_id.get(&node).map(|node| node.removed.is_some());
+    match is_removed {
         None => Err(refused(format!("node {node} is not a member"))),
         Some(true) => Ok(()),
         Some(false) => {
             let command = Command::Node(NodeCommand::Remove { node });
-            submit::submit(
-                shared,
-                &system(),
-                None,
-                &command,
-                Instant::now() + CHANGE_TIMEOUT,
-                SubmitWhen::CatchingUpOrServing,
-            )
-            .await
-            .map(|_| ())
+            let deadline = Instant::now() + CHANGE_TIMEOUT;
+            submit::submit(shared, &system(), None, &command, deadline, SubmitWhen::CatchingUpOrServing).await.map(drop)
         }
     }
 }
@@ -245,10 +254,11 @@ async fn transfer(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Un
         // This node already believes it is the leader. Commit an entry to confirm that.
         return change_result(raft.write_blank().await);
     }
+
     if !successor::is_live(shared, raft, node) {
         return Err(refused(format!("node {node} is down, or its disk is unresponsive")));
     }
-    check_harmless(raft, Some(node), &voters, &voters).await?;
+    check_quorum_survives(raft, Some(node), &voters, &voters).await?;
 
     let can_win = || async { successor::reaches_majority(shared, node).await.then_some(node) };
     match wait_for_successor(shared, can_win).await? {
@@ -306,19 +316,22 @@ async fn update(
         let members = metrics.membership_config.membership().nodes();
         members.map(|(&node, member)| (node, member.clone())).collect()
     };
-    let known = members.get(&node).ok_or_else(|| refused(format!("node {node} is not a member")))?;
+    let current = members.get(&node).ok_or_else(|| refused(format!("node {node} is not a member")))?;
     if let Some((other, _)) = members.iter().find(|(id, member)| **id != node && Some(&member.peer) == peer.as_ref()) {
         return Err(refused(format!("node {other} already uses that peer address")));
     }
+
     let member = Member {
-        name: known.name.clone(),
-        peer: peer.unwrap_or_else(|| known.peer.clone()),
-        api: api.unwrap_or_else(|| known.api.clone()),
+        name: current.name.clone(),
+        peer: peer.unwrap_or_else(|| current.peer.clone()),
+        api: api.unwrap_or_else(|| current.api.clone()),
     };
+
     let command = Command::Node(NodeCommand::Update { node, address: address_of(&member) });
-    if member != *known {
+    if member != *current {
         change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)?;
     }
+
     if !shared.published.newest().state.rules.records_address_changes() {
         return Ok(());
     }
@@ -360,6 +373,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     if member_roles(raft).voters.contains(&node) {
         return PeerReply::Refused(format!("node {node} is already a voter, and node ids are never reused"));
     }
+
     let address = address_of(&member);
     let join = JoinNode { node, hash: sha256(&[secret.as_bytes()]), address };
     let command = Command::Node(NodeCommand::Join(join.clone()));
@@ -376,6 +390,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
         Ok(Outcome::Refused(refusal)) => return PeerReply::Refused(format!("invalid ticket: {refusal:?}")),
         Err(_not_now) => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     }
+
     // Only one membership change can be in progress, and the nodes of a new cluster all join at once.
     let added = async {
         wait_for_earlier_change(shared, raft).await?;
@@ -450,6 +465,6 @@ pub(super) fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeCon
     }
 }
 
-fn refused(why: String) -> Unavailable {
-    Unavailable::Membership(why)
+fn refused(reason: String) -> Unavailable {
+    Unavailable::Membership(reason)
 }

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A gap between commits, or a step of cluster time, of at least this length is an outage. An idle leader commits
@@ -13,9 +13,10 @@ pub(crate) const OUTAGE: Duration = Duration::from_secs(5);
 /// A leader that has served for this long is assumed to have recorded the preceding outage.
 const RECORDED_WITHIN: Duration = Duration::from_secs(3);
 
-pub(crate) struct Outages(Mutex<Watch>);
+/// Tracks whether there has been an outage that the log does not record yet.
+pub(crate) struct Outages(Mutex<OutageState>);
 
-struct Watch {
+struct OutageState {
     last_commit: Instant,
     /// The time at which the latest outage was detected, until it is known to be in the log.
     unrecorded: Option<Instant>,
@@ -23,7 +24,8 @@ struct Watch {
     follows_since: Option<Instant>,
 }
 
-impl Watch {
+impl OutageState {
+    /// Notes an outage if the last commit is too long ago.
     fn check(&mut self, now: Instant) {
         if now.saturating_duration_since(self.last_commit) >= OUTAGE {
             self.unrecorded = Some(now);
@@ -35,47 +37,47 @@ impl Watch {
 impl Outages {
     pub(crate) fn new() -> Outages {
         let now = Instant::now();
-        Outages(Mutex::new(Watch { last_commit: now, unrecorded: Some(now), follows_since: None }))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.0.lock()
+        Outages(Mutex::new(OutageState { last_commit: now, unrecorded: Some(now), follows_since: None }))
     }
 
     /// Records that entries were applied.
     pub(crate) fn committed(&self) {
-        let mut watch = self.lock();
+        let mut state = self.0.lock();
         let now = Instant::now();
-        watch.check(now);
-        watch.last_commit = now;
+        state.check(now);
+        state.last_commit = now;
     }
 
     /// Records an outage during which the cluster could commit but no lease could be renewed.
     pub(crate) fn note(&self) {
-        self.lock().unrecorded = Some(Instant::now());
+        self.0.lock().unrecorded = Some(Instant::now());
     }
 
     /// Returns the outage that the next batch has to mark.
     pub(crate) fn unrecorded(&self) -> Option<Instant> {
-        let mut watch = self.lock();
-        watch.check(Instant::now());
-        watch.unrecorded
+        let mut state = self.0.lock();
+        state.check(Instant::now());
+        state.unrecorded
     }
 
     /// Records that a batch marking this outage was committed. A newer outage remains unrecorded.
     pub(crate) fn recorded(&self, outage: Instant) {
-        self.lock().unrecorded.take_if(|newest| *newest == outage);
+        self.0.lock().unrecorded.take_if(|newest| *newest == outage);
     }
 
     /// Records whether a majority has just confirmed another node as the leader.
     pub(crate) fn follows(&self, is_confirmed: bool) {
-        let mut watch = self.lock();
+        let mut state = self.0.lock();
         let now = Instant::now();
-        watch.check(now);
-        watch.follows_since = is_confirmed.then(|| watch.follows_since.unwrap_or(now));
-        if let Some(since) = watch.follows_since {
-            watch.unrecorded.take_if(|noticed| now.duration_since(since.max(*noticed)) >= RECORDED_WITHIN);
+        state.check(now);
+        if !is_confirmed {
+            state.follows_since = None;
+            return;
         }
+
+        // Only the time that the leader has served after the outage counts.
+        let since = *state.follows_since.get_or_insert(now);
+        state.unrecorded.take_if(|detected| now.duration_since(since.max(*detected)) >= RECORDED_WITHIN);
     }
 }
 

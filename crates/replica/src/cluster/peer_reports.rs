@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::clock;
@@ -53,31 +53,29 @@ pub(crate) struct PeerReports {
 }
 
 impl PeerReports {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, LastReport>> {
-        self.by_node.lock()
-    }
-
     /// Stores the report that a node has just sent.
     pub(crate) fn update(&self, node: u64, report: NodeReport, own_id: u64, own_seq: u64) {
         let mut running = self.live();
         running.insert(own_id);
         running.remove(&node);
-        let before = self.get(node).map(|last| last.misses).unwrap_or_default();
+
+        // A member's count rises with each report that does not reach it, and is dropped by the first one that does.
+        let previous_misses = self.get(node).map(|last| last.misses).unwrap_or_default();
         let misses = match &report.reaches {
             Some(reaches) => {
-                let count = |peer: &u64| (*peer, before.get(peer).copied().unwrap_or(0).saturating_add(1));
+                let count = |peer: &u64| (*peer, previous_misses.get(peer).copied().unwrap_or(0).saturating_add(1));
                 running.difference(reaches).map(count).collect()
             }
-            None => before,
+            None => previous_misses,
         };
 
-        self.lock().insert(node, LastReport { report, own_seq, at: Instant::now(), misses });
+        self.by_node.lock().insert(node, LastReport { report, own_seq, at: Instant::now(), misses });
     }
 
     /// Returns the last record that any peer is known to have applied.
     #[must_use]
     pub(crate) fn furthest(&self) -> u64 {
-        self.lock().values().map(|heard| heard.report.status.applied_seq).max().unwrap_or(0)
+        self.by_node.lock().values().map(|last| last.report.status.applied_seq).max().unwrap_or(0)
     }
 
     /// Records that the given node has contacted this one.
@@ -88,13 +86,13 @@ impl PeerReports {
     /// Returns true if the given node has contacted this one recently.
     #[must_use]
     pub(crate) fn is_reached_by(&self, node: u64) -> bool {
-        let asked = self.asked_by.lock();
-        asked.get(&node).is_some_and(|at| at.elapsed() < UNREACHED_AFTER)
+        let last_polls = self.asked_by.lock();
+        last_polls.get(&node).is_some_and(|at| at.elapsed() < UNREACHED_AFTER)
     }
 
     /// Starts a poll of the given peers, and forgets nodes that are no longer members.
     pub(crate) fn begin_poll(&self, peers: &[u64]) {
-        self.lock().retain(|node, _| peers.contains(node));
+        self.by_node.lock().retain(|node, _| peers.contains(node));
         let mut first_asked = self.first_asked.lock();
         first_asked.retain(|node, _| peers.contains(node));
         for &peer in peers {
@@ -111,31 +109,31 @@ impl PeerReports {
     /// Returns the last report of a node.
     #[must_use]
     pub(crate) fn get(&self, node: u64) -> Option<LastReport> {
-        self.lock().get(&node).cloned()
+        self.by_node.lock().get(&node).cloned()
     }
 
     /// Returns true if a node has sent a report recently.
     #[must_use]
     pub(crate) fn is_live(&self, node: u64) -> bool {
-        self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < RECENT)
+        self.by_node.lock().get(&node).is_some_and(|last| last.at.elapsed() < RECENT)
     }
 
     /// Returns true if a node's last report is no older than the longest interval between two polls.
     #[must_use]
     pub(crate) fn answered_last_poll(&self, node: u64) -> bool {
-        self.lock().get(&node).is_some_and(|heard| heard.at.elapsed() < UNREACHED_AFTER)
+        self.by_node.lock().get(&node).is_some_and(|last| last.at.elapsed() < UNREACHED_AFTER)
     }
 
     /// Returns the nodes that have sent a report recently.
     #[must_use]
     pub(crate) fn live(&self) -> BTreeSet<u64> {
-        self.lock().iter().filter(|(_, heard)| heard.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
+        self.by_node.lock().iter().filter(|(_, last)| last.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
     }
 
     /// Returns what is known about a node now. That is little if it has gone silent, and nothing if it never responded.
     #[must_use]
     pub(crate) fn current(&self, node: u64) -> NodeReport {
-        match self.lock().get(&node) {
+        match self.by_node.lock().get(&node) {
             Some(last) if last.at.elapsed() < RECENT => last.report.clone(),
             Some(last) => last.report.lasting_facts(),
             None => NodeReport::default(),
@@ -145,18 +143,14 @@ impl PeerReports {
     /// Returns a node's recently reported wall clock minus this node's, in milliseconds.
     #[must_use]
     pub(crate) fn skew_ms(&self, node: u64) -> Option<i64> {
-        self.lock().get(&node).filter(|heard| heard.at.elapsed() < RECENT).map(LastReport::skew_ms)
+        self.by_node.lock().get(&node).filter(|last| last.at.elapsed() < RECENT).map(LastReport::skew_ms)
     }
 
     /// Returns the largest difference between another node's wall clock and this one's, in milliseconds.
     #[must_use]
     pub(crate) fn largest_skew_ms(&self) -> u64 {
-        let heard = self.lock();
-        heard
-            .values()
-            .filter(|heard| heard.at.elapsed() < RECENT)
-            .map(|heard| heard.skew_ms().unsigned_abs())
-            .max()
-            .unwrap_or(0)
+        let reports = self.by_node.lock();
+        let recent = reports.values().filter(|last| last.at.elapsed() < RECENT);
+        recent.map(|last| last.skew_ms().unsigned_abs()).max().unwrap_or(0)
     }
 }

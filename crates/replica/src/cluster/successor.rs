@@ -58,14 +58,15 @@ pub(crate) async fn find(shared: &Shared, raft: &Raft, reason: Reason) -> Option
     choose(shared, raft, reason, &voters)?;
 
     // An election needs a majority of nodes with working disks.
-    let choose = |synced: &BTreeSet<u64>| {
+    let choose_if_electable = |synced: &BTreeSet<u64>| {
         let has_majority = voters.intersection(synced).count() * 2 > voters.len();
         if !has_majority {
             return None;
         }
         choose(shared, raft, reason, synced)
     };
-    let successor = choose(&commits::probe(raft, |synced| choose(synced).is_some()).await?)?;
+    let synced = commits::probe(raft, |synced| choose_if_electable(synced).is_some()).await?;
+    let successor = choose_if_electable(&synced)?;
     reaches_majority(shared, successor).await.then_some(successor)
 }
 
@@ -87,7 +88,7 @@ pub(crate) async fn transfer(shared: &Shared, raft: &Raft, successor: u64) {
     #[cfg(test)]
     if shared.leads() && shared.phase.borrow().runs() {
         let transfer = Transfer { at: Instant::now(), successor, voters: voters(shared) };
-        crate::peers::client::lock(&shared.transfers).push(transfer);
+        shared.transfers.lock().push(transfer);
     }
 
     let Leadership { leader, term } = *shared.leadership.borrow();
@@ -131,11 +132,13 @@ fn is_cut_off(shared: &Shared, node: u64, report: &NodeReport) -> bool {
     votes.count() * 2 <= voters.len()
 }
 
+/// Returns the candidate with the least serious flaws, if it is good enough for `reason`.
 fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candidate>) -> Option<u64> {
     let best = candidates.into_iter().min_by_key(|candidate| {
         let may_share_firewall = reason == Reason::Unreachable && candidate.reaches_leader;
         // Equal candidates take turns, so that two nodes do not keep passing leadership to each other.
         let turn = (candidate.node < leader, candidate.node);
+        // The most serious flaw comes first, and `false` sorts before `true`.
         (candidate.is_cut_off, may_share_firewall, candidate.is_lagging, candidate.has_damaged_files, turn)
     })?;
 

@@ -55,18 +55,23 @@ pub(crate) fn clocks_ahead_ms(members: &[MemberStatus]) -> Option<i64> {
 }
 
 /// Returns the latest time that all clocks of an agreeing majority have reached.
+///
+/// `clocks` has each voter's offset in milliseconds, or `None` if it did not respond. Clocks agree if they are within
+/// [`FREE_STEP_MS`] of each other. For example, of the offsets 100, 300 and 900,000, the first two agree on 100.
 pub(super) fn majority(clocks: &[Option<i64>]) -> Option<i64> {
-    let mut known: Vec<i64> = clocks.iter().copied().flatten().collect();
-    known.sort_unstable();
-    let half = clocks.len() / 2;
-    known.windows(half + 1).rfind(|most| most[0].abs_diff(most[half]) <= FREE_STEP_MS).map(|most| most[0])
+    let mut offsets: Vec<i64> = clocks.iter().copied().flatten().collect();
+    offsets.sort_unstable();
+
+    let quorum = clocks.len() / 2 + 1;
+    let agreeing = offsets.windows(quorum).rfind(|group| group[0].abs_diff(group[quorum - 1]) <= FREE_STEP_MS)?;
+    Some(agreeing[0])
 }
 
 /// Returns true if cluster time is too far off to correct itself.
 #[must_use]
 pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
-    let far = clocks_ahead_ms.unsigned_abs();
-    if clocks_ahead_ms > 0 { far > MAX_STEP_MS && rules.can_set_time() } else { far > MAX_WAIT_MS }
+    let distance = clocks_ahead_ms.unsigned_abs();
+    if clocks_ahead_ms > 0 { distance > MAX_STEP_MS && rules.can_set_time() } else { distance > MAX_WAIT_MS }
 }
 
 /// Returns the time according to a majority of the wall clocks, and the calendar for that time.
@@ -76,9 +81,11 @@ pub(crate) fn must_be_set(clocks_ahead_ms: i64, rules: u32) -> bool {
 pub(crate) fn right_time(shared: &Shared, members: &[MemberStatus]) -> Result<SetTime, Unavailable> {
     let ahead =
         clocks_ahead_ms(members).ok_or_else(|| Unavailable::ClocksDisagree(disagreement(shared.node, members)))?;
+
     // Compute relative to this node's wall clock, because cluster time may have been set since the last poll.
     let own = own_ahead(shared.node, members).unwrap_or_default();
     let to = Moment(clock::wall().0.saturating_add_signed(ahead.saturating_sub(own)));
+
     let state = &shared.published.newest().state;
     let zone = zone_or_utc(&state.settings.zone);
     let closed = |day| state.usage.days.contains_key(&day);

@@ -93,9 +93,10 @@ impl Timing {
 
     /// Returns the election timeout selected by `random`, doubled for each failed election.
     pub(crate) fn election_timeout(&self, random: u64, failed: u64) -> Duration {
-        let picked = self.election_min_ms + random % (self.election_max_ms - self.election_min_ms);
-        let most = (MAX_BACKOFF_MS / self.election_max_ms).max(1);
-        Duration::from_millis(picked * (1 << failed.min(u32::BITS.into())).min(most))
+        let base_ms = self.election_min_ms + random % (self.election_max_ms - self.election_min_ms);
+        let factor: u64 = 1 << failed.min(u32::BITS.into());
+        let max_factor = (MAX_BACKOFF_MS / self.election_max_ms).max(1);
+        Duration::from_millis(base_ms * factor.min(max_factor))
     }
 
     /// Returns the time without a majority after which a leader pauses its heartbeats. This is also the length of the
@@ -110,10 +111,11 @@ impl Timing {
     /// # Errors
     /// Fails if the timers are inconsistent.
     pub fn config(&self, cluster: &str) -> Result<Arc<Config>, StartError> {
-        let contradiction = |how| StartError::Other(format!("inconsistent election timers: {how}"));
+        let contradiction = |detail| StartError::Other(format!("inconsistent election timers: {detail}"));
         if !(1..self.election_min_ms).contains(&self.heartbeat_ms) || self.election_min_ms >= self.election_max_ms {
             return Err(contradiction(format!("{self:?}")));
         }
+
         let vote_timeout_ms = self.election_max_ms.max(VOTE_TIMEOUT_MS);
         let config = Config {
             cluster_name: cluster.to_owned(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_system::zone::zone_or_utc;
 use tokio::time::sleep;
 
@@ -19,13 +19,9 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct ZoneCache(Mutex<Option<(String, TimeZone)>>);
 
 impl ZoneCache {
-    fn lock(&self) -> MutexGuard<'_, Option<(String, TimeZone)>> {
-        self.0.lock()
-    }
-
     /// Returns a zone, or `None` if the node is stopping. This waits for the disk only if the name has changed.
     pub(crate) async fn get(&self, name: &str) -> Option<TimeZone> {
-        let cached = self.lock().as_ref().filter(|(known, _)| known == name).map(|(_, zone)| zone.clone());
+        let cached = self.0.lock().as_ref().filter(|(known, _)| known == name).map(|(_, zone)| zone.clone());
         match cached {
             Some(zone) => Some(zone),
             None => self.read(name).await,
@@ -35,7 +31,7 @@ impl ZoneCache {
     async fn read(&self, name: &str) -> Option<TimeZone> {
         let wanted = name.to_owned();
         let zone = host::spawn_blocking(move || zone_or_utc(&wanted)).await.ok()?;
-        *self.lock() = Some((name.to_owned(), zone.clone()));
+        *self.0.lock() = Some((name.to_owned(), zone.clone()));
         Some(zone)
     }
 }

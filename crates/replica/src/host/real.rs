@@ -1,4 +1,5 @@
-//! The real machine.
+//! The production implementation of `host`. Most functions only forward a call. They exist, with their unused
+//! parameters, so that the simulator can replace them in tests.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;

@@ -14,6 +14,7 @@ const ENTRY_BYTES: usize = 128;
 /// A run of consecutive entries that ends with the last entry in the log.
 #[derive(Default)]
 pub(crate) struct Cache {
+    /// Each entry with its size in memory.
     entries: VecDeque<(Entry, usize)>,
     bytes: usize,
     limit: usize,
@@ -25,7 +26,7 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Sets the limit in bytes.
-    pub(super) const fn limit(&mut self, bytes: usize) {
+    pub(super) const fn set_limit(&mut self, bytes: usize) {
         self.limit = bytes;
     }
 
@@ -64,9 +65,10 @@ impl Cache {
 
     /// Evicts the oldest eligible entries until the cache is within its limit. Frees at most about `bytes` per call.
     fn shrink(&mut self, bytes: usize) {
-        let least = self.limit.max(self.bytes.saturating_sub(bytes));
+        let target_bytes = self.limit.max(self.bytes.saturating_sub(bytes));
+        // Entries from this index on must stay, because readers cannot get them from the database.
         let stay = self.first_unwritten.max(self.first_unpurged);
-        while self.bytes > least && self.first().is_some_and(|first| first < stay) {
+        while self.bytes > target_bytes && self.first().is_some_and(|first| first < stay) {
             self.drop_front();
         }
     }
@@ -97,22 +99,23 @@ impl Cache {
     pub(super) fn read(&self, start: u64, end: u64, max_bytes: usize) -> Vec<Entry> {
         let Some(skip) = self.first().and_then(|first| start.checked_sub(first)) else { return Vec::new() };
         let Ok(skip) = usize::try_from(skip) else { return Vec::new() };
+
         let mut bytes = 0_usize;
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         for (entry, size) in self.entries.range(skip.min(self.entries.len())..) {
             bytes += size;
-            if entry.log_id.index >= end || (!found.is_empty() && bytes > max_bytes) {
+            if entry.log_id.index >= end || (!entries.is_empty() && bytes > max_bytes) {
                 break;
             }
-            found.push(entry.clone());
+            entries.push(entry.clone());
         }
-        found
+        entries
     }
 
     /// Returns the oldest entries that are not in the database yet, limited as in [`Cache::read`].
     pub(super) fn read_unwritten(&self, max_bytes: usize) -> Vec<Entry> {
-        let lacking = self.first_unwritten.max(self.first_unpurged).max(self.first().unwrap_or_default());
-        self.read(lacking, u64::MAX, max_bytes)
+        let start = self.first_unwritten.max(self.first_unpurged).max(self.first().unwrap_or_default());
+        self.read(start, u64::MAX, max_bytes)
     }
 
     fn drop_front(&mut self) {

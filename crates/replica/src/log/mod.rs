@@ -44,8 +44,8 @@ pub type LogId = LogIdOf<TypeConfig>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
 pub(crate) type Vote = VoteOf<TypeConfig>;
 
-/// Default for [`LogOptions::move_interval`]. Each entry of an idle cluster takes a whole page of the WAL, about 6 MB in
-/// this time, and would otherwise fill the file within a day.
+/// Default for [`LogOptions::move_interval`]. Each entry of an idle cluster takes a whole page of the WAL, about 6 MB
+/// in this time, and would otherwise fill the file within a day.
 const MOVE_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Called with the time it took to make each group of writes durable.
@@ -137,10 +137,10 @@ impl LogStore {
     }
 
     pub(crate) fn start(db: LogDb, mut wal: Wal, options: LogOptions) -> Result<Self, StoreError> {
-        let (mut found, last_record) = recovery::recover(&db, &mut wal)?;
-        found.cache.limit(options.cache_bytes);
+        let (mut view, last_record) = recovery::recover(&db, &mut wal)?;
+        view.cache.set_limit(options.cache_bytes);
 
-        let shared = Arc::new(SharedLog::new(db, found, last_record.last));
+        let shared = Arc::new(SharedLog::new(db, view, last_record.last));
         let writer = Arc::new(LogWriter::start(Arc::clone(&shared), wal, last_record, options)?);
         Ok(Self { shared, writer })
     }
@@ -179,9 +179,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.shared.refuse_after_failure()?;
 
-        let before = self.shared.view_mut().vote.replace(*vote);
+        let previous = self.shared.view_mut().vote.replace(*vote);
         // Skipping the write saves each node two syncs before the new leader's first entry.
-        if !undocumented::must_be_durable(*vote, before) {
+        if !undocumented::must_be_durable(*vote, previous) {
             return Ok(());
         }
 

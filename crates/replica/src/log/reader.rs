@@ -30,58 +30,61 @@ impl LogReader {
     }
 
     /// Like [`LogReader::read`], but uses a blocking thread unless the cache has the entries.
-    async fn fetch(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
-        if let Some(cached) = self.read_cached(start, end, all) {
+    async fn fetch(&self, start: u64, end: u64, read_all: bool) -> io::Result<Vec<Entry>> {
+        if let Some(cached) = self.read_cached(start, end, read_all) {
             return Ok(cached);
         }
 
         let reader = self.clone();
-        Box::pin(host::file_io(move || reader.read(start, end, all))).await
+        Box::pin(host::file_io(move || reader.read(start, end, read_all))).await
     }
 
-    fn read_cached(&self, start: u64, end: u64, all: bool) -> Option<Vec<Entry>> {
+    /// Returns the entries if the cache alone can serve the read.
+    fn read_cached(&self, start: u64, end: u64, read_all: bool) -> Option<Vec<Entry>> {
         let view = self.shared.view();
         let start = start.max(view.first);
         let end = end.min(next_index(view.last));
-        let cached = view.cache.read(start, end, if all { usize::MAX } else { MAX_READ_BYTES });
+        let cached = view.cache.read(start, end, if read_all { usize::MAX } else { MAX_READ_BYTES });
 
         let is_complete = cached.len() as u64 == end.saturating_sub(start);
-        (is_complete || (!all && !cached.is_empty())).then_some(cached)
+        (is_complete || (!read_all && !cached.is_empty())).then_some(cached)
     }
 
     /// Returns the entries in a range: all of them, or as many as fit into one read. Entries that are purged or not yet
     /// appended are omitted, but a gap is an error. This function blocks.
-    pub(super) fn read(&self, start: u64, end: u64, all: bool) -> io::Result<Vec<Entry>> {
+    pub(super) fn read(&self, start: u64, end: u64, read_all: bool) -> io::Result<Vec<Entry>> {
         host::may_block();
         loop {
             let (start, end, truncations) = {
                 let view = self.shared.view();
                 (start.max(view.first), end.min(next_index(view.last)), view.truncations)
             };
-            if let Some(found) = self.read_at(start, end, all, truncations)? {
-                return Ok(found);
+            if let Some(entries) = self.read_at(start, end, read_all, truncations)? {
+                return Ok(entries);
             }
         }
     }
 
     /// Like [`LogReader::read`], but returns `None` if the log was truncated or purged during the read.
-    fn read_at(&self, start: u64, end: u64, all: bool, truncations: u64) -> io::Result<Option<Vec<Entry>>> {
-        let mut found = Vec::new();
+    fn read_at(&self, start: u64, end: u64, read_all: bool, truncations: u64) -> io::Result<Option<Vec<Entry>>> {
+        let mut entries = Vec::new();
         let mut next = start;
-        while next < end && (all || found.is_empty()) {
+        while next < end && (read_all || entries.is_empty()) {
             let chunk = self.chunk(next, end)?;
             let view = self.shared.view();
             if view.truncations != truncations || view.first > next {
                 return Ok(None);
             }
             drop(view);
+
             if chunk.is_empty() || chunk.iter().zip(next..).any(|(entry, index)| entry.log_id.index != index) {
                 return Err(gap(&self.shared.db, next).into());
             }
+
             next += chunk.len() as u64;
-            found.extend(chunk);
+            entries.extend(chunk);
         }
-        Ok(Some(found))
+        Ok(Some(entries))
     }
 
     /// Reads entries starting at `start`. Uses the cache if possible, and otherwise reads the database up to the first
@@ -93,8 +96,12 @@ impl LogReader {
             if !cached.is_empty() {
                 return Ok(cached);
             }
-            view.cache.first().map_or(end, |first| if first > start { end.min(first) } else { end })
+            match view.cache.first() {
+                Some(first_cached) if first_cached > start => end.min(first_cached),
+                Some(_) | None => end,
+            }
         };
+
         let rows = self.shared.db.entries(start..end, MAX_READ_BYTES).map_err(io::Error::from)?;
         self.shared.stats.read_from_disk.fetch_add(rows.len() as u64, Relaxed);
         let entries = rows.iter().map(|(index, bytes)| self.shared.decode_entry(*index, bytes));

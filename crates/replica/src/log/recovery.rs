@@ -44,9 +44,9 @@ impl WalRecord {
         codec::encode(VALUE_FORMAT, self)
     }
 
-    /// Appends the encoded record to `to`.
-    pub(super) fn put(&self, to: &mut Vec<u8>) {
-        codec::encode_into(VALUE_FORMAT, self, to);
+    /// Appends the encoded record to `buffer`.
+    pub(super) fn put(&self, buffer: &mut Vec<u8>) {
+        codec::encode_into(VALUE_FORMAT, self, buffer);
     }
 }
 
@@ -59,17 +59,19 @@ pub(super) fn bytes_of(entries: &[WalEntry]) -> usize {
 /// that was acknowledged.
 pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), StoreError> {
     // A WAL that is older than the database (for example, a restored copy) may be missing later acknowledgements.
-    if value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
+    if read_value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
         let detail = format!("it ends at record {}, but the log database refers to later records", wal.lsn());
         return Err(damaged_wal(wal.path(), detail));
     }
+
     let mut view = View {
-        vote: value(db, VOTE)?,
-        committed: value::<Option<LogId>>(db, COMMITTED)?.flatten(),
-        purged: value(db, PURGED)?,
+        vote: read_value(db, VOTE)?,
+        committed: read_value::<Option<LogId>>(db, COMMITTED)?.flatten(),
+        purged: read_value(db, PURGED)?,
         ..View::default()
     };
     view.first = next_index(view.purged);
+
     let last_record = replay(db, wal, &mut view)?;
     check_vote(db, view.vote, &last_record)?;
     check_database(db, &mut view, &last_record)?;
@@ -83,17 +85,20 @@ fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, Store
     let mut last_record = WalRecord::default();
     let path = wal.path().to_owned();
     wal.replay(|payload| {
-        let next: WalRecord =
+        let record: WalRecord =
             codec::decode(VALUE_FORMAT, payload).map_err(|error| damaged_wal(&path, error.to_string()))?;
-        for WalEntry { index, bytes } in next.entries.into_iter().filter(|entry| entry.index >= view.first) {
+        for WalEntry { index, bytes } in record.entries.into_iter().filter(|entry| entry.index >= view.first) {
             truncate_cache(&mut view.cache, index);
-            view.cache.push(entry(db, index, &bytes)?, bytes.len());
+            view.cache.push(decode_entry(db, index, &bytes)?, bytes.len());
         }
-        let end = next_index(next.last);
+
+        let end = next_index(record.last);
         truncate_cache(&mut view.cache, end);
-        last_record = WalRecord { last: next.last, vote: next.vote, entries: Vec::new() };
+        last_record = WalRecord { last: record.last, vote: record.vote, entries: Vec::new() };
         Ok(end)
     })?;
+
+    // The database must hold every entry before those that the WAL supplied.
     let end = view.cache.first().unwrap_or_else(|| next_index(last_record.last).max(view.first));
     view.cache.set_written(end);
     Ok(last_record)
@@ -124,12 +129,15 @@ fn check_database(db: &LogDb, view: &mut View, last_record: &WalRecord) -> Resul
     if let Some(missing) = missing {
         return Err(gap(db, missing));
     }
-    let held = if next == view.first { view.purged } else { Some(log_id_at(db, next - 1)?) };
-    view.last = view.cache.last().or(held);
+
+    let last_in_db = if next == view.first { view.purged } else { Some(log_id_at(db, next - 1)?) };
+    view.last = view.cache.last().or(last_in_db);
+
+    // The log has lost data if the database ends too early, or if another entry has replaced the acknowledged one.
     let Some(acknowledged) = last_record.last else { return Ok(()) };
-    let found = match held {
+    let found = match last_in_db {
         None if next < end => "is empty".to_owned(),
-        Some(held) if next < end => format!("ends at {held}"),
+        Some(last_in_db) if next < end => format!("ends at {last_in_db}"),
         _ => match view.last {
             Some(last) if last != acknowledged && last.index == acknowledged.index => format!("holds {last} instead"),
             _ => return Ok(()),
@@ -150,14 +158,14 @@ fn check_vote(db: &LogDb, found: Option<Vote>, last_record: &WalRecord) -> Resul
 
 fn log_id_at(db: &LogDb, index: u64) -> Result<LogId, StoreError> {
     let bytes = db.entry(index)?.ok_or_else(|| gap(db, index))?;
-    Ok(entry(db, index, &bytes)?.log_id)
+    Ok(decode_entry(db, index, &bytes)?.log_id)
 }
 
-fn entry(db: &LogDb, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
+fn decode_entry(db: &LogDb, index: u64, bytes: &[u8]) -> Result<Entry, StoreError> {
     encoding::decode(ENTRY_FORMAT, bytes).map_err(|error| damaged(db, index, &error))
 }
 
-fn value<T: Encodable>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> {
+fn read_value<T: Encodable>(db: &LogDb, name: &str) -> Result<Option<T>, StoreError> {
     let Some(bytes) = db.meta(name)? else { return Ok(None) };
     let value = encoding::decode(state::VALUE_FORMAT, &bytes).map_err(|error| StoreError::Damaged {
         what: "log",

@@ -36,17 +36,20 @@ pub(crate) struct View {
     pub(super) first: u64,
     /// The last entry, or the last purged entry if the log is empty.
     pub(super) last: Option<LogId>,
+    /// The approximate size of the entries that have not been purged.
     pub(super) live_bytes: u64,
     /// Number of truncations so far. A reader restarts its read if this number changes.
     pub(super) truncations: u64,
     pub(crate) cache: Cache,
 }
 
+/// The database and the in-memory state of an open log.
 pub(crate) struct SharedLog {
     pub(crate) db: LogDb,
     pub(super) stats: LogStats,
     pub(super) sync_times: Arc<SyncTimes>,
     view: RwLock<View>,
+    /// The last entry that this node has acknowledged as durable.
     acknowledged: RwLock<Option<LogId>>,
     failure: OnceLock<String>,
 }
@@ -113,8 +116,10 @@ impl SharedLog {
 }
 
 impl View {
+    /// Adds entries, each with its encoded size.
     pub(super) fn append(&mut self, entries: Vec<(Entry, usize)>) {
         for (entry, bytes) in entries {
+            // If the log is empty, this becomes its first entry.
             if self.last == self.purged {
                 self.first = entry.log_id.index;
             }
@@ -125,14 +130,14 @@ impl View {
     }
 
     pub(super) fn truncate(&mut self, last: Option<LogId>) {
-        self.forget(next_index(self.last) - next_index(last));
+        self.reduce_live_bytes(next_index(self.last) - next_index(last));
         self.cache.truncate(last.map(|last| last.index));
         self.truncations += 1;
         self.last = last.max(self.purged);
     }
 
     pub(crate) fn purge(&mut self, upto: LogId) {
-        self.forget(next_index(Some(upto)).min(next_index(self.last)) - next_index(self.purged));
+        self.reduce_live_bytes(next_index(Some(upto)).min(next_index(self.last)) - next_index(self.purged));
         self.cache.purge(upto.index);
         self.purged = Some(upto);
         self.first = next_index(self.purged);
@@ -143,9 +148,9 @@ impl View {
 
     /// Reduces `live_bytes` by `entries` times the average entry size. This estimate needs no disk read, and reaches 0
     /// when all entries are gone.
-    fn forget(&mut self, entries: u64) {
-        let all = (next_index(self.last) - next_index(self.purged)).max(1);
-        let share = u128::from(self.live_bytes) * u128::from(entries.min(all)) / u128::from(all);
+    fn reduce_live_bytes(&mut self, entries: u64) {
+        let live_entries = (next_index(self.last) - next_index(self.purged)).max(1);
+        let share = u128::from(self.live_bytes) * u128::from(entries.min(live_entries)) / u128::from(live_entries);
         self.live_bytes = self.live_bytes.saturating_sub(u64::try_from(share).unwrap_or(u64::MAX));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Approximate number of recent syncs in the moving average.
@@ -22,29 +22,25 @@ impl SyncTimes {
     /// Returns the moving average of recent sync times, or `None` if there has been no sync yet.
     #[must_use]
     pub fn average(&self) -> Option<Duration> {
-        self.lock().average
+        self.0.lock().average
     }
 
     /// Returns how long the writer has been waiting for the disk, or zero if it is idle.
     #[must_use]
     pub fn pending(&self) -> Duration {
-        self.lock().busy_since.map_or(Duration::ZERO, |since| since.elapsed())
+        self.0.lock().busy_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     pub(super) fn begin(&self) {
-        self.lock().busy_since = Some(Instant::now());
+        self.0.lock().busy_since = Some(Instant::now());
     }
 
     pub(super) fn end(&self) {
-        self.lock().busy_since = None;
+        self.0.lock().busy_since = None;
     }
 
     pub(super) fn record(&self, took: Duration) {
-        let mut times = self.lock();
+        let mut times = self.0.lock();
         times.average = Some(times.average.map_or(took, |before| (before * (AVERAGED - 1) + took) / AVERAGED));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock()
     }
 }

@@ -40,7 +40,10 @@ impl WeakLog {
         if let Some(purged) = purged
             && id.index <= purged.index
         {
-            return (id.index == purged.index || id > purged).then_some(id == purged);
+            if id.index == purged.index {
+                return Some(id == purged);
+            }
+            return if id > purged { Some(false) } else { None };
         }
 
         let entries = LogReader::new(shared).read(id.index, id.index.saturating_add(1), true).ok()?;

@@ -103,7 +103,7 @@ impl LogWriter {
     pub(super) async fn send(&self, job: Job) {
         if let Err(SendError(job)) = host::send(&self.jobs, job).await {
             match job {
-                Job::Commit { done, .. } | Job::Truncate { done, .. } => done.complete(Err(ended())),
+                Job::Commit { done, .. } | Job::Truncate { done, .. } => done.complete(Err(shutdown_error())),
                 Job::Purge | Job::Stop => {}
             }
         }
@@ -112,7 +112,7 @@ impl LogWriter {
     pub(super) async fn wait(&self, job: impl FnOnce(Completion) -> Job) -> io::Result<()> {
         let (done, result) = oneshot::channel();
         self.send(job(Completion::Waiter(done))).await;
-        result.await.unwrap_or_else(|_| Err(ended().into()))
+        result.await.unwrap_or_else(|_| Err(shutdown_error().into()))
     }
 
     pub(super) fn shutdown(&self) {
@@ -126,7 +126,7 @@ impl LogWriter {
     }
 }
 
-fn ended() -> StoreError {
+fn shutdown_error() -> StoreError {
     StoreError::Stopped { what: "log", detail: "it was shut down".to_owned() }
 }
 

@@ -22,6 +22,7 @@ impl Exposition {
             .expect("the table has every metric");
         let kind = if metric.kind == Kind::Counter { "counter" } else { "gauge" };
         self.line(format_args!("# HELP {name} {}\n# TYPE {name} {kind}\n", metric.help));
+
         for (values, value) in series {
             let labels: Vec<String> = metric
                 .labels

@@ -48,11 +48,13 @@ pub(crate) async fn track_leadership(shared: Arc<Shared>, raft: Raft) {
             let metrics = metrics.borrow_watched();
             Leadership { leader: metrics.current_leader, term: metrics.vote.leader_id.term }
         };
+
         let changed = shared.leadership.send_if_modified(|before| std::mem::replace(before, leadership) != leadership);
         if changed && leadership.leader == Some(shared.node) {
             shared.clock.leadership_began();
             tracing::info!(term = leadership.term, "this node is now the leader");
         }
+
         if metrics.changed().await.is_err() {
             return;
         }
@@ -67,6 +69,7 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
         shared.outages.follows(!has_failed && lost.is_none() && !shared.leads());
+
         match lost {
             Some(age) if !was_lost && shared.peers.is_removed() => {
                 tracing::warn!(?age, "this node was removed from the cluster: stop it, and never start it again");
@@ -91,6 +94,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
         if !stopping && let Err(fatal) = running {
             shared.fail(&format!("the replica has stopped: {fatal}"));
         }
+
         if matches!(*phase.borrow(), Phase::Failed(_)) {
             if raft.shutdown().await.is_err() {
                 tracing::error!("openraft did not shut down cleanly");
@@ -98,6 +102,7 @@ pub(crate) async fn watch_failure(shared: Arc<Shared>, raft: Raft) {
             shared.waiters.clear();
             return;
         }
+
         // Poll instead of subscribing, because openraft's metrics change several times with every batch.
         if let Ok(Err(_gone)) = timeout(FAILURE_CHECK_INTERVAL, phase.changed()).await {
             return;
@@ -146,16 +151,19 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
             (next_deadline(state), state.rules.extends_leases_after_outage() && !state.seats.deadlines.is_empty())
         };
         let now = shared.clock.now();
+
         // No lease can be renewed until an administrator sets the time, and every batch would record another outage.
-        let waits = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
-        if shared.leads() && !waits && (due <= now || (has_leases && shared.outages.unrecorded().is_some())) {
+        let awaits_admin = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
+        let must_record_outage = || has_leases && shared.outages.unrecorded().is_some();
+        if shared.leads() && !awaits_admin && (due <= now || must_record_outage()) {
             applied.borrow_and_update();
             shared.proposals.tick();
             ignore(timeout(EFFECT_TIMEOUT, applied.changed()).await);
             continue;
         }
+
         let wait = Duration::from_millis(due.0.saturating_sub(now.0).clamp(1, POLL_INTERVAL.as_millis() as u64));
-        sleep(if waits { POLL_INTERVAL } else { wait }).await;
+        sleep(if awaits_admin { POLL_INTERVAL } else { wait }).await;
     }
 }
 
@@ -178,18 +186,18 @@ pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
 /// an election, this node stays the leader and serves its own clients.
 pub(crate) async fn give_up_unreachable_leadership(shared: Arc<Shared>, raft: Raft) {
     let is_unreachable = || shared.leads() && election::has_lease(&shared, &raft) && !is_reached_by_majority(&shared);
-    let mut since = Instant::now();
+    let mut unreachable_since = Instant::now();
     loop {
         sleep(REACH_CHECK_INTERVAL).await;
         if !is_unreachable() {
-            since = Instant::now();
+            unreachable_since = Instant::now();
         }
         // After a partition, the others need time to connect again.
-        if since.elapsed() < report::POLL_INTERVAL + shared.network_delays().election() {
+        if unreachable_since.elapsed() < report::POLL_INTERVAL + shared.network_delays().election() {
             continue;
         }
 
-        since = Instant::now();
+        unreachable_since = Instant::now();
         if let Some(successor) = successor::find(&shared, &raft, Reason::Unreachable).await
             && is_unreachable()
         {

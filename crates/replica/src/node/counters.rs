@@ -36,11 +36,12 @@ pub(crate) struct Counters {
     pub apply_duration: Histogram,
     /// Number of records that each apply produced.
     pub apply_batch: Histogram,
-    sizes: Mutex<Sizes>,
+    sizes: Mutex<RecentApplies>,
 }
 
 #[derive(Default)]
-struct Sizes {
+struct RecentApplies {
+    /// The last log index and the size in bytes of each group of entries that was applied together, oldest first.
     applies: VecDeque<(u64, u64)>,
     total: u64,
 }
@@ -74,6 +75,7 @@ impl Counters {
     pub(crate) fn applied(&self, records: usize, index: u64, log_bytes: u64) {
         self.records.fetch_add(records as u64, Ordering::Relaxed);
         self.log_bytes.fetch_add(log_bytes, Ordering::Relaxed);
+
         let mut sizes = self.sizes.lock();
         sizes.applies.push_back((index, log_bytes));
         sizes.total += log_bytes;
@@ -106,7 +108,8 @@ impl Counters {
     }
 
     /// Returns the log index up to which entries may be purged, so that about `keep` bytes of the newest ones stay.
-    /// `live` is the size of the whole log in bytes.
+    /// `live` is the size of the whole log in bytes. For example, with entries 1 to 10 of 100 bytes each, keeping 300
+    /// bytes allows a purge up to index 7.
     #[must_use]
     pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
         let mut sizes = self.sizes.lock();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use openraft::async_runtime::WatchReceiver;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -20,7 +20,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use super::shared::Shared;
-use super::start::{self, Options, Running};
+use super::start::{self, Options, RunningReplica};
 use super::stats::Stats;
 use super::tasks::panic_message;
 use super::{report, stats};
@@ -31,7 +31,7 @@ use crate::cluster::peer_reports::LastReport;
 use crate::cluster::{members, time};
 use crate::log::LogHandle;
 use crate::peers::messages::MembersCall;
-use crate::store::{Damage, Scrubbed};
+use crate::store::{Damage, ScrubProgress};
 use crate::types::Phase;
 use crate::write::submit;
 use crate::{Consistency, MemberStatus, Page, PageBack, Reply, Status, Unavailable, View, host, ignore};
@@ -44,7 +44,7 @@ const DOWN_MS: u64 = 4_000;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request to shut the replica down. The sender is notified once everything is closed.
-enum End {
+enum ShutdownRequest {
     Stop(oneshot::Sender<()>),
     Abandon(oneshot::Sender<()>),
 }
@@ -58,7 +58,7 @@ pub struct Cluster {
     /// Dropped at shutdown, because it keeps the log database open.
     log: Mutex<Option<LogHandle>>,
     phase: Arc<watch::Sender<Phase>>,
-    end: Mutex<Option<oneshot::Sender<End>>>,
+    end: Mutex<Option<oneshot::Sender<ShutdownRequest>>>,
     thread: Mutex<Option<host::Thread>>,
 }
 
@@ -72,6 +72,7 @@ impl Cluster {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (cluster, ended) = Cluster::new(options.node, runtime.handle().clone());
+
         let thread_cluster = Arc::clone(&cluster);
         let thread = host::spawn_thread("replica", move || {
             let listener = runtime.block_on(async { host::TcpListener::from_std(listener) });
@@ -98,7 +99,7 @@ impl Cluster {
         (cluster, replica)
     }
 
-    fn new(node: u64, runtime: Handle) -> (Arc<Cluster>, oneshot::Receiver<End>) {
+    fn new(node: u64, runtime: Handle) -> (Arc<Cluster>, oneshot::Receiver<ShutdownRequest>) {
         let (end, ended) = oneshot::channel();
         let cluster = Arc::new(Cluster {
             node,
@@ -117,7 +118,7 @@ impl Cluster {
         &self,
         options: Options,
         listener: io::Result<host::TcpListener>,
-        ended: oneshot::Receiver<End>,
+        ended: oneshot::Receiver<ShutdownRequest>,
     ) -> Option<oneshot::Sender<()>> {
         let phase = Arc::clone(&self.phase);
         let running = match listener {
@@ -129,9 +130,10 @@ impl Cluster {
             }
             Err(error) => Err(start::StartError::Other(format!("cannot listen for peers: {error}"))),
         };
-        let running: Option<Running> = match running {
+
+        let running: Option<RunningReplica> = match running {
             Ok(running) => {
-                *self.log() = Some(running.log.clone());
+                *self.log.lock() = Some(running.log.clone());
                 Some(running)
             }
             Err(reason) => {
@@ -143,14 +145,16 @@ impl Cluster {
                 None
             }
         };
+
         // The handle owns the sender, so an error means that the handle was dropped and the replica can stop.
         let end = ended.await.ok();
         let (done, graceful) = match end {
-            Some(End::Stop(done)) => (Some(done), true),
-            Some(End::Abandon(done)) => (Some(done), false),
+            Some(ShutdownRequest::Stop(done)) => (Some(done), true),
+            Some(ShutdownRequest::Abandon(done)) => (Some(done), false),
             None => (None, true),
         };
-        *self.log() = None;
+
+        *self.log.lock() = None;
         match running {
             Some(running) if graceful => running.stop().await,
             Some(running) => running.abandon().await,
@@ -159,7 +163,8 @@ impl Cluster {
         done
     }
 
-    async fn end(&self, end: impl FnOnce(oneshot::Sender<()>) -> End) {
+    /// Asks the replica to shut down, and waits for its thread to exit.
+    async fn end(&self, end: impl FnOnce(oneshot::Sender<()>) -> ShutdownRequest) {
         let (done, wait) = oneshot::channel();
         let sender = self.end.lock().take();
         if let Some(sender) = sender
@@ -167,6 +172,7 @@ impl Cluster {
         {
             ignore(wait.await);
         }
+
         let thread = self.thread.lock().take();
         if let Some(thread) = thread
             && host::spawn_blocking(move || thread.join()).await.is_err()
@@ -184,22 +190,18 @@ impl Cluster {
 
     /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub async fn stop(&self) {
-        self.end(End::Stop).await;
+        self.end(ShutdownRequest::Stop).await;
     }
 
     /// Simulates a crash: stops the replica without transferring leadership or flushing.
     pub async fn abandon(&self) {
-        self.end(End::Abandon).await;
+        self.end(ShutdownRequest::Abandon).await;
     }
 
     /// Subscribes to the replica's phase.
     #[must_use]
     pub fn phase(&self) -> watch::Receiver<Phase> {
         self.phase.subscribe()
-    }
-
-    fn log(&self) -> MutexGuard<'_, Option<LogHandle>> {
-        self.log.lock()
     }
 
     pub(crate) fn shared(&self) -> Result<&Arc<Shared>, Unavailable> {
@@ -244,17 +246,17 @@ impl Cluster {
     /// # Errors
     /// Fails if no quorum confirms a linearizable read before `deadline`.
     pub async fn view(&self, consistency: Consistency, deadline: Instant) -> Result<View, Unavailable> {
-        let shared = match consistency {
-            Consistency::Linearizable => self.serving()?,
-            Consistency::Stale => self.readable()?,
-        };
         match consistency {
             Consistency::Linearizable => {
+                let shared = self.serving()?;
                 shared.check_quorum()?;
                 let published = shared.reads.fresh(shared, deadline).await?;
                 Ok(View::new(&published, Duration::ZERO).at(shared.clock.now()))
             }
-            Consistency::Stale => Ok(View::new(&shared.published.newest(), stats::age(shared)).at(shared.clock.now())),
+            Consistency::Stale => {
+                let shared = self.readable()?;
+                Ok(View::new(&shared.published.newest(), stats::age(shared)).at(shared.clock.now()))
+            }
         }
     }
 
@@ -304,7 +306,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the files cannot be read.
-    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+    pub async fn scrub(&self, from: u64) -> Result<(ScrubProgress, Damage), Unavailable> {
         maintenance::scrub(self.readable()?, from).await.map_err(|error| Unavailable::NotServing(error.to_string()))
     }
 
@@ -344,13 +346,15 @@ impl Cluster {
             let quorum_lost = Some(Duration::ZERO);
             return Status { node: self.node, problem: phase_problem, failure, quorum_lost, ..Status::default() };
         };
+
         let published = shared.published.newest();
         let leadership = *shared.leadership.borrow();
         let state = &published.state;
         let quorum_lost = stats::quorum_lost(shared);
         let leader = if quorum_lost.is_none() { leadership.leader } else { None };
-        let members = roles(shared, leader, state.heads.seq);
+        let members = member_statuses(shared, leader, state.heads.seq);
         let clocks_ahead_ms = time::clocks_ahead_ms(&members);
+
         Status {
             node: self.node,
             leader,
@@ -373,7 +377,7 @@ impl Cluster {
     #[must_use]
     pub fn stats(&self) -> Option<Stats> {
         let shared = self.shared.get()?;
-        let log = self.log().clone()?;
+        let log = self.log.lock().clone()?;
         Some(stats::stats(shared, &log))
     }
 
@@ -385,14 +389,15 @@ impl Cluster {
 }
 
 async fn blocking<T: Send + 'static>(
-    read: impl FnOnce() -> Result<T, crate::apply::journal::Unreadable> + Send + 'static,
+    read: impl FnOnce() -> Result<T, crate::apply::journal::JournalError> + Send + 'static,
 ) -> Result<T, Unavailable> {
     let read = host::spawn_blocking(read).await;
     read.map_err(|error| Unavailable::NotServing(error.to_string()))?
         .map_err(|error| Unavailable::NotServing(error.to_string()))
 }
 
-fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberStatus> {
+/// Returns the status of each member. `applied_seq` is this node's last record.
+fn member_statuses(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberStatus> {
     let membership = match shared.raft() {
         Some(raft) => Arc::clone(&raft.server_metrics().borrow_watched().membership_config),
         None => Arc::clone(&shared.published.newest().membership),
@@ -400,40 +405,46 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
     let voters: Vec<u64> = membership.voter_ids().collect();
     let furthest_peer = shared.peer_reports.furthest();
     let traffic = shared.peers.traffic();
+
     let member = |(&id, member): (&u64, &crate::types::Member)| {
         let last_report = shared.peer_reports.get(id);
-        let own = id == shared.node;
-        let role = match () {
-            () if leader == Some(id) => MemberRole::Leader,
-            () if voters.contains(&id) => MemberRole::Follower,
-            () => MemberRole::Learner,
+        let is_self = id == shared.node;
+        let role = if leader == Some(id) {
+            MemberRole::Leader
+        } else if voters.contains(&id) {
+            MemberRole::Follower
+        } else {
+            MemberRole::Learner
         };
-        let ago = |at: Instant| u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+
+        let progress = match &last_report {
+            _ if is_self => MemberStatus {
+                applied_seq: Some(applied_seq),
+                behind_records: Some(furthest_peer.saturating_sub(applied_seq)),
+                last_contact_ms: Some(0),
+                ..MemberStatus::default()
+            },
+            Some(last) => MemberStatus {
+                applied_seq: Some(last.report.status.applied_seq),
+                behind_records: Some(records_behind(last, applied_seq, furthest_peer)),
+                last_contact_ms: Some(elapsed_ms(last.at)),
+                ..MemberStatus::default()
+            },
+            None => MemberStatus::default(),
+        };
+
+        // A peer that has never responded has been silent since it was first polled.
+        let silent_since = last_report.as_ref().map(|last| last.at).or_else(|| shared.peer_reports.first_asked(id));
+        let down_since = match silent_since.map(elapsed_ms) {
+            Some(silent_ms) if !is_self && silent_ms > DOWN_MS => Some(wall().minus_ms(silent_ms)),
+            Some(_) | None => None,
+        };
+
         MemberStatus {
             id,
             member: member.clone(),
             role,
-            applied_seq: if own {
-                Some(applied_seq)
-            } else {
-                last_report.as_ref().map(|heard| heard.report.status.applied_seq)
-            },
-            behind_records: if own {
-                Some(furthest_peer.saturating_sub(applied_seq))
-            } else {
-                // A report is up to a second old, so compare it with the position that this node had when it sent the
-                // request.
-                last_report.as_ref().map(|heard| {
-                    let here = if ago(heard.at) > DOWN_MS { applied_seq } else { heard.own_seq };
-                    here.max(furthest_peer).saturating_sub(heard.report.status.applied_seq)
-                })
-            },
-            last_contact_ms: if own { Some(0) } else { last_report.as_ref().map(|heard| ago(heard.at)) },
-            down_since: (last_report.as_ref().map(|heard| heard.at))
-                .or_else(|| shared.peer_reports.first_asked(id))
-                .map(ago)
-                .filter(|ms| !own && *ms > DOWN_MS)
-                .map(|ms| wall().minus_ms(ms)),
+            down_since,
             clock_ahead_ms: time::clock_ahead_ms(shared, id),
             round_trip: if shared.peer_reports.is_live(id) {
                 traffic.get(&id).and_then(|traffic| traffic.round_trip_us).map(Duration::from_micros)
@@ -442,8 +453,20 @@ fn roles(shared: &Shared, leader: Option<u64>, applied_seq: u64) -> Vec<MemberSt
             },
             state_differs: shared.differs_from(id),
             unreachable_peers: last_report.as_ref().map(LastReport::unreachable_peers).unwrap_or_default(),
-            report: if own { report::own(shared) } else { shared.peer_reports.current(id) },
+            report: if is_self { report::own(shared) } else { shared.peer_reports.current(id) },
+            ..progress
         }
     };
     membership.nodes().map(member).collect()
+}
+
+/// Returns the number of records by which a peer lags the most advanced node.
+fn records_behind(last: &LastReport, applied_seq: u64, furthest_peer: u64) -> u64 {
+    // A live peer's report is up to a second old, so compare it with the position that this node had at that time.
+    let own_seq = if elapsed_ms(last.at) > DOWN_MS { applied_seq } else { last.own_seq };
+    own_seq.max(furthest_peer).saturating_sub(last.report.status.applied_seq)
+}
+
+fn elapsed_ms(since: Instant) -> u64 {
+    u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
@@ -18,7 +18,7 @@ use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_types::api::MemberRole;
 
-use crate::apply::journal::Unreadable;
+use crate::apply::journal::JournalError;
 use crate::apply::state::{self, AppliedState};
 use crate::read::as_of::{Archive, AsOf, Scope};
 use crate::read::published_state::FrozenState;
@@ -33,13 +33,14 @@ pub struct InMemory {
 }
 
 /// A copy of all data of an [`InMemory`] replica, including its clock.
-pub struct Saved(Inner);
+pub struct SavedReplica(Inner);
 
 #[derive(Clone)]
 struct Inner {
     ledger: Ledger,
     usage: UsageHistory,
     stamp: Stamp,
+    /// The number of the next intent.
     next: u64,
     journal: Vec<Stored>,
     /// The chunks of each checkpoint, by position.
@@ -67,18 +68,14 @@ impl InMemory {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock()
-    }
-
     /// Sets the cluster time of the commands that follow.
     pub fn set_time(&self, stamp: Stamp) {
-        self.lock().stamp = stamp;
+        self.inner.lock().stamp = stamp;
     }
 
     /// Applies empty batches until nothing more is due, as a leader does.
     pub fn tick(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         while inner.stamp.after_outage || next_deadline(&inner.ledger.state) <= inner.stamp.at {
             if inner.apply(None).is_empty() {
                 break;
@@ -101,7 +98,7 @@ impl InMemory {
         key: Option<&IdempotencyKey>,
         command: &Command,
     ) -> Reply {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let id = IntentId { node: 1, run: 1, number: inner.next };
         inner.next += 1;
         let intent = Intent::encode_parts(inner.ledger.state.rules, id, actor, key, command, origin);
@@ -120,13 +117,13 @@ impl InMemory {
 
     /// Returns the command that sets cluster time to that of the last [`InMemory::set_time`].
     pub fn right_time(&self) -> SetTime {
-        let Stamp { at: to, calendar, .. } = self.lock().stamp;
+        let Stamp { at: to, calendar, .. } = self.inner.lock().stamp;
         SetTime { to, calendar }
     }
 
     /// Stores a checkpoint of the current state, encoded exactly as a real node would.
     pub fn checkpoint(&self) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let View { state, usage, .. } = inner.view();
         let seq = state.heads.seq;
 
@@ -139,55 +136,56 @@ impl InMemory {
     }
 
     /// Returns a copy for [`InMemory::revert`].
-    pub fn save(&self) -> Saved {
-        Saved(self.lock().clone())
+    pub fn save(&self) -> SavedReplica {
+        SavedReplica(self.inner.lock().clone())
     }
 
     /// Discards everything that has happened since the copy was made.
-    pub fn revert(&self, saved: Saved) {
-        *self.lock() = saved.0;
+    pub fn revert(&self, saved: SavedReplica) {
+        *self.inner.lock() = saved.0;
     }
 
     /// Drops the bulk records up to a position, as a node does with old days.
     pub fn drop_bulk(&self, upto: u64) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.journal.retain(|stored| stored.seq > upto || stored.class == Class::Audit);
         inner.dropped = upto;
     }
 
     /// Returns the current state.
     pub fn view(&self) -> View {
-        self.lock().view()
+        self.inner.lock().view()
     }
 
     /// Returns the journal's records after a position.
     pub fn journal(&self, page: Page) -> Vec<Stored> {
-        let journal = &self.lock().journal;
+        let journal = &self.inner.lock().journal;
         let start = journal.partition_point(|stored| stored.seq <= page.after);
         journal[start..].iter().take(page.limit).cloned().collect()
     }
 
     /// Returns the journal's records before a position, newest first.
     pub fn journal_back(&self, page: PageBack) -> Vec<Stored> {
-        let fits = |stored: &&Stored| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
-        self.lock().journal.iter().rev().filter(fits).take(page.limit).cloned().collect()
+        let is_wanted =
+            |stored: &&Stored| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
+        self.inner.lock().journal.iter().rev().filter(is_wanted).take(page.limit).cloned().collect()
     }
 
     /// Returns the audit records after a position, and the journal's end.
     pub fn audit_records(&self, page: Page) -> (Vec<Stored>, u64) {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let audit = inner.journal.iter().filter(|stored| stored.seq > page.after && stored.class == Class::Audit);
         (audit.take(page.limit).cloned().collect(), inner.ledger.state.heads.seq)
     }
 
     /// Returns the journal's digest at a position.
     pub fn digest_at(&self, seq: u64) -> Option<Hash> {
-        self.lock().journal.iter().find(|stored| stored.seq == seq).map(|stored| stored.digest)
+        self.inner.lock().journal.iter().find(|stored| stored.seq == seq).map(|stored| stored.digest)
     }
 
     /// Returns the status of a cluster with one node, which is its leader.
     pub fn status(&self) -> Status {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let state = &inner.ledger.state;
         let member = crate::types::Member {
             name: "n1".into(),
@@ -223,24 +221,24 @@ impl InMemory {
 }
 
 impl Archive for InMemory {
-    fn dropped(&self) -> Result<u64, Unreadable> {
-        Ok(self.lock().dropped)
+    fn dropped(&self) -> Result<u64, JournalError> {
+        Ok(self.inner.lock().dropped)
     }
 
-    fn checkpoints(&self) -> Result<Vec<u64>, Unreadable> {
-        Ok(self.lock().checkpoints.keys().rev().copied().collect())
+    fn checkpoints(&self) -> Result<Vec<u64>, JournalError> {
+        Ok(self.inner.lock().checkpoints.keys().rev().copied().collect())
     }
 
     fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState> {
-        let chunks = self.lock().checkpoints.get(&seq)?.clone();
+        let chunks = self.inner.lock().checkpoints.get(&seq)?.clone();
         Some(state::from_chunks(seq, chunks.into_iter().map(Ok), scope).expect("what was just encoded decodes"))
     }
 
-    fn records(&self, page: Page) -> Result<Vec<Stored>, Unreadable> {
+    fn records(&self, page: Page) -> Result<Vec<Stored>, JournalError> {
         Ok(self.journal(page))
     }
 
-    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, Unreadable> {
+    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError> {
         Ok(self.journal_back(page))
     }
 }
@@ -251,10 +249,10 @@ impl Inner {
         self.stamp.after_outage = false;
 
         let mut applied = Vec::new();
-        self.ledger.apply(&stamp, intent, |state, one, _| {
-            self.usage.fold([&one.record]);
-            self.usage.read_counters(&one.record, state);
-            applied.push(one);
+        self.ledger.apply(&stamp, intent, |state, result, _| {
+            self.usage.fold([&result.record]);
+            self.usage.read_counters(&result.record, state);
+            applied.push(result);
         });
         self.journal.extend(applied.iter().map(|applied| applied.stored.clone()));
         applied

@@ -12,8 +12,8 @@ use quartermaster_core::domain::stored::batch::open_batch;
 use super::shared::Dirs;
 use super::start::StartError;
 use crate::apply::journal::{POSITION_KEY, Position};
-use crate::apply::state;
-use crate::apply::verify::{Verified, verify_database};
+use crate::apply::state::{self, LoadedState};
+use crate::apply::verify::{Verification, verify_database};
 use crate::cluster::bootstrap;
 use crate::log::{LogOptions, LogStore};
 use crate::peers::messages::Vote;
@@ -24,15 +24,15 @@ use crate::types::Member;
 const ENTRIES_AT_A_TIME: u64 = 1_024;
 
 /// Loads the state database in `dir` as a node would, and recomputes the journal's hash chains. This function blocks.
-/// `seen` receives the number of records read so far and the total.
+/// `progress` receives the number of records read so far and the total.
 ///
 /// # Errors
 /// Fails if something is missing or was changed.
-pub fn check(dir: &Path, mut seen: impl FnMut(u64, u64)) -> Result<(State, Verified), StartError> {
+pub fn check(dir: &Path, mut progress: impl FnMut(u64, u64)) -> Result<(State, Verification), StartError> {
     let db = StateDb::open_read_only(dir)?;
-    let verified = verify_database(&db, None, &mut seen).map_err(StartError::other)?;
-    let (loaded, position, _) = state::load(&db, |_, _| {}).map_err(StartError::other)?;
-    let state = loaded.ledger.state;
+    let verified = verify_database(&db, None, &mut progress).map_err(StartError::other)?;
+    let LoadedState { applied_state, position, .. } = state::load(&db, |_, _| {}).map_err(StartError::other)?;
+    let state = applied_state.ledger.state;
     if (position.seq, state.journal_digest()) != (verified.seq, verified.digest) {
         return Err(StartError::Other("the state does not match the journal's last record".to_owned()));
     }
@@ -51,6 +51,7 @@ pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
     let position = position.map(|bytes| Position::decode(&bytes).map_err(StartError::other)).transpose()?;
     let last = position.and_then(|position| position.log);
     let last = last.ok_or_else(|| StartError::Other("the backup is empty".to_owned()))?;
+
     LogStore::create(&dirs.log(), &dirs.wal())?;
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
     // Continue from the term of the last entry.
@@ -86,12 +87,14 @@ pub struct Survivor {
 pub async fn load_survivor(data_dir: &Path) -> Result<Survivor, StartError> {
     let dirs = Dirs { root: data_dir.to_owned() };
     let db = StateDb::open_read_only(&dirs.state())?;
-    let (mut loaded, position, _) = state::load(&db, |_, _| {}).map_err(StartError::other)?;
+    let LoadedState { mut applied_state, position, .. } = state::load(&db, |_, _| {}).map_err(StartError::other)?;
+
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
     let mut members = Arc::unwrap_or_clone(position.membership).membership().clone();
     let end = log.get_log_state().await.map_err(StartError::other)?.last_log_id.map_or(0, |last| last.index + 1);
     let mut next = position.log.map_or(0, |last| last.index + 1);
     let mut reader = log.get_log_reader().await;
+
     while next < end {
         let to = end.min(next + ENTRIES_AT_A_TIME);
         for entry in reader.try_get_log_entries(next..to).await.map_err(StartError::other)? {
@@ -102,11 +105,12 @@ pub async fn load_survivor(data_dir: &Path) -> Result<Survivor, StartError> {
                 EntryPayload::Normal(batch) => {
                     let (stamp, intents) = open_batch(&batch.0).map_err(StartError::other)?;
                     let intents = intents.collect::<Result<Vec<_>, _>>().map_err(StartError::other)?;
-                    loaded.apply(&stamp, intents, |_applied| {});
+                    applied_state.apply(&stamp, intents, |_applied| {});
                 }
             }
         }
     }
+
     let members = members.nodes().map(|(&node, member)| (node, member.clone())).collect();
-    Ok(Survivor { state: loaded.ledger.state, members })
+    Ok(Survivor { state: applied_state.ledger.state, members })
 }

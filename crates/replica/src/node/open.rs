@@ -10,9 +10,9 @@ use super::obstacles::addresses;
 use super::shared::Dirs;
 use super::start::{Options, StartError};
 use crate::apply::journal::{Journal, Position};
-use crate::apply::room::Now;
+use crate::apply::room::RetentionInputs;
 use crate::apply::rules_mark::RulesMark;
-use crate::apply::state::{self, AppliedState};
+use crate::apply::state::{self, AppliedState, LoadedState};
 use crate::apply::{last_resort, snapshot};
 use crate::cluster::bootstrap::FirstCommand;
 use crate::cluster::history;
@@ -23,7 +23,7 @@ use crate::store::{Ballast, StateDb, StoreError, Wal};
 use crate::types::{Phase, remove_snapshot};
 
 /// The data of a node, as it was found on disk.
-pub(super) struct Opened {
+pub(super) struct NodeData {
     pub log: LogStore,
     pub journal: Journal,
     pub applied_state: AppliedState,
@@ -36,7 +36,7 @@ pub(super) struct Opened {
 }
 
 /// Opens the databases and replays the journal up to its last flushed position. This function blocks.
-fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, StartError> {
+fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, StartError> {
     let dirs = Dirs { root: options.dir.clone() };
     let first = FirstCommand::read(&dirs, &options.cluster)?;
     if first.as_ref().is_some_and(FirstCommand::restores) {
@@ -44,32 +44,38 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
         crate::ignore(std::fs::remove_file(dirs.conflict()));
     }
     history::check_no_conflict(&dirs)?;
+
     addresses::recall_addresses(&options.dir);
     let known_addresses = known_addresses::recall(&options.dir);
 
     remove_leftovers(&dirs)?;
     let ballast = Ballast::of(&dirs.root);
     let db = ballast.lend(|| StateDb::open(&dirs.state()))?;
+
     let progress = |done, total| {
         phase.send_replace(Phase::Replaying { done, total });
     };
     let mut day_starts = Vec::new();
     let loaded = state::load_with_day_starts(&db, progress, |start| day_starts.push(start));
-    let (applied_state, position, replayed) = loaded.map_err(StartError::other)?;
-    let held = &applied_state.ledger.state.cluster_id;
+    let LoadedState { applied_state, position, replayed } = loaded.map_err(StartError::other)?;
+
+    let stored_cluster = &applied_state.ledger.state.cluster_id;
     let expected = options.cluster.as_str();
-    if !held.is_empty() && held.as_str() != expected && !first.as_ref().is_some_and(FirstCommand::restores) {
+    if !stored_cluster.is_empty()
+        && stored_cluster.as_str() != expected
+        && !first.as_ref().is_some_and(FirstCommand::restores)
+    {
         return Err(StartError::Other(format!(
-            "the data in {} belongs to cluster {held}, not {expected}",
+            "the data in {} belongs to cluster {stored_cluster}, not {expected}",
             options.dir.display()
         )));
     }
-    if !held.is_empty() && applied_state.ledger.state.rules < FIRST_RULES {
+    if !stored_cluster.is_empty() && applied_state.ledger.state.rules < FIRST_RULES {
         return Err(StoreError::Unreleased { what: "journal", path: dirs.state() }.into());
     }
 
-    let now = Now::new(&applied_state.ledger.state, position.clone());
-    if let Err(error) = last_resort::before_start(&db, &ballast, &now, options.flush_policy.drop_when_full) {
+    let inputs = RetentionInputs::new(&applied_state.ledger.state, position.clone());
+    if let Err(error) = last_resort::before_start(&db, &ballast, &inputs, options.flush_policy.drop_when_full) {
         tracing::warn!(%error, "cannot free disk space before starting");
     }
 
@@ -84,7 +90,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<Opened, Start
     rules.require(applied_state.ledger.state.rules);
     rules.store().map_err(StartError::other)?;
     let journal = Journal::new(db, position.clone(), rules);
-    Ok(Opened { log, journal, applied_state, position, replayed, day_starts, first, known_addresses })
+    Ok(NodeData { log, journal, applied_state, position, replayed, day_starts, first, known_addresses })
 }
 
 /// Removes the temporary files of an earlier run. This comes first, because the disk may be full.
@@ -99,6 +105,6 @@ fn remove_leftovers(dirs: &Dirs) -> Result<(), StoreError> {
 pub(super) async fn open_in_background(
     options: Options,
     phase: Arc<watch::Sender<Phase>>,
-) -> Result<Opened, StartError> {
+) -> Result<NodeData, StartError> {
     host::spawn_blocking(move || open(&options, &phase)).await.map_err(StartError::other)?
 }

@@ -19,7 +19,7 @@ use crate::peers::messages::{
     AppendRequest, AppendResult, LeaderId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
-use crate::peers::{RequestHandler, Stopped};
+use crate::peers::{HandlerError, RequestHandler};
 use crate::read::leadership;
 use crate::types::{DeltaBase, Phase, SnapshotFiles, TypeConfig};
 use crate::write::batcher::Attempt;
@@ -38,15 +38,15 @@ impl PeerRequests {
         PeerRequests { shared, log }
     }
 
-    fn raft(&self) -> Result<&Raft, Stopped> {
+    fn raft(&self) -> Result<&Raft, HandlerError> {
         // openraft is shut down a moment later, and must not vote in the meantime.
         if let Phase::Failed(reason) = &*self.shared.phase.borrow() {
-            return Err(Stopped(reason.clone()));
+            return Err(HandlerError(reason.clone()));
         }
-        self.shared.raft().ok_or_else(|| Stopped("it is starting".to_owned()))
+        self.shared.raft().ok_or_else(|| HandlerError("it is starting".to_owned()))
     }
 
-    fn elections(&self) -> Result<Elections<'_>, Stopped> {
+    fn elections(&self) -> Result<Elections<'_>, HandlerError> {
         Ok(Elections { shared: &self.shared, raft: self.raft()?, log: &self.log })
     }
 
@@ -75,6 +75,7 @@ impl PeerRequests {
         if !intents.is_empty() {
             self.shared.counters.forwarded();
         }
+
         match self.shared.proposals.forwarded(intents).await {
             Some(Attempt::Committed) => {
                 self.shared.peers.send_commit_now(from);
@@ -88,13 +89,13 @@ impl PeerRequests {
 }
 
 /// Converts the result of a membership change into the reply for the node that requested it.
-fn change_reply(done: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
-    match done {
+fn change_reply(result: Result<(), Unavailable>, shared: &Shared) -> PeerReply {
+    match result {
         Ok(()) => PeerReply::Done,
         Err(Unavailable::NoLeader) => PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
         Err(Unavailable::Busy) => PeerReply::Busy,
         Err(Unavailable::Unknown) => PeerReply::Unclear,
-        Err(no) => PeerReply::Refused(no.to_string()),
+        Err(error) => PeerReply::Refused(error.to_string()),
     }
 }
 
@@ -108,6 +109,7 @@ impl RequestHandler for PeerRequests {
         if matches!(purpose, Purpose::Join) {
             return state.nodes.tickets.contains_key(&node) || state.nodes.by_id.contains_key(&node);
         }
+
         // Ids are assigned by the log. An id that this node does not know yet may belong to the leader, so it is
         // accepted: if a lagging node relied on its outdated member list, no leader could bring it up to date.
         let unheard_of = node >= state.nodes.next || state.nodes.tickets.contains_key(&node);
@@ -125,7 +127,7 @@ impl RequestHandler for PeerRequests {
         &self,
         _from: u64,
         requests: BoxStream<'static, AppendRequest>,
-    ) -> BoxStream<'static, Result<AppendResult, Stopped>> {
+    ) -> BoxStream<'static, Result<AppendResult, HandlerError>> {
         let raft = match self.raft() {
             Ok(raft) => raft,
             Err(stopped) => return Box::pin(futures_util::stream::iter([Err(stopped)])),
@@ -138,20 +140,20 @@ impl RequestHandler for PeerRequests {
             let entries = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
             std::future::ready(history::accepts_entries(&shared, &log, &request.vote, entries))
         });
-        Box::pin(raft.stream_append(requests).map(|result| result.map_err(|fatal| Stopped(fatal.to_string()))))
+        Box::pin(raft.stream_append(requests).map(|result| result.map_err(|fatal| HandlerError(fatal.to_string()))))
     }
 
-    async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
-        self.elections()?.vote(request).await.map_err(|error| Stopped(error.to_string()))
+    async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, HandlerError> {
+        self.elections()?.vote(request).await.map_err(|error| HandlerError(error.to_string()))
     }
 
-    async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
-        self.elections()?.pre_vote(request).await.map_err(|error| Stopped(error.to_string()))
+    async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, HandlerError> {
+        self.elections()?.pre_vote(request).await.map_err(|error| HandlerError(error.to_string()))
     }
 
-    async fn transfer_leader(&self, request: TransferRequest) -> Result<TransferResponse, Stopped> {
+    async fn transfer_leader(&self, request: TransferRequest) -> Result<TransferResponse, HandlerError> {
         self.shared.succession.note_transfer(request.from_leader().leader_id.term);
-        self.raft()?.handle_transfer_leader(request).await.map_err(|error| Stopped(error.to_string()))
+        self.raft()?.handle_transfer_leader(request).await.map_err(|error| HandlerError(error.to_string()))
     }
 
     async fn install_snapshot(
@@ -159,19 +161,19 @@ impl RequestHandler for PeerRequests {
         vote: Vote,
         meta: SnapshotMeta,
         files: SnapshotFiles,
-    ) -> Result<SnapshotResponse, Stopped> {
+    ) -> Result<SnapshotResponse, HandlerError> {
         if !history::accepts_entries(&self.shared, &self.log, &vote, meta.last_log_id) {
-            return Err(Stopped("the snapshot conflicts with entries that this node has applied".to_owned()));
+            return Err(HandlerError("the snapshot conflicts with entries that this node has applied".to_owned()));
         }
         if !files.is_verified
             && let Err(reason) = snapshot::verify(&self.shared, files.dir.clone()).await
         {
             tracing::warn!(%reason, "rejected a snapshot");
-            return Err(Stopped(reason.to_string()));
+            return Err(HandlerError(reason.to_string()));
         }
 
         let snapshot = SnapshotOf::<TypeConfig, SnapshotFiles> { meta, snapshot: files };
-        self.raft()?.install_full_snapshot(vote, snapshot).await.map_err(|fatal| Stopped(fatal.to_string()))
+        self.raft()?.install_full_snapshot(vote, snapshot).await.map_err(|fatal| HandlerError(fatal.to_string()))
     }
 
     async fn check_room(&self, bytes: u64) -> io::Result<()> {

@@ -24,19 +24,19 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 ///
 /// The purge waits for followers that are receiving the entries, or a snapshot that precedes them, but only until the
 /// log holds three times as much. Such a follower then gets an incremental snapshot.
-pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u64) {
+pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_bytes: u64) {
     let mut target = 0;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let live = log.live_bytes();
+        let live_bytes = log.live_bytes();
         let purged = log.purged().map_or(0, |log| log.index);
         let applied = *shared.published.applied().borrow();
-        let is_at_limit = live > keep.saturating_mul(3) || applied > purged + 3 * MAX_KEPT_ENTRIES;
+        let is_at_limit = live_bytes > keep_bytes.saturating_mul(3) || applied > purged + 3 * MAX_KEPT_ENTRIES;
 
         // A pending purge keeps its target, because every new target needs a new snapshot.
         if target <= purged || is_at_limit {
-            if live > keep.saturating_mul(2) {
-                target = target.max(shared.counters.purge_to(keep, live).unwrap_or(0));
+            if live_bytes > keep_bytes.saturating_mul(2) {
+                target = target.max(shared.counters.purge_to(keep_bytes, live_bytes).unwrap_or(0));
             }
             if applied > purged + 2 * MAX_KEPT_ENTRIES {
                 target = target.max(applied - MAX_KEPT_ENTRIES);
@@ -50,6 +50,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep: u
         if upto <= purged {
             continue;
         }
+
         let snapshot = raft.metrics().borrow_watched().snapshot.map(|log| log.index);
         if snapshot < Some(upto) && !renew_snapshot(&shared, &raft).await {
             continue;
@@ -82,8 +83,9 @@ async fn interrupt_slow_followers(shared: &Shared, raft: &Raft, upto: u64) {
 /// Takes a new snapshot so that the log can be purged. Returns false on timeout.
 pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
     let applied = *shared.published.applied().borrow();
-    // openraft ignores the trigger while it is building an older snapshot, and a purge beyond the last one that it knows.
-    let known = async {
+    // openraft ignores the trigger while it is building an older snapshot, so repeat it. It also ignores a purge beyond
+    // its last snapshot, so wait until its metrics show the new one.
+    let renewal = async {
         while raft.trigger().snapshot().await.is_ok() {
             sleep(SNAPSHOT_POLL_INTERVAL).await;
             if raft.metrics().borrow_watched().snapshot.is_some_and(|log| log.index >= applied) {
@@ -92,5 +94,5 @@ pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
         }
         false
     };
-    timeout(SNAPSHOT_TIMEOUT, known).await.unwrap_or(false)
+    timeout(SNAPSHOT_TIMEOUT, renewal).await.unwrap_or(false)
 }

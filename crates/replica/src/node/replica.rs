@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::in_memory::InMemory;
 use super::stats;
 use crate::peers::messages::MembersCall;
-use crate::store::{Damage, Scrubbed};
+use crate::store::{Damage, ScrubProgress};
 use crate::{
     BackupFiles, Cluster, Consistency, Page, PageBack, Phase, Reply, Stats, Status, Unavailable, View,
     check_rules_version,
@@ -164,9 +164,9 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if the files cannot be read for a reason other than damage.
-    pub async fn scrub(&self, from: u64) -> Result<(Scrubbed, Damage), Unavailable> {
+    pub async fn scrub(&self, from: u64) -> Result<(ScrubProgress, Damage), Unavailable> {
         match self {
-            Replica::InMemory(_) => Ok((Scrubbed { bytes: 0, next: None }, Damage::new())),
+            Replica::InMemory(_) => Ok((ScrubProgress { bytes: 0, next: None }, Damage::new())),
             Replica::Cluster(cluster) => cluster.scrub(from).await,
         }
     }

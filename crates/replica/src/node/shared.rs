@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use super::counters::Counters;
 use super::health::commits::Commits;
 use super::health::succession::Succession;
-use super::obstacles::busy::Busy;
+use super::obstacles::busy::BusyFlag;
 use super::obstacles::overload::Overload;
 use super::stats;
 use crate::Unavailable;
-use crate::apply::backup::Turns;
+use crate::apply::backup::BackupLimit;
 use crate::apply::flusher::Flusher;
 use crate::apply::journal::Journal;
 use crate::apply::maintenance::Maintenance;
@@ -142,7 +142,7 @@ pub(crate) struct Shared {
     /// Snapshots for peers.
     pub snapshots: Snapshots,
     /// Limits the node to one backup at a time.
-    pub backups: Turns,
+    pub backups: BackupLimit,
     /// Digests of the whole state, for comparison with other nodes.
     pub state_digests: StateDigests,
     /// The thread that writes applied records to disk.
@@ -156,7 +156,7 @@ pub(crate) struct Shared {
     /// Detects that a change of leader leaves this node behind.
     pub succession: Succession,
     /// Set while this node has a leader but cannot get writes committed.
-    pub busy: Busy,
+    pub busy: BusyFlag,
     /// The size of this node's file system, as it was last measured.
     pub disk: Mutex<Option<Disk>>,
     /// True if this node can make scheduled backups.
@@ -236,8 +236,8 @@ impl Shared {
     #[must_use]
     pub(crate) fn zone(&self) -> Option<String> {
         let published = self.published.newest();
-        let begun = !published.state.cluster_id.is_empty();
-        if begun { Some(published.state.settings.zone.to_string()) } else { self.first_zone.clone() }
+        let is_initialized = !published.state.cluster_id.is_empty();
+        if is_initialized { Some(published.state.settings.zone.to_string()) } else { self.first_zone.clone() }
     }
 
     /// Updates the connections to match a changed membership.
@@ -260,6 +260,8 @@ impl Shared {
 
     /// Re-proposes pending intents after a snapshot install, which may have skipped the entries that contained them.
     pub(crate) fn propose_again(self: &Arc<Self>) {
-        self.waiters.proposed_numbers().into_iter().for_each(|number| self.proposals.propose(number));
+        for number in self.waiters.proposed_numbers() {
+            self.proposals.propose(number);
+        }
     }
 }

@@ -20,12 +20,12 @@ use super::health::succession::Succession;
 use super::known_addresses::KnownAddresses;
 use super::obstacles::overload::Overload;
 use super::obstacles::{addresses, busy};
-use super::open::{Opened, open_in_background};
+use super::open::{NodeData, open_in_background};
 use super::peer_requests::PeerRequests;
 use super::shared::{Dirs, Leadership, Raft, Shared};
 use super::tasks::supervise;
 use super::{background, known_addresses, purge, report};
-use crate::apply::backup::Turns;
+use crate::apply::backup::BackupLimit;
 use crate::apply::flusher::{FlushPolicy, Flusher, Order};
 use crate::apply::maintenance::{self, Maintenance};
 use crate::apply::rules_mark::RulesObserver;
@@ -40,7 +40,7 @@ use crate::cluster::peer_reports::PeerReports;
 use crate::cluster::timing::Timing;
 use crate::cluster::zone::{self, ZoneCache};
 use crate::log::{LogHandle, LogStore, SyncObserver};
-use crate::peers::{Local, Peers, Security, ServeOptions, Timeouts, serve};
+use crate::peers::{LocalNode, Peers, Security, ServeOptions, Timeouts, serve};
 use crate::read::as_of::AsOf;
 use crate::read::leadership::Followers;
 use crate::read::linearizable;
@@ -117,18 +117,18 @@ impl StartError {
 /// Fails if there is data already, or on an I/O error.
 pub fn create(dir: &Path, first: Option<&InitCluster>) -> Result<(), StartError> {
     let dirs = Dirs { root: dir.to_owned() };
-    let made = |error: std::io::Error| StartError::Other(format!("cannot create {}: {error}", dir.display()));
-    std::fs::create_dir_all(dir).map_err(made)?;
+    let create_error = |error: std::io::Error| StartError::Other(format!("cannot create {}: {error}", dir.display()));
+    std::fs::create_dir_all(dir).map_err(create_error)?;
     if let Some(first) = first {
-        bootstrap::write(&dirs.init(), first).map_err(made)?;
+        bootstrap::write(&dirs.init(), first).map_err(create_error)?;
     }
     StateDb::create(&dirs.state())?.flush()?;
     LogStore::create(&dirs.log(), &dirs.wal())?;
-    std::fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(made)
+    std::fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(create_error)
 }
 
 /// A running replica and the handles needed to stop it.
-pub(crate) struct Running {
+pub(crate) struct RunningReplica {
     /// The state that the replica's tasks share.
     pub shared: Arc<Shared>,
     raft: Raft,
@@ -138,12 +138,19 @@ pub(crate) struct Running {
     tasks: tokio::task::JoinSet<()>,
 }
 
+/// The receiving ends of the request queues in [`Shared`].
+struct Queues {
+    writes: batcher::Queue,
+    reads: linearizable::ReadQueue,
+}
+
 /// A restore is pending as long as the records on disk still belong to the old cluster.
 fn is_restore_pending(first: Option<&FirstCommand>, stored_cluster: &str, options: &Options) -> bool {
     first.is_some_and(FirstCommand::restores) && stored_cluster != options.cluster
 }
 
 /// Starts a replica on the current runtime. Returns once its tasks are running, which is before it serves requests.
+/// `shared_slot` is set earlier, so that the node's status is available while the log is replayed.
 ///
 /// # Errors
 /// Fails if the node cannot start.
@@ -151,11 +158,11 @@ pub(crate) async fn start(
     options: Options,
     listener: host::TcpListener,
     phase: Arc<watch::Sender<Phase>>,
-    hold: &OnceLock<Arc<Shared>>,
-) -> Result<Running, StartError> {
+    shared_slot: &OnceLock<Arc<Shared>>,
+) -> Result<RunningReplica, StartError> {
     let config = options.timing.config(&options.cluster)?;
     let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
-    let Opened { mut log, journal, applied_state, position, replayed, day_starts, first, known_addresses } = opened;
+    let NodeData { mut log, journal, applied_state, position, replayed, day_starts, first, known_addresses } = opened;
     let handle = log.handle();
     let restores = is_restore_pending(first.as_ref(), &applied_state.ledger.state.cluster_id, &options);
     if restores && handle.last().is_some() {
@@ -184,14 +191,14 @@ pub(crate) async fn start(
         peers: peers(&options, known_addresses),
         peer_reports: PeerReports::default(),
         snapshots: Snapshots::default(),
-        backups: Turns::default(),
+        backups: BackupLimit::default(),
         state_digests: StateDigests::default(),
         flusher,
         maintenance: Maintenance::default(),
         sync_times: handle.sync_times(),
         commits: Commits::default(),
         succession: Succession::default(),
-        busy: busy::Busy::default(),
+        busy: busy::BusyFlag::default(),
         disk: Mutex::default(),
         has_backup_folder: options.has_backup_folder,
         machine: options.machine.clone(),
@@ -210,12 +217,13 @@ pub(crate) async fn start(
         #[cfg(test)]
         transfers: Mutex::default(),
     });
+
     if !restores {
         shared.members_changed(&position.membership);
     }
     history::announce(&shared, &handle, host::random());
     Flusher::start(&shared, orders, options.flush_policy).map_err(StartError::other)?;
-    ignore(hold.set(Arc::clone(&shared)));
+    ignore(shared_slot.set(Arc::clone(&shared)));
 
     let raft = build_raft(&shared, config, log, Machine::new(Arc::clone(&shared), applied_state, position)).await?;
     // Nodes that start together must answer each other's comparisons. Raft's messages are refused until `run`.
@@ -223,11 +231,11 @@ pub(crate) async fn start(
     if !restores {
         check_history(&shared, &mut server).await?;
     }
-    run(shared, raft, handle, server, first, (queue, readers), options.flush_policy)
+    run(shared, raft, handle, server, first, Queues { writes: queue, reads: readers }, options.flush_policy)
 }
 
 fn peers(options: &Options, known_addresses: KnownAddresses) -> Peers {
-    let local = Local { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
+    let local = LocalNode { node: options.node, cluster: options.cluster.clone(), security: options.security.clone() };
     Peers::with_addresses(local, options.peer_address.clone(), known_addresses)
 }
 
@@ -266,17 +274,19 @@ async fn check_history(shared: &Arc<Shared>, server: &mut PeerServer) -> Result<
     Err(StartError::Other(reason))
 }
 
+/// Lets openraft take part in the cluster, and spawns the replica's tasks.
 fn run(
     shared: Arc<Shared>,
     raft: Raft,
     log: LogHandle,
     server: PeerServer,
     first: Option<FirstCommand>,
-    (queue, readers): (batcher::Queue, linearizable::Readers),
+    queues: Queues,
     flush_policy: FlushPolicy,
-) -> Result<Running, StartError> {
+) -> Result<RunningReplica, StartError> {
     raft.run();
     ignore(shared.raft.set(raft.clone()));
+
     let node = || Arc::clone(&shared);
     let peers = shared.peers.clone();
     let mut tasks = tokio::task::JoinSet::new();
@@ -286,8 +296,8 @@ fn run(
         ("replication", async move { peers.replication_panicked().notified().await }.boxed()),
         ("failure watch", background::watch_failure(node(), raft.clone()).boxed()),
         ("election", crate::cluster::election::run(node(), raft.clone(), log.clone()).boxed()),
-        ("write batching", batcher::run(node(), queue).boxed()),
-        ("linearizable read", linearizable::run(node(), log.clone(), readers).boxed()),
+        ("write batching", batcher::run(node(), queues.writes).boxed()),
+        ("linearizable read", linearizable::run(node(), log.clone(), queues.reads).boxed()),
         ("leader confirmation", background::confirm_leader(node()).boxed()),
         ("clock sync", crate::cluster::clock_sync::run(node()).boxed()),
         ("time zone", zone::refresh(node()).boxed()),
@@ -314,7 +324,7 @@ fn run(
     }
 
     shared.phase.send_replace(Phase::CatchingUp);
-    Ok(Running { shared, raft, log, tasks, server })
+    Ok(RunningReplica { shared, raft, log, tasks, server })
 }
 
 /// Bootstraps the cluster if necessary, catches up, and starts serving requests.
@@ -325,12 +335,14 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
         shared.fail(&error.to_string());
         return;
     }
+
     // One read barrier covers everything committed before this start, and also waits for the clock sync.
     while shared.reads.fresh(&shared, Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
         if !shared.phase.borrow().runs() {
             return;
         }
     }
+
     shared.has_served.store(true, Ordering::Relaxed);
     shared.phase.send_if_modified(|phase| {
         let ready = matches!(phase, Phase::CatchingUp);
@@ -369,7 +381,7 @@ impl PeerServer {
     }
 }
 
-impl Running {
+impl RunningReplica {
     /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub(crate) async fn stop(self) {
         background::hand_over(&self.shared, &self.raft).await;
@@ -381,28 +393,30 @@ impl Running {
         self.close(Order::Abandon).await;
     }
 
-    async fn close(mut self, last: Order) {
+    async fn close(mut self, final_order: Order) {
         self.shared.phase.send_if_modified(|phase| {
-            let fine = !matches!(phase, Phase::Failed(_));
-            if fine {
+            let is_healthy = !matches!(phase, Phase::Failed(_));
+            if is_healthy {
                 *phase = Phase::Stopping;
             }
-            fine
+            is_healthy
         });
+
         if self.raft.shutdown().await.is_err() {
             tracing::error!("openraft did not shut down cleanly");
         }
         self.server.stop().await;
         self.tasks.shutdown().await;
         self.shared.waiters.clear();
+
         let shared = self.shared;
         let log = self.log;
         let closed = host::spawn_blocking(move || {
-            if matches!(last, Order::Stop) {
+            if matches!(final_order, Order::Stop) {
                 known_addresses::save(&shared);
             }
             log.shutdown();
-            shared.flusher.end(last);
+            shared.flusher.end(final_order);
             shared.journal.close();
         });
         if closed.await.is_err() {

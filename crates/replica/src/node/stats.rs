@@ -83,8 +83,8 @@ pub(crate) fn age(shared: &Shared) -> Duration {
         let acked = metrics.borrow_watched().last_quorum_acked;
         acked.map(|acked| acked.elapsed())
     });
-    let known = shared.published.age();
-    acked.map_or(known, |acked| acked.min(known))
+    let since_read = shared.published.age();
+    acked.map_or(since_read, |acked| acked.min(since_read))
 }
 
 /// A node is considered cut off if no majority has confirmed its leader for this long. This is longer than an election
@@ -110,6 +110,7 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
     let published = shared.published.newest();
     let leadership = *shared.leadership.borrow();
     let counters = &shared.counters;
+
     let mut stats = Stats {
         is_leader: leadership.leader == Some(shared.node),
         term: leadership.term,
@@ -139,6 +140,7 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
         pending_sync: shared.sync_times.pending(),
         ..Stats::default()
     };
+
     if let Some(raft) = shared.raft() {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -57,13 +57,15 @@ impl Status {
         let mut newest = u32::MAX;
         for member in &self.members {
             let name = &member.member.name;
-            let (true, Some(version), Some(rules)) =
-                (member.is_recent(), &member.report.version, member.report.newest_rules)
-            else {
-                return Err(Unavailable::Membership(format!(
-                    "node {name} has not responded recently: bring it back or remove it"
-                )));
+            let (version, rules) = match (&member.report.version, member.report.newest_rules) {
+                (Some(version), Some(rules)) if member.is_recent() => (version, rules),
+                _ => {
+                    return Err(Unavailable::Membership(format!(
+                        "node {name} has not responded recently: bring it back or remove it"
+                    )));
+                }
             };
+
             if rules <= current && NEWEST_RULES > current {
                 return Err(Unavailable::NeedsUpgrade(format!(
                     "node {name} runs {version}, which does not support newer rules: upgrade it first"

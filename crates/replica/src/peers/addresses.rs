@@ -50,6 +50,7 @@ impl Addresses {
         }
 
         self.known.retain(|known| known != address);
+        // The first place is reserved for the address that responded last.
         self.known.insert(self.known.len().min(1), address.to_owned());
         self.known.truncate(MAX_ADDRESSES);
     }
@@ -59,6 +60,7 @@ impl Addresses {
         if address == self.announced {
             self.known = vec![address.to_owned()];
         } else if let Some(position) = self.known.iter().position(|known| known == address) {
+            // Move the address to the front.
             self.known[..=position].rotate_right(1);
         }
     }

@@ -13,10 +13,10 @@ use openraft::raft::AppendError;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, Sleep};
 
-use super::client::{Peer, Peers, lock};
+use super::client::{Peer, Peers};
 use super::framing::{Link, LinkError};
 use super::history::Conflict;
-use super::messages::{Append, AppendRequest, AppendResult, Appended, LogId, Purpose, Vote, WIRE_FORMAT};
+use super::messages::{Append, AppendRequest, AppendResponse, AppendResult, LogId, Purpose, Vote, WIRE_FORMAT};
 use super::rollback_guard::proves_loss;
 use crate::host;
 
@@ -45,6 +45,14 @@ struct SentRequest {
     bytes: u32,
 }
 
+/// A response that has been matched to its request.
+struct Response {
+    session: u64,
+    /// The result for openraft.
+    result: Result<AppendResult, LinkError>,
+}
+
+/// An open connection, with the requests that still await a response, oldest first.
 struct OpenLink {
     link: Link,
     unanswered: VecDeque<SentRequest>,
@@ -58,6 +66,7 @@ pub(crate) struct Appender {
     peer: Arc<Peer>,
     open: Option<OpenLink>,
     connecting: Option<JoinHandle<Result<Link, LinkError>>>,
+    /// The number of the latest session.
     session: u64,
 }
 
@@ -95,6 +104,7 @@ impl Appender {
         if self.open.as_mut().is_some_and(|open| open.catch_up(&self.peer).is_ok()) {
             return Ok(());
         }
+
         self.open = None;
         if self.connecting.is_none() {
             self.peer.check_pause()?;
@@ -102,6 +112,7 @@ impl Appender {
             let local = self.peers.local().clone();
             self.connecting = Some(host::spawn(async move { peer.connect(local, Purpose::Append).await }));
         }
+
         let Some(connecting) = &mut self.connecting else { return Err(LinkError::Closed) };
         let connected = connecting.await.map_err(|error| LinkError::Io(error.to_string()));
         self.connecting = None;
@@ -109,7 +120,7 @@ impl Appender {
         Ok(())
     }
 
-    fn break_off(&mut self) {
+    fn disconnect(&mut self) {
         if self.open.take().is_some() {
             self.peer.record_failure();
         }
@@ -119,11 +130,12 @@ impl Appender {
 impl OpenLink {
     /// Reads responses that arrived after their session ended. An error means that the connection is unusable.
     fn catch_up(&mut self, peer: &Peer) -> Result<(), LinkError> {
-        while let Some(appended) = self.link.reader.expect::<Appended>().now_or_never() {
-            if let (_, Err(conflict @ LinkError::Conflict(_))) = self.take_answer(peer, appended?)? {
+        while let Some(appended) = self.link.reader.expect::<AppendResponse>().now_or_never() {
+            if let Err(conflict @ LinkError::Conflict(_)) = self.take_answer(peer, appended?)?.result {
                 return Err(conflict);
             }
         }
+
         if Instant::now() > self.deadline() || self.unanswered.len() >= MAX_IN_FLIGHT {
             return Err(LinkError::Slow("waiting for a response"));
         }
@@ -141,11 +153,12 @@ impl OpenLink {
         if self.unanswered.is_empty() {
             self.last_answer = Instant::now();
         }
+
         let sent = SentRequest {
             session,
             vote: request.vote,
             previous: request.prev_log_id,
-            known: lock(&peer.rollback_guard).known(&request.vote),
+            known: peer.rollback_guard.lock().known(&request.vote),
             heartbeat: request.entries.is_empty().then(Instant::now),
             bytes: self.link.writer.put(WIRE_FORMAT, &Append { session, request })?,
         };
@@ -154,36 +167,33 @@ impl OpenLink {
     }
 
     /// Matches a response to its request and records what the peer acknowledged, even if the session has ended.
-    /// Returns the request's session and the result for openraft.
-    fn take_answer(
-        &mut self,
-        peer: &Peer,
-        appended: Appended,
-    ) -> Result<(u64, Result<AppendResult, LinkError>), LinkError> {
+    fn take_answer(&mut self, peer: &Peer, appended: AppendResponse) -> Result<Response, LinkError> {
         let sent = self.unanswered.pop_front().ok_or(LinkError::Unexpected)?;
         if sent.session != appended.session {
             return Err(LinkError::Unexpected);
         }
+
         self.last_answer = Instant::now();
-        if let Some(left) = sent.heartbeat {
-            peer.record_round_trip(left.elapsed());
+        if let Some(sent_at) = sent.heartbeat {
+            peer.record_round_trip(sent_at.elapsed());
         }
-        let answer = match appended.result {
-            Ok(result) if sent.goes_back(peer, &result) => {
+
+        let result = match appended.result {
+            Ok(result) if sent.reveals_loss(peer, &result) => {
                 peer.history.suspend(peer.node, Conflict::LostEntries);
                 Err(LinkError::Conflict(Conflict::LostEntries))
             }
             Ok(result) => Ok(result),
             Err(reason) => Err(LinkError::Io(reason)),
         };
-        Ok((sent.session, answer))
+        Ok(Response { session: sent.session, result })
     }
 }
 
 impl SentRequest {
     /// Records the peer's acknowledgement. Returns true if the peer has lost entries that it acknowledged earlier.
-    fn goes_back(&self, peer: &Peer, result: &AppendResult) -> bool {
-        let mut guard = lock(&peer.rollback_guard);
+    fn reveals_loss(&self, peer: &Peer, result: &AppendResult) -> bool {
+        let mut guard = peer.rollback_guard.lock();
         let missing = match result {
             Ok(stored) if *stored < self.previous => self.previous,
             Ok(stored) => {
@@ -207,6 +217,7 @@ pub(crate) struct Session<'a, S> {
     /// Number of this session's requests that have no response yet.
     unanswered: usize,
     ended: bool,
+    /// The timer for the oldest pending response.
     stalled: Option<Pin<Box<Sleep>>>,
 }
 
@@ -221,13 +232,16 @@ where
         if this.ended {
             return Poll::Ready(None);
         }
+
         let item = ready!(this.poll(context));
         match &item {
             Some(Ok(Ok(_))) => {}
             Some(Err(_)) => {
                 this.ended = true;
-                this.appender.break_off();
+                this.appender.disconnect();
             }
+            // The peer has reported a conflict or a higher vote, or the requests have ended. The connection stays
+            // usable.
             Some(Ok(Err(_))) | None => this.ended = true,
         }
         Poll::Ready(item)
@@ -244,7 +258,7 @@ where
             return None;
         }
         self.ended = true;
-        self.appender.break_off();
+        self.appender.disconnect();
         Some(Err(LinkError::Slow("catching up from the log")))
     }
 
@@ -256,6 +270,7 @@ where
             Poll::Pending => {}
             ready => return ready.map(Some),
         }
+
         if self.unanswered == 0 {
             self.stalled = None;
             return if self.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };
@@ -275,6 +290,7 @@ where
                 Poll::Ready(room) => room?,
                 Poll::Pending => break,
             }
+
             match Pin::new(requests).poll_next(context) {
                 Poll::Ready(Some(request)) => {
                     open.send(peer, *session, request)?;
@@ -284,6 +300,7 @@ where
                 Poll::Pending => break,
             }
         }
+
         match open.link.writer.poll_flush(context) {
             Poll::Ready(flushed) => flushed,
             Poll::Pending => Ok(()),
@@ -295,17 +312,21 @@ where
         let Appender { peer, open, session, .. } = &mut *self.appender;
         let Some(open) = open.as_mut() else { return Poll::Ready(Err(LinkError::Closed)) };
         loop {
-            let appended = match ready!(open.link.reader.poll_read::<Appended>(WIRE_FORMAT, context)) {
+            let appended = match ready!(open.link.reader.poll_read::<AppendResponse>(WIRE_FORMAT, context)) {
                 Ok(Some(appended)) => appended,
                 Ok(None) => return Poll::Ready(Err(LinkError::Closed)),
                 Err(error) => return Poll::Ready(Err(error)),
             };
+
             match open.take_answer(peer, appended) {
-                Ok((answered, answer)) if answered == *session => {
+                Ok(response) if response.session == *session => {
                     self.unanswered = self.unanswered.saturating_sub(1);
-                    return Poll::Ready(answer);
+                    return Poll::Ready(response.result);
                 }
-                Ok((_, Err(conflict @ LinkError::Conflict(_)))) => return Poll::Ready(Err(conflict)),
+                // A late response to an earlier session only matters if it shows that the peer has lost data.
+                Ok(Response { result: Err(conflict @ LinkError::Conflict(_)), .. }) => {
+                    return Poll::Ready(Err(conflict));
+                }
                 Ok(_) => {}
                 Err(error) => return Poll::Ready(Err(error)),
             }

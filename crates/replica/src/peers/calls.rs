@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout, timeout_at};
 
-use super::client::{CallFailed, Local, Peer, Peers, lock};
+use super::client::{CallError, LocalNode, Peer, Peers};
 use super::compat::REPORT_MESSAGES;
 use super::connect::connect;
 use super::framing::{Link, LinkError, Reader, Writer};
@@ -42,11 +42,11 @@ const fn messages_needed(request: &RequestBody) -> u8 {
 pub(super) struct Job {
     body: RequestBody,
     deadline: Instant,
-    reply: oneshot::Sender<Result<ResponseBody, RequestFailed>>,
+    reply: oneshot::Sender<Result<ResponseBody, RequestError>>,
 }
 
 /// Describes why a request got no response.
-enum RequestFailed {
+enum RequestError {
     /// The request was not sent.
     NotSent(LinkError),
     /// The request may have reached the peer.
@@ -55,11 +55,13 @@ enum RequestFailed {
 
 /// Requests that were sent, by their ids.
 #[derive(Default)]
-struct Pending {
+struct PendingRequests {
     /// The newest message set that the peer supports.
     messages: u8,
+    /// The id of the latest request.
     last: u64,
-    waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestFailed>>>,
+    waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestError>>>,
+    /// The time at which each unanswered ping was sent.
     pings: HashMap<u64, Instant>,
 }
 
@@ -70,36 +72,35 @@ impl Peers {
         peer: &Arc<Peer>,
         body: RequestBody,
         deadline: Instant,
-    ) -> Result<ResponseBody, CallFailed> {
+    ) -> Result<ResponseBody, CallError> {
         let node = peer.node;
         let (reply, answer) = oneshot::channel();
-        self.hand_over(peer, Job { body, deadline, reply })
-            .map_err(|reason| CallFailed::Unreachable { node, reason: reason.to_string() })?;
-        match timeout_at(deadline, answer).await {
-            Ok(Ok(Ok(ResponseBody::Failed(reason)))) => Err(CallFailed::Lost { node, reason }),
-            Ok(Ok(Ok(body))) => Ok(body),
-            Ok(Ok(Err(RequestFailed::NotSent(error)))) => {
-                Err(CallFailed::Unreachable { node, reason: error.to_string() })
-            }
-            Ok(Ok(Err(RequestFailed::Lost(error)))) => Err(CallFailed::Lost { node, reason: error.to_string() }),
-            Ok(Err(_)) => Err(CallFailed::Lost { node, reason: LinkError::Closed.to_string() }),
-            Err(_) => Err(CallFailed::Deadline { node }),
+        self.enqueue(peer, Job { body, deadline, reply })
+            .map_err(|reason| CallError::Unreachable { node, reason: reason.to_string() })?;
+
+        let Ok(received) = timeout_at(deadline, answer).await else { return Err(CallError::Deadline { node }) };
+        match received.unwrap_or(Err(RequestError::Lost(LinkError::Closed))) {
+            Ok(ResponseBody::Failed(reason)) => Err(CallError::Lost { node, reason }),
+            Ok(body) => Ok(body),
+            Err(RequestError::NotSent(error)) => Err(CallError::Unreachable { node, reason: error.to_string() }),
+            Err(RequestError::Lost(error)) => Err(CallError::Lost { node, reason: error.to_string() }),
         }
     }
 
     /// Passes the job to the open connection, or to a new one.
-    fn hand_over(&self, peer: &Arc<Peer>, job: Job) -> Result<(), LinkError> {
+    fn enqueue(&self, peer: &Arc<Peer>, job: Job) -> Result<(), LinkError> {
         if !job.body.is_diagnostic() {
             peer.history.allows_raft(peer.node)?;
         }
-        let mut calls = lock(&peer.calls);
+
+        let mut calls = peer.calls.lock();
         let open = match calls.take().filter(|open| !open.is_closed()) {
             Some(open) => open,
             None => self.open_calls(peer)?,
         };
-        let given = open.try_send(job);
+        let queued = open.try_send(job);
         *calls = Some(open);
-        given.map_err(|error| match error {
+        queued.map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => LinkError::Slow("queueing a call"),
             mpsc::error::TrySendError::Closed(_) => LinkError::Closed,
         })
@@ -122,31 +123,33 @@ impl Peers {
         address: &str,
         call: PeerCall,
         deadline: Instant,
-    ) -> Result<PeerReply, CallFailed> {
+    ) -> Result<PeerReply, CallError> {
         let local = self.local().clone();
-        let asked = async {
+        let exchange = async {
             let mut link = connect(local, node, address.to_owned(), Purpose::Join, Arc::default())
                 .await
-                .map_err(|error| CallFailed::Unreachable { node, reason: error.to_string() })?;
+                .map_err(|error| CallError::Unreachable { node, reason: error.to_string() })?;
+
             let request = Request { id: 1, within_ms: left_ms(deadline), body: RequestBody::Call(call) };
             let answered = async {
                 link.writer.send(WIRE_FORMAT, &request).await?;
                 link.reader.expect::<Response>().await
             };
-            answered.await.map_err(|error| CallFailed::Lost { node, reason: error.to_string() })
+            answered.await.map_err(|error| CallError::Lost { node, reason: error.to_string() })
         };
-        let response = timeout_at(deadline, asked).await.unwrap_or(Err(CallFailed::Deadline { node }))?;
+
+        let response = timeout_at(deadline, exchange).await.unwrap_or(Err(CallError::Deadline { node }))?;
         as_reply(node, response.body)
     }
 }
 
 /// Extracts the reply to a call from a response.
-pub(super) fn as_reply(node: u64, body: ResponseBody) -> Result<PeerReply, CallFailed> {
+pub(super) fn as_reply(node: u64, body: ResponseBody) -> Result<PeerReply, CallError> {
     match body {
         ResponseBody::Reply(reply) => Ok(reply),
-        ResponseBody::Failed(reason) => Err(CallFailed::Lost { node, reason }),
+        ResponseBody::Failed(reason) => Err(CallError::Lost { node, reason }),
         ResponseBody::Pong(_) | ResponseBody::Vote(_) | ResponseBody::Transfer(_) => {
-            Err(CallFailed::Lost { node, reason: LinkError::Unexpected.to_string() })
+            Err(CallError::Lost { node, reason: LinkError::Unexpected.to_string() })
         }
     }
 }
@@ -157,17 +160,19 @@ fn left_ms(deadline: Instant) -> u32 {
 }
 
 /// Runs one connection until it fails or all senders of `jobs` are dropped.
-async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
-    let pending = Mutex::new(Pending::default());
+async fn run(local: LocalNode, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
+    let pending = Mutex::new(PendingRequests::default());
     let error = match peer.connect(local, Purpose::Calls).await {
         Ok(Link { reader, writer, messages }) => {
-            lock(&pending).messages = messages;
+            pending.lock().messages = messages;
             peer.set_messages(messages);
             peer.is_connected.store(true, Ordering::Relaxed);
+
             let error = host::select! {
                 error = send_requests(&pending, &mut jobs, writer) => error,
                 error = read_responses(&peer, &pending, reader) => error,
             };
+
             peer.is_connected.store(false, Ordering::Relaxed);
             if error != LinkError::Closed {
                 tracing::info!(node = peer.node, %error, "lost the RPC connection to a peer");
@@ -177,27 +182,33 @@ async fn run(local: Local, peer: Arc<Peer>, mut jobs: mpsc::Receiver<Job>) {
         }
         Err(error) => error,
     };
-    for reply in std::mem::take(&mut lock(&pending).waiting).into_values() {
+
+    // Requests that were sent may have been executed, but those that are still queued are safe to retry.
+    for reply in std::mem::take(&mut pending.lock().waiting).into_values() {
         // Sending fails when the caller is no longer waiting, which is fine.
-        drop(reply.send(Err(RequestFailed::Lost(error.clone()))));
+        drop(reply.send(Err(RequestError::Lost(error.clone()))));
     }
     jobs.close();
     while let Some(job) = jobs.recv().await {
-        drop(job.reply.send(Err(RequestFailed::NotSent(error.clone()))));
+        drop(job.reply.send(Err(RequestError::NotSent(error.clone()))));
     }
 }
 
 /// Sends queued requests and periodic pings.
-async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>, mut writer: Writer) -> LinkError {
+async fn send_requests(
+    pending: &Mutex<PendingRequests>,
+    jobs: &mut mpsc::Receiver<Job>,
+    mut writer: Writer,
+) -> LinkError {
     let mut ping = interval(PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let request = host::select! {
             job = jobs.recv() => match job {
-                Some(job) => lock(pending).register(job),
+                Some(job) => pending.lock().register(job),
                 None => return LinkError::Closed,
             },
-            _ = ping.tick() => Some(lock(pending).ping()),
+            _ = ping.tick() => Some(pending.lock().ping()),
         };
         let Some(request) = request else { continue };
         if let Err(error) = send(pending, jobs, &mut writer, request).await {
@@ -208,7 +219,7 @@ async fn send_requests(pending: &Mutex<Pending>, jobs: &mut mpsc::Receiver<Job>,
 
 /// Sends a request together with all others that are queued.
 async fn send(
-    pending: &Mutex<Pending>,
+    pending: &Mutex<PendingRequests>,
     jobs: &mut mpsc::Receiver<Job>,
     writer: &mut Writer,
     request: Request,
@@ -216,41 +227,43 @@ async fn send(
     let mut next = Some(request);
     while let Some(request) = next {
         match writer.feed(WIRE_FORMAT, &request).await {
-            Err(error @ LinkError::TooLong(_)) => lock(pending).refuse(request.id, error),
+            Err(error @ LinkError::TooLong(_)) => pending.lock().refuse(request.id, error),
             other => other?,
         }
-        next = std::iter::from_fn(|| jobs.try_recv().ok()).find_map(|job| lock(pending).register(job));
+        next = std::iter::from_fn(|| jobs.try_recv().ok()).find_map(|job| pending.lock().register(job));
     }
     timeout(SILENCE_TIMEOUT, writer.flush()).await.unwrap_or(Err(LinkError::Slow("sending")))
 }
 
 /// Passes every response to the caller that is waiting for it.
-async fn read_responses(peer: &Peer, pending: &Mutex<Pending>, mut reader: Reader) -> LinkError {
+async fn read_responses(peer: &Peer, pending: &Mutex<PendingRequests>, mut reader: Reader) -> LinkError {
     loop {
         let response: Response = match timeout(SILENCE_TIMEOUT, reader.expect()).await {
             Ok(Ok(response)) => response,
             Ok(Err(error)) => return error,
             Err(_) => return LinkError::Slow("waiting for a ping response"),
         };
-        let mut pending = lock(pending);
-        if let Some(asked) = pending.pings.remove(&response.id) {
-            peer.record_round_trip(asked.elapsed());
+
+        let mut pending = pending.lock();
+        if let Some(sent_at) = pending.pings.remove(&response.id) {
+            peer.record_round_trip(sent_at.elapsed());
         } else if let Some(reply) = pending.waiting.remove(&response.id) {
             drop(reply.send(Ok(response.body)));
         }
     }
 }
 
-impl Pending {
+impl PendingRequests {
     /// Registers a job and returns its request, or `None` if the caller is gone or the peer does not support the call.
     fn register(&mut self, job: Job) -> Option<Request> {
         if job.reply.is_closed() {
             return None;
         }
         if self.messages < messages_needed(&job.body) {
-            drop(job.reply.send(Err(RequestFailed::NotSent(LinkError::OlderBuild))));
+            drop(job.reply.send(Err(RequestError::NotSent(LinkError::OlderBuild))));
             return None;
         }
+
         self.last += 1;
         self.waiting.insert(self.last, job.reply);
         Some(Request { id: self.last, within_ms: left_ms(job.deadline), body: job.body })
@@ -266,7 +279,7 @@ impl Pending {
 
     fn refuse(&mut self, id: u64, error: LinkError) {
         if let Some(reply) = self.waiting.remove(&id) {
-            drop(reply.send(Err(RequestFailed::NotSent(error))));
+            drop(reply.send(Err(RequestError::NotSent(error))));
         }
     }
 }

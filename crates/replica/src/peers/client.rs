@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
@@ -13,9 +13,9 @@ use super::addresses::Addresses;
 use super::calls::{Job, as_reply};
 use super::compat;
 use super::connect::{CONNECT_TIMEOUT, connect_any};
-use super::framing::{Bytecount, Link, LinkError};
+use super::framing::{ByteCounters, Link, LinkError};
 use super::history::{Greeting, HistoryCheck};
-use super::messages::{Acknowledged, LeaderId, PeerCall, PeerReply, Purpose, Rejected, RequestBody, ResponseBody};
+use super::messages::{Acknowledgement, LeaderId, PeerCall, PeerReply, Purpose, Rejection, RequestBody, ResponseBody};
 use super::presence::Presence;
 use super::rollback_guard::RollbackGuard;
 use super::snapshot_progress::SnapshotProgress;
@@ -29,7 +29,7 @@ const PAUSE_DOUBLINGS: u32 = 5;
 
 /// The identity that this node presents to its peers.
 #[derive(Clone)]
-pub struct Local {
+pub struct LocalNode {
     /// This node's id.
     pub node: u64,
     pub cluster: String,
@@ -38,30 +38,30 @@ pub struct Local {
 }
 
 /// A TLS configuration that can be replaced while the node runs. New connections use the new one.
-pub struct Current<T>(Arc<Mutex<Arc<T>>>);
+pub struct ReloadableConfig<T>(Arc<Mutex<Arc<T>>>);
 
-impl<T> Clone for Current<T> {
+impl<T> Clone for ReloadableConfig<T> {
     fn clone(&self) -> Self {
-        Current(Arc::clone(&self.0))
+        ReloadableConfig(Arc::clone(&self.0))
     }
 }
 
-impl<T> From<Arc<T>> for Current<T> {
+impl<T> From<Arc<T>> for ReloadableConfig<T> {
     fn from(config: Arc<T>) -> Self {
-        Current(Arc::new(Mutex::new(config)))
+        ReloadableConfig(Arc::new(Mutex::new(config)))
     }
 }
 
-impl<T> Current<T> {
+impl<T> ReloadableConfig<T> {
     /// Returns the configuration in use.
     #[must_use]
     pub fn get(&self) -> Arc<T> {
-        Arc::clone(&lock(&self.0))
+        Arc::clone(&self.0.lock())
     }
 
     /// Replaces the configuration for all clones.
     pub fn set(&self, config: Arc<T>) {
-        *lock(&self.0) = config;
+        *self.0.lock() = config;
     }
 }
 
@@ -71,9 +71,9 @@ pub enum Security {
     /// Mutual TLS with certificates issued by the cluster's CA.
     Tls {
         /// The configuration for incoming connections.
-        server: Current<rustls::ServerConfig>,
+        server: ReloadableConfig<rustls::ServerConfig>,
         /// The configuration for outgoing connections.
-        client: Current<rustls::ClientConfig>,
+        client: ReloadableConfig<rustls::ClientConfig>,
         /// The cluster id in the certificates. This is the original id, which a restore does not change.
         authority: String,
     },
@@ -83,7 +83,7 @@ pub enum Security {
 
 /// An error from a call to a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CallFailed {
+pub enum CallError {
     /// The call definitely did not reach the peer.
     #[error("cannot reach node {node}: {reason}")]
     Unreachable {
@@ -106,11 +106,11 @@ pub enum CallFailed {
     },
 }
 
-impl CallFailed {
+impl CallError {
     /// Returns true if the peer definitely did not receive the call.
     #[must_use]
     pub const fn surely_not_sent(&self) -> bool {
-        matches!(self, CallFailed::Unreachable { .. })
+        matches!(self, CallError::Unreachable { .. })
     }
 }
 
@@ -134,7 +134,7 @@ pub struct Peers {
 }
 
 struct Inner {
-    local: Local,
+    local: LocalNode,
     /// Alternative peer addresses, by node id.
     other_addresses: BTreeMap<u64, String>,
     /// What [`Peers::known_addresses`] returned before this node started.
@@ -173,8 +173,8 @@ pub(crate) struct Peer {
     /// The log index of the snapshot that is being sent. The transfer owns the value.
     pub(super) snapshot_in_flight: Mutex<Weak<u64>>,
     pub(super) history: Arc<HistoryCheck>,
-    pause: Mutex<Pause>,
-    count: Arc<Bytecount>,
+    pause: Mutex<Backoff>,
+    count: Arc<ByteCounters>,
     failures: AtomicU64,
     round_trip_us: AtomicU64,
     /// The newest message set that the peer supported on the last call connection; 0 if there has been none.
@@ -185,24 +185,19 @@ pub(crate) struct Peer {
 
 /// The backoff state of connection attempts to a peer.
 #[derive(Default)]
-struct Pause {
+struct Backoff {
     failures: u32,
     /// True if this outage was logged.
     logged: bool,
     until: Option<Instant>,
 }
 
-/// Locks a mutex and ignores poisoning, because the protected values are consistent after every statement.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 impl Drop for Inner {
     fn drop(&mut self) {
         // The tasks that own the call connections hold references to their peers. Those tasks end only when these
         // channels close.
-        for peer in lock(&self.peers).values() {
-            lock(&peer.calls).take();
+        for peer in self.peers.lock().values() {
+            peer.calls.lock().take();
         }
     }
 }
@@ -210,7 +205,7 @@ impl Drop for Inner {
 impl Peers {
     /// Creates a client without peers. Connections are opened on demand.
     #[must_use]
-    pub fn new(local: Local) -> Self {
+    pub fn new(local: LocalNode) -> Self {
         Self::with_addresses(local, BTreeMap::new(), BTreeMap::new())
     }
 
@@ -219,7 +214,7 @@ impl Peers {
     /// knew before it started.
     #[must_use]
     pub fn with_addresses(
-        local: Local,
+        local: LocalNode,
         other_addresses: BTreeMap<u64, String>,
         recalled: BTreeMap<u64, Vec<String>>,
     ) -> Self {
@@ -241,7 +236,7 @@ impl Peers {
 
     /// Returns the identity that this node presents to its peers.
     #[must_use]
-    pub fn local(&self) -> &Local {
+    pub fn local(&self) -> &LocalNode {
         &self.inner.local
     }
 
@@ -257,14 +252,15 @@ impl Peers {
 
     /// Applies a new membership: updates addresses and forgets nodes that are no longer members.
     pub fn set_members(&self, members: &BTreeMap<u64, Member>) {
-        let mut peers = lock(&self.inner.peers);
+        let mut peers = self.inner.peers.lock();
         peers.retain(|node, peer| {
             let stays = members.contains_key(node);
             if !stays {
-                lock(&peer.calls).take();
+                peer.calls.lock().take();
             }
             stays
         });
+
         for (&node, member) in members.iter().filter(|(node, _)| **node != self.inner.local.node) {
             self.inner.update_member(&mut peers, node, member);
         }
@@ -274,9 +270,9 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if there is no response before `deadline`.
-    pub async fn call(&self, node: u64, call: PeerCall, deadline: Instant) -> Result<PeerReply, CallFailed> {
+    pub async fn call(&self, node: u64, call: PeerCall, deadline: Instant) -> Result<PeerReply, CallError> {
         let Some(peer) = self.get(node) else {
-            return Err(CallFailed::Unreachable { node, reason: "it is not a known member".to_owned() });
+            return Err(CallError::Unreachable { node, reason: "it is not a known member".to_owned() });
         };
         as_reply(node, self.request(&peer, RequestBody::Call(call), deadline).await?)
     }
@@ -316,7 +312,7 @@ impl Peers {
 
     /// Returns the lowest log index of the snapshots that are being sent.
     pub(crate) fn oldest_snapshot_in_flight(&self) -> Option<u64> {
-        self.all().iter().filter_map(|peer| lock(&peer.snapshot_in_flight).upgrade()).map(|index| *index).min()
+        self.all().iter().filter_map(|peer| peer.snapshot_in_flight.lock().upgrade()).map(|index| *index).min()
     }
 
     /// Notified when one of openraft's replication tasks has panicked.
@@ -326,37 +322,39 @@ impl Peers {
 
     /// Returns the last entry that `node` acknowledged while this node was the leader.
     #[must_use]
-    pub fn acknowledged(&self, node: u64) -> Option<Acknowledged> {
-        self.get(node).and_then(|peer| lock(&peer.rollback_guard).acknowledged().cloned())
+    pub fn acknowledged(&self, node: u64) -> Option<Acknowledgement> {
+        self.get(node).and_then(|peer| peer.rollback_guard.lock().acknowledged().cloned())
     }
 
     /// Returns true if a member reports that this node was removed, and no member contradicts it.
     #[must_use]
     pub fn is_removed(&self) -> bool {
-        let peers = lock(&self.inner.peers);
-        let says_so = |peer: &Arc<Peer>| peer.says_removed.load(Ordering::Relaxed);
-        peers.values().any(says_so) && peers.values().all(|peer| says_so(peer) || lock(&peer.pause).failures > 0)
+        let peers = self.inner.peers.lock();
+        let says_removed = |peer: &Arc<Peer>| peer.says_removed.load(Ordering::Relaxed);
+        // A peer that cannot be reached contradicts nothing.
+        peers.values().any(says_removed)
+            && peers.values().all(|peer| says_removed(peer) || peer.pause.lock().failures > 0)
     }
 
     /// Returns the traffic counters of every peer.
     #[must_use]
     pub fn traffic(&self) -> BTreeMap<u64, Traffic> {
-        lock(&self.inner.peers).values().map(|peer| (peer.node, peer.traffic())).collect()
+        self.inner.peers.lock().values().map(|peer| (peer.node, peer.traffic())).collect()
     }
 
     /// Returns the addresses on which this node depends. Those that were mistyped and corrected are not among them.
     pub(crate) fn addresses(&self) -> Vec<String> {
-        let of_peer = |peer: Arc<Peer>| {
-            let addresses = lock(&peer.addresses);
+        let addresses_of = |peer: Arc<Peer>| {
+            let addresses = peer.addresses.lock();
             let own = [addresses.announced(), addresses.last_seen()].map(str::to_owned);
             own.into_iter().chain(peer.other_address.clone())
         };
-        self.all().into_iter().flat_map(of_peer).collect()
+        self.all().into_iter().flat_map(addresses_of).collect()
     }
 
     /// Returns the addresses of each peer that this node should still know after a restart.
     pub(crate) fn known_addresses(&self) -> BTreeMap<u64, Vec<String>> {
-        lock(&self.inner.peers).values().map(|peer| (peer.node, lock(&peer.addresses).known().to_vec())).collect()
+        self.inner.peers.lock().values().map(|peer| (peer.node, peer.addresses.lock().known().to_vec())).collect()
     }
 
     /// Returns true if this node has an established connection for calls to `node`.
@@ -366,14 +364,14 @@ impl Peers {
 
     /// Returns all peers.
     pub(super) fn all(&self) -> Vec<Arc<Peer>> {
-        lock(&self.inner.peers).values().cloned().collect()
+        self.inner.peers.lock().values().cloned().collect()
     }
 
     /// Returns the longest recent round trip to a reachable peer.
     #[must_use]
     pub fn longest_round_trip(&self) -> Duration {
-        let peers = lock(&self.inner.peers);
-        let reached = peers.values().filter(|peer| lock(&peer.pause).failures == 0);
+        let peers = self.inner.peers.lock();
+        let reached = peers.values().filter(|peer| peer.pause.lock().failures == 0);
         Duration::from_micros(reached.map(|peer| peer.round_trip_us.load(Ordering::Relaxed)).max().unwrap_or(0))
     }
 
@@ -418,17 +416,17 @@ impl Peers {
 
     /// Returns the peer `node`, if it is known.
     pub(super) fn get(&self, node: u64) -> Option<Arc<Peer>> {
-        lock(&self.inner.peers).get(&node).cloned()
+        self.inner.peers.lock().get(&node).cloned()
     }
 
     /// Returns the byte counters of `node`.
-    pub(super) fn count(&self, node: u64) -> Arc<Bytecount> {
+    pub(super) fn count(&self, node: u64) -> Arc<ByteCounters> {
         self.get(node).map(|peer| Arc::clone(&peer.count)).unwrap_or_default()
     }
 
     /// Returns the peer `node`, adding it if it is new. Its announced address is taken from `member`.
     pub(crate) fn get_or_add(&self, node: u64, member: &Member) -> Arc<Peer> {
-        self.inner.update_member(&mut lock(&self.inner.peers), node, member)
+        self.inner.update_member(&mut self.inner.peers.lock(), node, member)
     }
 }
 
@@ -438,7 +436,7 @@ impl Inner {
             let addresses = Addresses::recall(self.recalled.get(&node).cloned().unwrap_or_default());
             Arc::new(Peer::new(node, addresses, self.other_addresses.get(&node).cloned(), Arc::clone(&self.history)))
         });
-        lock(&peer.addresses).announce(&member.peer);
+        peer.addresses.lock().announce(&member.peer);
         Arc::clone(peer)
     }
 }
@@ -473,23 +471,25 @@ impl Peer {
     }
 
     /// Opens a connection for `purpose`, unless the peer is in backoff or its history rules that purpose out.
-    pub(super) async fn connect(&self, local: Local, purpose: Purpose) -> Result<Link, LinkError> {
+    pub(super) async fn connect(&self, local: LocalNode, purpose: Purpose) -> Result<Link, LinkError> {
         if purpose != Purpose::Calls {
             self.history.allows_raft(self.node)?;
         }
         self.check_pause()?;
+
         let addresses = match self.other_address_in_turn() {
             Some(other) => vec![other.clone()],
-            None => lock(&self.addresses).candidates(),
+            None => self.addresses.lock().candidates(),
         };
         let connected = self.open(local, &addresses, purpose).await;
-        let removed = matches!(connected, Err(LinkError::Rejected(Rejected::NoMember)));
+        let removed = matches!(connected, Err(LinkError::Rejected(Rejection::NoMember)));
         self.says_removed.store(removed, Ordering::Relaxed);
+
         match &connected {
-            Ok(_) => *lock(&self.pause) = Pause::default(),
+            Ok(_) => *self.pause.lock() = Backoff::default(),
             Err(error) => {
                 self.record_failure();
-                if !std::mem::replace(&mut lock(&self.pause).logged, true) {
+                if !std::mem::replace(&mut self.pause.lock().logged, true) {
                     let address = addresses.join(", ");
                     tracing::warn!(node = self.node, %address, ?purpose, %error, "cannot connect to the peer");
                 }
@@ -498,11 +498,13 @@ impl Peer {
         connected
     }
 
-    async fn open(&self, local: Local, addresses: &[String], purpose: Purpose) -> Result<Link, LinkError> {
-        let acknowledged = lock(&self.rollback_guard).acknowledged().cloned();
+    /// Connects to one of the `addresses`, and compares the peer's history with this node's.
+    async fn open(&self, local: LocalNode, addresses: &[String], purpose: Purpose) -> Result<Link, LinkError> {
+        let acknowledged = self.rollback_guard.lock().acknowledged().cloned();
         let greeting = Greeting { node: local.node, peer: self.node, before: self.history.own(), acknowledged };
+
         let (address, mut link) = connect_any(&local, self.node, addresses, purpose, &self.count).await?;
-        lock(&self.addresses).confirm(address);
+        self.addresses.lock().confirm(address);
         if purpose == Purpose::Calls && address != addresses[0] {
             let announced = &addresses[0];
             tracing::warn!(node = self.node, address, announced, "the peer has not moved to its announced address");
@@ -516,17 +518,17 @@ impl Peer {
     /// Returns the address from the settings if it should be used for the next connection. It alternates with the
     /// peer's own addresses until a connection succeeds.
     fn other_address_in_turn(&self) -> Option<&String> {
-        if lock(&self.pause).failures.is_multiple_of(2) { self.other_address.as_ref() } else { None }
+        if self.pause.lock().failures.is_multiple_of(2) { self.other_address.as_ref() } else { None }
     }
 
     /// Returns the address at which the peer is most likely to be listening.
     pub(super) fn address(&self) -> String {
-        self.other_address_in_turn().cloned().unwrap_or_else(|| lock(&self.addresses).last_seen().to_owned())
+        self.other_address_in_turn().cloned().unwrap_or_else(|| self.addresses.lock().last_seen().to_owned())
     }
 
     /// Fails if the peer is still in backoff.
     pub(super) fn check_pause(&self) -> Result<(), LinkError> {
-        match lock(&self.pause).until {
+        match self.pause.lock().until {
             Some(until) if until > Instant::now() => Err(LinkError::Paused),
             _ => Ok(()),
         }
@@ -535,7 +537,7 @@ impl Peer {
     /// Records that a connection failed or broke, and delays the next attempt.
     pub(super) fn record_failure(&self) {
         self.failures.fetch_add(1, Ordering::Relaxed);
-        let mut pause = lock(&self.pause);
+        let mut pause = self.pause.lock();
         let wait = FIRST_PAUSE.saturating_mul(1 << pause.failures.min(PAUSE_DOUBLINGS));
         pause.until = Some(Instant::now() + wait);
         pause.failures = pause.failures.saturating_add(1);

@@ -31,10 +31,11 @@ pub(super) fn coalesce(
 ) -> impl Stream<Item = AppendRequest> {
     // The timer is reused, because extending a running timer is much cheaper than starting one.
     let state = (requests.fuse(), awaited, Box::pin(sleep(MAX_DELAY)), 0);
-    stream::unfold(state, |(mut requests, awaited, mut delay, mut last_bytes)| async move {
+    stream::unfold(state, |(mut requests, awaited, mut delay, mut last_append_bytes)| async move {
         let mut request = requests.next().await?;
+
         delay.as_mut().reset(Instant::now() + MAX_DELAY);
-        while request.entries.is_empty() && last_bytes <= MAX_APPEND_BYTES {
+        while request.entries.is_empty() && last_append_bytes <= MAX_APPEND_BYTES {
             host::select! {
                 biased;
                 newer = requests.next() => match newer {
@@ -45,10 +46,11 @@ pub(super) fn coalesce(
                 () = &mut delay => break,
             }
         }
+
         if !request.entries.is_empty() {
-            last_bytes = payload_bytes(&request);
+            last_append_bytes = payload_bytes(&request);
         }
-        Some((request, (requests, awaited, delay, last_bytes)))
+        Some((request, (requests, awaited, delay, last_append_bytes)))
     })
 }
 

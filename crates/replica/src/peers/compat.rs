@@ -9,7 +9,7 @@ use quartermaster_core::domain::state::FIRST_RULES;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::client::{CallFailed, Peers};
+use super::client::{CallError, Peers};
 use super::messages::{PeerCall, PeerReply};
 use crate::types::{CertificateStatus, Disk, LookupProblem, NodeReport, Room, ShortPast};
 
@@ -103,7 +103,7 @@ pub(super) async fn request_parts(peers: &Peers, node: u64, deadline: Instant) -
 
 /// Combines the replies, which are in the order of their message sets. Returns `None` if one that the peer supports is
 /// missing, so that a late reply does not clear a warning.
-fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallFailed>>) -> Option<NodeReport> {
+fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallError>>) -> Option<NodeReport> {
     // Only version 0.1 cannot name its build.
     let mut report =
         NodeReport { version: Some("0.1.0".to_owned()), newest_rules: Some(FIRST_RULES), ..NodeReport::default() };
@@ -147,7 +147,7 @@ fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallFailed>>) -> Option
 mod tests {
     use super::*;
 
-    fn parts(report: &NodeReport) -> Vec<Result<PeerReply, CallFailed>> {
+    fn parts(report: &NodeReport) -> Vec<Result<PeerReply, CallError>> {
         vec![
             Ok(PeerReply::Status(report.status.clone())),
             Ok(PeerReply::Build(report.clone().into())),
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn a_part_may_be_missing_only_if_the_peer_does_not_support_it() {
         let mut replies = parts(&NodeReport { is_busy: true, ..NodeReport::default() });
-        replies[4] = Err(CallFailed::Deadline { node: 2 });
+        replies[4] = Err(CallError::Deadline { node: 2 });
         assert!(assemble(4, replies.clone()).unwrap().is_busy);
         assert_eq!(assemble(5, replies), None);
     }

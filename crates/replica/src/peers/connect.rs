@@ -12,9 +12,9 @@ use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-use super::client::{Local, Security};
-use super::framing::{Bytecount, Channel, Link, LinkError};
-use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, Welcome};
+use super::client::{LocalNode, Security};
+use super::framing::{ByteCounters, Channel, Link, LinkError};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejection, Welcome};
 use crate::host::{FuturesUnordered, TcpStream};
 
 /// Timeout for opening a connection to one address, including the greeting.
@@ -26,28 +26,32 @@ const HEAD_START: Duration = Duration::from_millis(50);
 /// Connects to `node` at whichever of `addresses` responds first, and returns that address with the connection. If all
 /// fail, the error is that of the first address.
 pub(super) async fn connect_any<'a>(
-    local: &Local,
+    local: &LocalNode,
     node: u64,
     addresses: &'a [String],
     purpose: Purpose,
-    count: &Arc<Bytecount>,
+    count: &Arc<ByteCounters>,
 ) -> Result<(&'a str, Link), LinkError> {
     let attempt = |index: usize| {
         let connecting = connect(local.clone(), node, addresses[index].clone(), purpose, Arc::clone(count));
         async move { (index, connecting.await) }
     };
 
-    let mut waiting = 0..addresses.len();
+    let mut untried = 0..addresses.len();
     let mut running = FuturesUnordered::default();
     let mut first_error = LinkError::Closed;
     loop {
-        running.extend(waiting.next().map(attempt));
-        let ended =
-            if waiting.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
-        match ended {
+        // The next address is tried as soon as an attempt has failed or used up its head start.
+        if let Some(index) = untried.next() {
+            running.push(attempt(index));
+        }
+
+        let finished =
+            if untried.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
+        match finished {
             Ok(Some((index, Ok(link)))) => return Ok((&addresses[index], link)),
             // This is the peer's own verdict, which another address would not change.
-            Ok(Some((_, Err(error @ LinkError::Rejected(Rejected::NoMember))))) => return Err(error),
+            Ok(Some((_, Err(error @ LinkError::Rejected(Rejection::NoMember))))) => return Err(error),
             Ok(Some((0, Err(error)))) => first_error = error,
             Ok(Some(_)) | Err(_) => {}
             Ok(None) => return Err(first_error),
@@ -57,11 +61,11 @@ pub(super) async fn connect_any<'a>(
 
 /// Connects to `node` at `address`.
 pub(super) async fn connect(
-    local: Local,
+    local: LocalNode,
     node: u64,
     address: String,
     purpose: Purpose,
-    count: Arc<Bytecount>,
+    count: Arc<ByteCounters>,
 ) -> Result<Link, LinkError> {
     // A lookup that times out continues in the background, and a later attempt uses its result.
     let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
@@ -69,6 +73,7 @@ pub(super) async fn connect(
         let connecting = timeout(CONNECT_TIMEOUT, reach(&local, node, socket, purpose));
         async { connecting.await.unwrap_or(Err(LinkError::Slow("connecting"))) }
     };
+
     let host = host_name(&address);
     let reached = first_success(&resolved, attempt).await;
     let (socket, response) = reached.map_err(|failures| summarize(failures, host.is_some()))?;
@@ -86,16 +91,17 @@ pub(super) async fn connect(
 
 /// Returns the response of `node` to the greeting. Fails if that node is not at this address.
 async fn reach(
-    local: &Local,
+    local: &LocalNode,
     node: u64,
     address: SocketAddr,
     purpose: Purpose,
-) -> Result<Result<Link, Rejected>, LinkError> {
+) -> Result<Result<Link, Rejection>, LinkError> {
     let mut link = Link::new(open(local, node, address).await?);
     match greet(&mut link, local, node, purpose).await {
         Ok(()) => Ok(Ok(link)),
+        // Any rejection but these three comes from the right node, so the address is correct.
         Err(LinkError::Rejected(rejected))
-            if !matches!(rejected, Rejected::NoPeer | Rejected::OtherCluster | Rejected::OtherNode(_)) =>
+            if !matches!(rejected, Rejection::NoPeer | Rejection::OtherCluster | Rejection::OtherNode(_)) =>
         {
             Ok(Err(rejected))
         }
@@ -111,7 +117,7 @@ fn summarize(failures: Failures<LinkError>, is_name: bool) -> LinkError {
     }
 }
 
-async fn open(local: &Local, node: u64, address: SocketAddr) -> Result<Box<dyn Channel>, LinkError> {
+async fn open(local: &LocalNode, node: u64, address: SocketAddr) -> Result<Box<dyn Channel>, LinkError> {
     let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     match &local.security {
@@ -125,7 +131,7 @@ async fn open(local: &Local, node: u64, address: SocketAddr) -> Result<Box<dyn C
     }
 }
 
-async fn greet(link: &mut Link, local: &Local, target: u64, purpose: Purpose) -> Result<(), LinkError> {
+async fn greet(link: &mut Link, local: &LocalNode, target: u64, purpose: Purpose) -> Result<(), LinkError> {
     let cluster = local.cluster.clone();
     let hello = Hello { magic: MAGIC, newest: NEWEST_MESSAGES, cluster, node: local.node, target, purpose };
     link.writer.send(GREETING_FORMAT, &hello).await?;

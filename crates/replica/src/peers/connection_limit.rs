@@ -13,11 +13,12 @@ use super::messages::Purpose;
 /// before the old one is known to be dead.
 const MAX_PER_PURPOSE: usize = 4;
 
-type Kinds = BTreeMap<(u64, u8), VecDeque<Arc<Notify>>>;
+/// The eviction signals of the open connections, oldest first, by their kind: the peer's id and the purpose.
+type ConnectionsByKind = BTreeMap<(u64, u8), VecDeque<Arc<Notify>>>;
 
 /// All open connections.
 #[derive(Default)]
-pub(super) struct ConnectionLimit(Mutex<Kinds>);
+pub(super) struct ConnectionLimit(Mutex<ConnectionsByKind>);
 
 /// The slot of a connection. Dropping it frees the slot.
 pub(super) struct ConnectionSlot {
@@ -31,11 +32,14 @@ impl ConnectionLimit {
     pub(super) fn add(self: &Arc<Self>, node: u64, purpose: Purpose) -> ConnectionSlot {
         let kind = (node, purpose as u8);
         let eviction = Arc::new(Notify::new());
+
         let mut kinds = self.0.lock();
         let connections = kinds.entry(kind).or_default();
         connections.push_back(Arc::clone(&eviction));
-        if connections.len() > MAX_PER_PURPOSE {
-            connections.pop_front().iter().for_each(|oldest| oldest.notify_one());
+        if connections.len() > MAX_PER_PURPOSE
+            && let Some(oldest) = connections.pop_front()
+        {
+            oldest.notify_one();
         }
         drop(kinds);
         ConnectionSlot { limit: Arc::clone(self), kind, eviction }

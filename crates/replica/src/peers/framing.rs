@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::codec::{FramedRead, FramedWrite, LengthDelimitedCodec};
 
 use super::history::Conflict;
-use super::messages::{Rejected, WIRE_FORMAT};
+use super::messages::{Rejection, WIRE_FORMAT};
 
 /// Maximum frame size after the greeting. This is several times the largest append, and below the codec's limit.
 pub(crate) const MAX_FRAME_BYTES: usize = 128 << 20;
@@ -50,7 +50,7 @@ pub(crate) enum LinkError {
     Slow(&'static str),
     /// The peer rejected this connection.
     #[error("the peer rejected the connection: {0}")]
-    Rejected(#[from] Rejected),
+    Rejected(#[from] Rejection),
     /// The peer is in backoff after a recent failure.
     #[error("waiting to retry after a failed connection attempt")]
     Paused,
@@ -86,7 +86,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Channel for T {}
 
 /// Counts of the bytes sent and received.
 #[derive(Debug, Default)]
-pub(crate) struct Bytecount {
+pub(crate) struct ByteCounters {
     /// Bytes sent.
     pub sent: AtomicU64,
     /// Bytes received.
@@ -106,13 +106,13 @@ pub(crate) struct Link {
 /// The receiving half.
 pub(crate) struct Reader {
     frames: FramedRead<ReadHalf<Box<dyn Channel>>, LengthDelimitedCodec>,
-    count: Arc<Bytecount>,
+    count: Arc<ByteCounters>,
 }
 
 /// The sending half.
 pub(crate) struct Writer {
     frames: FramedWrite<WriteHalf<Box<dyn Channel>>, LengthDelimitedCodec>,
-    count: Arc<Bytecount>,
+    count: Arc<ByteCounters>,
 }
 
 impl Link {
@@ -120,10 +120,10 @@ impl Link {
     #[must_use]
     pub(crate) fn new(channel: Box<dyn Channel>) -> Self {
         let (read, write) = tokio::io::split(channel);
-        let codec = |most| LengthDelimitedCodec::builder().max_frame_length(most).new_codec();
+        let codec = |max_bytes| LengthDelimitedCodec::builder().max_frame_length(max_bytes).new_codec();
         let mut writer = FramedWrite::new(write, codec(MAX_FRAME_BYTES));
         writer.set_backpressure_boundary(MAX_BUFFERED_BYTES);
-        let count = Arc::new(Bytecount::default());
+        let count = Arc::new(ByteCounters::default());
         Self {
             reader: Reader { frames: FramedRead::new(read, codec(MAX_GREETING_BYTES)), count: Arc::clone(&count) },
             writer: Writer { frames: writer, count },
@@ -132,7 +132,7 @@ impl Link {
     }
 
     /// Marks the peer as authenticated: accepts large frames, and counts its traffic in `count`.
-    pub(crate) fn trust(&mut self, count: &Arc<Bytecount>) {
+    pub(crate) fn trust(&mut self, count: &Arc<ByteCounters>) {
         self.reader.frames.decoder_mut().set_max_frame_length(MAX_FRAME_BYTES);
         self.reader.count = Arc::clone(count);
         self.writer.count = Arc::clone(count);

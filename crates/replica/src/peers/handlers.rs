@@ -14,11 +14,11 @@ use tokio::time::timeout;
 use super::append::MAX_IN_FLIGHT;
 use super::framing::{Link, LinkError, Writer};
 use super::messages::{
-    Append, AppendRequest, AppendResult, Appended, PeerCall, PeerReply, Purpose, Request, RequestBody, Response,
+    Append, AppendRequest, AppendResponse, AppendResult, PeerCall, PeerReply, Purpose, Request, RequestBody, Response,
     ResponseBody, WIRE_FORMAT,
 };
 use super::server::ServerState;
-use super::{RequestHandler, Stopped};
+use super::{HandlerError, RequestHandler};
 use crate::host;
 
 /// Idle timeout of a connection. The peer reconnects when it needs to.
@@ -31,16 +31,16 @@ const MAX_CALL_TIME: Duration = Duration::from_secs(60);
 const DROPPED: &str = "an earlier request on this stream failed";
 
 /// An active append stream into openraft.
-struct Running {
+struct AppendStream {
     requests: mpsc::Sender<AppendRequest>,
-    answers: BoxStream<'static, Result<AppendResult, Stopped>>,
+    answers: BoxStream<'static, Result<AppendResult, HandlerError>>,
 }
 
 /// One append connection.
-struct Appends<'a, I> {
+struct AppendConnection<'a, I> {
     state: &'a ServerState<I>,
     from: u64,
-    running: Option<Running>,
+    running: Option<AppendStream>,
     /// The sessions of the requests that the active stream has not responded to yet.
     waiting: VecDeque<u64>,
     /// The session whose stream failed. Its remaining requests are dropped.
@@ -53,12 +53,12 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     link: &mut Link,
     from: u64,
 ) -> Result<(), LinkError> {
-    let mut appends = Appends { state, from, running: None, waiting: VecDeque::new(), failed: None };
+    let mut appends = AppendConnection { state, from, running: None, waiting: VecDeque::new(), failed: None };
     let Link { reader, writer, messages: _ } = link;
     loop {
-        let room = appends.waiting.len() < MAX_IN_FLIGHT;
+        let has_room = appends.waiting.len() < MAX_IN_FLIGHT;
         host::select! {
-            append = timeout(IDLE_TIMEOUT, reader.read::<Append>(WIRE_FORMAT)), if room => {
+            append = timeout(IDLE_TIMEOUT, reader.read::<Append>(WIRE_FORMAT)), if has_room => {
                 match append.unwrap_or(Err(LinkError::Slow("waiting for the next request")))? {
                     Some(append) => appends.forward(append, writer).await?,
                     None => return Ok(()),
@@ -66,6 +66,7 @@ pub(super) async fn serve_appends<I: RequestHandler>(
             }
             answer = next_answer(&mut appends.running) => appends.send_answer(answer, writer).await?,
         }
+
         // Send all responses that are ready in one flush.
         while let Some(answer) = next_answer(&mut appends.running).now_or_never() {
             appends.send_answer(answer, writer).await?;
@@ -74,26 +75,27 @@ pub(super) async fn serve_appends<I: RequestHandler>(
     }
 }
 
-async fn next_answer(running: &mut Option<Running>) -> Option<Result<AppendResult, Stopped>> {
+async fn next_answer(running: &mut Option<AppendStream>) -> Option<Result<AppendResult, HandlerError>> {
     match running {
         Some(running) => running.answers.next().await,
         None => std::future::pending().await,
     }
 }
 
-impl<I: RequestHandler> Appends<'_, I> {
+impl<I: RequestHandler> AppendConnection<'_, I> {
     /// Passes a request to the node, in the current stream or a new one.
     async fn forward(&mut self, Append { session, request }: Append, writer: &mut Writer) -> Result<(), LinkError> {
         self.state.admit(self.from, Purpose::Append)?;
         self.state.peers.history().allows_raft(self.from)?;
         if self.failed == Some(session) {
             let result = Err(DROPPED.to_owned());
-            return writer.feed(WIRE_FORMAT, &Appended { session, result }).await;
+            return writer.feed(WIRE_FORMAT, &AppendResponse { session, result }).await;
         }
+
         let running = self.running.get_or_insert_with(|| {
             let (requests, mut incoming) = mpsc::channel(MAX_IN_FLIGHT);
             let incoming = futures_util::stream::poll_fn(move |context| incoming.poll_recv(context));
-            Running { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
+            AppendStream { requests, answers: self.state.handler.append(self.from, Box::pin(incoming)) }
         });
         self.waiting.push_back(session);
         // The channel is as large as the in-flight limit, so it has space. If the stream has ended, that is reported
@@ -105,7 +107,7 @@ impl<I: RequestHandler> Appends<'_, I> {
     /// Sends a response to the peer. A failure ends the stream, and its remaining requests are dropped.
     async fn send_answer(
         &mut self,
-        answer: Option<Result<AppendResult, Stopped>>,
+        answer: Option<Result<AppendResult, HandlerError>>,
         writer: &mut Writer,
     ) -> Result<(), LinkError> {
         let Some(session) = self.waiting.pop_front() else {
@@ -113,22 +115,26 @@ impl<I: RequestHandler> Appends<'_, I> {
             self.running = None;
             return Ok(());
         };
+
         let (result, stopped) = match answer {
             Some(Ok(result)) => (Ok(result), None),
             Some(Err(stopped)) => (Err(stopped.to_string()), Some(stopped)),
             None => (Err("the stream ended".to_owned()), None),
         };
-        let goes_on = matches!(result, Ok(Ok(_)));
-        writer.feed(WIRE_FORMAT, &Appended { session, result }).await?;
-        if goes_on {
+        let succeeded = matches!(result, Ok(Ok(_)));
+        writer.feed(WIRE_FORMAT, &AppendResponse { session, result }).await?;
+        if succeeded {
             return Ok(());
         }
+
         self.running = None;
         self.failed = Some(session);
         for session in std::mem::take(&mut self.waiting) {
             let result = Err(DROPPED.to_owned());
-            writer.feed(WIRE_FORMAT, &Appended { session, result }).await?;
+            writer.feed(WIRE_FORMAT, &AppendResponse { session, result }).await?;
         }
+
+        // If this node has stopped, the connection ends too.
         match stopped {
             Some(stopped) => {
                 writer.flush().await?;
@@ -150,18 +156,21 @@ pub(super) async fn serve_calls<I: RequestHandler>(
     let (responses, mut finished) = mpsc::channel::<Response>(MAX_CALLS);
     let permits = Arc::new(Semaphore::new(MAX_CALLS));
     // Dropping the set cancels the calls that are still running when the connection closes.
-    let mut working = JoinSet::new();
+    let mut running_calls = JoinSet::new();
+
     let read = async {
         loop {
             let request = timeout(IDLE_TIMEOUT, reader.read::<Request>(WIRE_FORMAT)).await;
             let Some(request) = request.unwrap_or(Err(LinkError::Slow("waiting for the next call")))? else {
                 return Ok::<(), LinkError>(());
             };
-            while working.try_join_next().is_some() {}
+            while running_calls.try_join_next().is_some() {}
             state.admit(from, purpose)?;
+
             let state = Arc::clone(state);
             let responses = responses.clone();
             let id = request.id;
+
             // A ping is refused too, because its response would confirm the peer's leadership.
             if !request.body.is_diagnostic()
                 && let Err(conflict) = state.peers.history().allows_raft(from)
@@ -175,12 +184,13 @@ pub(super) async fn serve_calls<I: RequestHandler>(
                 responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;
                 continue;
             }
+
             let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else {
                 let body = ResponseBody::Reply(PeerReply::Busy);
                 responses.send(Response { id, body }).await.map_err(|_gone| LinkError::Closed)?;
                 continue;
             };
-            host::spawn_in(&mut working, async move {
+            host::spawn_in(&mut running_calls, async move {
                 let limit = Duration::from_millis(request.within_ms.into()).min(MAX_CALL_TIME);
                 let answered = timeout(limit, handle_request(&state, from, purpose, request.body)).await;
                 // Send nothing after a timeout, because the caller has already given up.
@@ -191,6 +201,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
             });
         }
     };
+
     let write = async {
         while let Some(first) = finished.recv().await {
             writer.feed(WIRE_FORMAT, &first).await?;
@@ -201,6 +212,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
         }
         Ok(())
     };
+
     host::select! {
         ended = read => ended,
         ended = write => ended,
@@ -228,5 +240,5 @@ async fn handle_request<I: RequestHandler>(
         RequestBody::Transfer(request) => handler.transfer_leader(request).await.map(ResponseBody::Transfer),
         RequestBody::Call(call) => Ok(ResponseBody::Reply(handler.call(from, call).await)),
     };
-    response.unwrap_or_else(|Stopped(reason)| ResponseBody::Failed(reason))
+    response.unwrap_or_else(|HandlerError(reason)| ResponseBody::Failed(reason))
 }

@@ -11,7 +11,7 @@ use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
 pub use super::compat::{Build, Details, Health, Obstacles};
-pub use super::history::{Applied, Summary};
+pub use super::history::{AppliedPosition, Summary};
 use crate::types::{DeltaBase, Member, NodeReport, PeerStatus, TypeConfig, encoding};
 
 /// The format number of everything after the greeting.
@@ -22,7 +22,8 @@ pub const WIRE_FORMAT: u8 = 1;
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
-/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership, except on a connection for joining
+/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership,
+///   except on a connection for joining
 /// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::Details`] and [`SnapshotPart::BeginDelta`]. The
 ///   greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
 ///   [`SnapshotAnswer::Base`]
@@ -96,12 +97,12 @@ pub enum Welcome {
         format: u8,
     },
     /// The connection is rejected and will be closed.
-    No(Rejected),
+    No(Rejection),
 }
 
 /// The reason for rejecting a connection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Rejected {
+pub enum Rejection {
     /// The greeting is malformed.
     #[error("invalid peer greeting")]
     NoPeer,
@@ -169,7 +170,7 @@ pub enum PeerCall {
     /// Compares the caller's history with the receiver's. Response: [`PeerReply::Compared`].
     Compare(Box<Summary>),
     /// Asks whether the receiver's history passes through this position. Response: [`PeerReply::Includes`].
-    Includes(Box<Applied>),
+    Includes(Box<AppliedPosition>),
     /// Requests the receiver's load, machine and certificate status. Response: [`PeerReply::Details`].
     Details,
     /// Requests the receiver's report about itself. Response: [`PeerReply::Report`].
@@ -238,7 +239,7 @@ pub enum PeerReply {
     },
     /// The last entry that the caller acknowledged to the peer; `None` if the peer has not been its leader since
     /// starting.
-    Acknowledged(Option<Acknowledged>),
+    Acknowledged(Option<Acknowledgement>),
     /// The peer's status.
     Status(PeerStatus),
     /// The peer is overloaded; nothing was done.
@@ -282,7 +283,7 @@ mod json {
 
 /// The highest log id that a node has acknowledged as durable, and the leader that received the acknowledgement.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Acknowledged {
+pub struct Acknowledgement {
     /// The leader's term and id.
     #[serde(with = "encoding")]
     pub leader: LeaderId,
@@ -385,7 +386,7 @@ pub struct Append {
 
 /// A response on an append connection. Responses arrive in the order of the requests.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Appended {
+pub struct AppendResponse {
     /// The request's session.
     pub session: u64,
     /// The result; `Err` if the node has stopped, or dropped the request because an earlier one had a conflict.

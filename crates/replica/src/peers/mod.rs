@@ -32,7 +32,7 @@ use std::io;
 pub(crate) use append::{Appender, STALL_TIMEOUT};
 use bytes::Bytes;
 pub(crate) use client::Peer;
-pub use client::{CallFailed, Current, Local, Peers, Security, Traffic};
+pub use client::{CallError, LocalNode, Peers, ReloadableConfig, Security, Traffic};
 pub(crate) use framing::LinkError;
 pub use history::Conflict;
 use messages::{
@@ -48,7 +48,7 @@ use super::types::{DeltaBase, SnapshotFiles};
 /// The error returned when this node has stopped and handles no more requests.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Stopped(pub String);
+pub struct HandlerError(pub String);
 
 /// Handles requests from peers. The transport has already authenticated the peer.
 pub trait RequestHandler: Send + Sync + 'static {
@@ -65,23 +65,23 @@ pub trait RequestHandler: Send + Sync + 'static {
         &self,
         from: u64,
         requests: BoxStream<'static, AppendRequest>,
-    ) -> BoxStream<'static, Result<AppendResult, Stopped>>;
+    ) -> BoxStream<'static, Result<AppendResult, HandlerError>>;
 
     /// Returns the candidate that this node voted for last, or the leader that it has accepted since. It must not
     /// block.
     fn followed_leader(&self) -> Option<LeaderId>;
 
     /// Handles a vote request.
-    fn vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, Stopped>> + Send;
+    fn vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, HandlerError>> + Send;
 
     /// Handles a pre-vote request.
-    fn pre_vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, Stopped>> + Send;
+    fn pre_vote(&self, request: VoteRequest) -> impl Future<Output = Result<VoteResponse, HandlerError>> + Send;
 
     /// Handles the leader's request to take over leadership.
     fn transfer_leader(
         &self,
         request: TransferRequest,
-    ) -> impl Future<Output = Result<TransferResponse, Stopped>> + Send;
+    ) -> impl Future<Output = Result<TransferResponse, HandlerError>> + Send;
 
     /// Checks that a full snapshot of this size fits on the disk.
     ///
@@ -111,7 +111,7 @@ pub trait RequestHandler: Send + Sync + 'static {
         vote: Vote,
         meta: SnapshotMeta,
         files: SnapshotFiles,
-    ) -> impl Future<Output = Result<SnapshotResponse, Stopped>> + Send;
+    ) -> impl Future<Output = Result<SnapshotResponse, HandlerError>> + Send;
 
     /// Handles every other call. The future is dropped when the caller's deadline has passed.
     fn call(&self, from: u64, call: PeerCall) -> impl Future<Output = PeerReply> + Send;

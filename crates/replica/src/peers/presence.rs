@@ -33,9 +33,9 @@ pub(super) enum Presence {
 }
 
 /// A guard that counts as one incoming connection from a peer until it is dropped.
-pub(super) struct Incoming(Arc<Peer>);
+pub(super) struct ConnectionGuard(Arc<Peer>);
 
-impl Drop for Incoming {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         self.0.presence.send_modify(|presence| {
             *presence = match *presence {
@@ -48,12 +48,15 @@ impl Drop for Incoming {
 
 impl Peers {
     /// Records a connection from a peer.
-    pub(super) fn incoming(&self, node: u64) -> Option<Incoming> {
+    pub(super) fn incoming(&self, node: u64) -> Option<ConnectionGuard> {
         let peer = self.get(node)?;
         peer.presence.send_modify(|presence| {
-            *presence = Presence::Connected(if let Presence::Connected(count) = presence { *count + 1 } else { 1 });
+            *presence = match *presence {
+                Presence::Connected(count) => Presence::Connected(count + 1),
+                _ => Presence::Connected(1),
+            };
         });
-        Some(Incoming(peer))
+        Some(ConnectionGuard(peer))
     }
 
     /// Returns the number of open connections from all peers.
@@ -75,20 +78,24 @@ impl Peers {
         loop {
             ignore(peer.presence.subscribe().wait_for(|presence| *presence == Presence::Disconnected).await);
             let is_refused = refuses(&peer.address()).await;
-            let found = if is_refused { Presence::Gone(Instant::now()) } else { Presence::Unknown };
+            let probed = if is_refused { Presence::Gone(Instant::now()) } else { Presence::Unknown };
+
             // The peer may have reconnected during the probe.
-            let note = |presence: &mut Presence| {
-                let is_away = *presence == Presence::Disconnected;
-                *presence = if is_away { found } else { *presence };
-                is_away
-            };
-            if peer.presence.send_if_modified(note) && is_refused {
+            let was_recorded = peer.presence.send_if_modified(|presence| {
+                if *presence != Presence::Disconnected {
+                    return false;
+                }
+                *presence = probed;
+                true
+            });
+            if was_recorded && is_refused {
                 return;
             }
         }
     }
 }
 
+/// Returns true if the machine at `address` responds, but nothing listens on the port.
 async fn refuses(address: &str) -> bool {
     let Ok(mut addresses) = resolver().resolve_address(address, CONNECT_TIMEOUT).await else { return false };
     // The name's other addresses may refuse or drop connections whether or not the peer is running.
@@ -114,7 +121,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::peers::{Local, Security};
+    use crate::peers::{LocalNode, Security};
     use crate::types::Member;
 
     #[tokio::test]
@@ -134,7 +141,7 @@ mod tests {
     #[tokio::test]
     async fn a_peer_is_gone_only_without_connections_and_with_a_port_that_refuses() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let peers = Peers::new(Local { node: 1, cluster: "c".to_owned(), security: Security::PlainLoopback });
+        let peers = Peers::new(LocalNode { node: 1, cluster: "c".to_owned(), security: Security::PlainLoopback });
         let member = Member { peer: listener.local_addr().expect("an address").to_string(), ..Member::default() };
         let mut presence = peers.get_or_add(2, &member).presence.subscribe();
 

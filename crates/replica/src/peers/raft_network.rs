@@ -22,7 +22,7 @@ use super::messages::{
     TransferResponse, Vote, VoteResponse,
 };
 use super::snapshot_retry::Retries;
-use super::{Appender, CallFailed, LinkError, Peer, Peers, STALL_TIMEOUT, commit_notices};
+use super::{Appender, CallError, LinkError, Peer, Peers, STALL_TIMEOUT, commit_notices};
 use crate::host;
 use crate::types::undocumented::PanicAlarm;
 use crate::types::{Member, SnapshotFiles, TypeConfig};
@@ -64,12 +64,12 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 
 /// The two ends of a connection, for error messages.
 #[derive(Clone, Copy)]
-struct Ends {
+struct Endpoints {
     id: u64,
     target: u64,
 }
 
-impl Ends {
+impl Endpoints {
     /// Converts the failure of an established connection. openraft retries immediately unless the peer is unreachable.
     fn broken(self, error: &LinkError, action: RPCTypes) -> RpcError {
         match error {
@@ -93,21 +93,23 @@ impl Ends {
 }
 
 impl Network {
-    fn ends(&self) -> Ends {
-        Ends { id: self.peers.local().node, target: self.peer.node }
+    fn ends(&self) -> Endpoints {
+        Endpoints { id: self.peers.local().node, target: self.peer.node }
     }
 
     async fn request(&self, body: RequestBody, action: RPCTypes, within: Duration) -> Result<ResponseBody, RpcError> {
         self.peers.request(&self.peer, body, Instant::now() + within).await.map_err(|failed| match failed {
-            CallFailed::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&failed)),
-            CallFailed::Lost { .. } => RPCError::Network(NetworkError::new(&failed)),
-            CallFailed::Deadline { .. } => RPCError::Timeout(self.ends().timeout(action, within)),
+            CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&failed)),
+            CallError::Lost { .. } => RPCError::Network(NetworkError::new(&failed)),
+            CallError::Deadline { .. } => RPCError::Timeout(self.ends().timeout(action, within)),
         })
     }
 
     /// Sends a heartbeat, and repeats it whenever another is due, until the first response arrives.
     async fn send_heartbeat(&mut self, heartbeat: AppendRequest) -> Result<AppendResult, RpcError> {
         let ends = self.ends();
+
+        // The stream yields the heartbeat once at the start, and again whenever another one is due.
         let mut due = self.peers.heartbeats();
         due.mark_changed();
         let due = stream::unfold(due, |mut due| async move { due.changed().await.ok().map(|()| ((), due)) });
@@ -230,6 +232,7 @@ impl NetSnapshot<TypeConfig> for Network {
                 }
             }
         };
+
         host::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = attempt => sent,

@@ -1,12 +1,12 @@
 //! Tracks which entries a peer has stored, and detects when the peer loses some of them because its disk was wiped or
 //! restored from an older copy without a change of node id. openraft itself only checks this in debug builds.
 
-use super::messages::{Acknowledged, LogId, Vote};
+use super::messages::{Acknowledgement, LogId, Vote};
 
 /// Returns true if a node's log ends before an entry that it acknowledged, and no later leader could have truncated it.
 /// Such a node has lost entries that others rely on, and must not vote.
 #[must_use]
-pub(super) fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, acknowledged: &Acknowledged) -> bool {
+pub(super) fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, acknowledged: &Acknowledgement) -> bool {
     let saw_a_later_leader = vote.is_some_and(|vote| vote.leader_id > acknowledged.leader);
     !saw_a_later_leader && last_log < Some(&acknowledged.last)
 }
@@ -14,13 +14,13 @@ pub(super) fn log_went_back(vote: Option<&Vote>, last_log: Option<&LogId>, ackno
 /// The entries that one peer acknowledged to this node as leader.
 #[derive(Debug, Default)]
 pub(super) struct RollbackGuard {
-    acknowledged: Option<Acknowledged>,
+    acknowledged: Option<Acknowledgement>,
 }
 
 impl RollbackGuard {
     /// Returns the peer's last acknowledgement from this node's latest term as leader.
     #[must_use]
-    pub(super) const fn acknowledged(&self) -> Option<&Acknowledged> {
+    pub(super) const fn acknowledged(&self) -> Option<&Acknowledgement> {
         self.acknowledged.as_ref()
     }
 
@@ -36,7 +36,7 @@ impl RollbackGuard {
         match &mut self.acknowledged {
             Some(known) if known.leader == vote.leader_id => known.last = known.last.max(last),
             Some(known) if known.leader > vote.leader_id => {}
-            _ => self.acknowledged = Some(Acknowledged { leader: vote.leader_id, last }),
+            _ => self.acknowledged = Some(Acknowledgement { leader: vote.leader_id, last }),
         }
     }
 }
@@ -58,8 +58,8 @@ mod tests {
         LogId::new(LeaderId::new(term, 1), index)
     }
 
-    fn acknowledged() -> Acknowledged {
-        Acknowledged { leader: LeaderId::new(3, 1), last: log_id(2, 10) }
+    fn acknowledged() -> Acknowledgement {
+        Acknowledgement { leader: LeaderId::new(3, 1), last: log_id(2, 10) }
     }
 
     #[test]

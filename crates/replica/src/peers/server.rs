@@ -13,15 +13,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::client::{Local, Peers, Security};
+use super::client::{LocalNode, Peers, Security};
 use super::connection_limit::ConnectionLimit;
 use super::framing::{Channel, Link, LinkError};
 use super::handlers::{serve_appends, serve_calls};
 use super::history::Greeting;
-use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejected, WIRE_FORMAT, Welcome};
-use super::snapshot_receive::{SnapshotReceiver, Turn, remove_unfinished};
+use super::messages::{GREETING_FORMAT, Hello, MAGIC, NEWEST_MESSAGES, Purpose, Rejection, WIRE_FORMAT, Welcome};
+use super::snapshot_receive::{SnapshotReceiver, TransferLock, remove_unfinished};
 use super::snapshot_send::SNAPSHOT_STALL;
-use super::{RequestHandler, Stopped};
+use super::{HandlerError, RequestHandler};
 use crate::host::{self, TcpListener, TcpStream};
 
 /// Timeout for the TLS handshake and the greeting of a new connection.
@@ -70,7 +70,7 @@ pub(super) struct ServerState<I> {
     timeouts: Timeouts,
     connection_permits: Arc<Semaphore>,
     connection_limit: Arc<ConnectionLimit>,
-    snapshot_turn: Turn,
+    snapshot_turn: TransferLock,
     /// The time at which a rejected connection was last logged.
     rejection_logged: Mutex<Option<Instant>>,
 }
@@ -83,6 +83,7 @@ pub(crate) async fn serve<I: RequestHandler>(
 ) {
     let ServeOptions { peers, handler, snapshots, timeouts } = options;
     remove_unfinished(&snapshots).await;
+
     let connection_permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let connection_limit = Arc::default();
     let state = Arc::new(ServerState {
@@ -92,9 +93,10 @@ pub(crate) async fn serve<I: RequestHandler>(
         timeouts,
         connection_permits,
         connection_limit,
-        snapshot_turn: Turn::default(),
+        snapshot_turn: TransferLock::default(),
         rejection_logged: Mutex::default(),
     });
+
     let greetings = Arc::new(Semaphore::new(MAX_GREETINGS));
     let mut connections = JoinSet::new();
     let stopping = stop.clone();
@@ -104,18 +106,23 @@ pub(crate) async fn serve<I: RequestHandler>(
             accepted = listener.accept() => accepted,
             Some(_) = connections.join_next() => continue,
         };
-        match accepted.map(|accepted| (accepted, Arc::clone(&greetings).try_acquire_owned())) {
-            Ok(((stream, from), Ok(permit))) => {
+
+        match accepted {
+            Ok((stream, from)) => {
+                let Ok(permit) = Arc::clone(&greetings).try_acquire_owned() else {
+                    tracing::warn!(%from, "too many pending peer handshakes; closed a connection");
+                    continue;
+                };
                 let connection = handle_connection(Arc::clone(&state), stream, from, permit, stopping.clone());
                 host::spawn_in(&mut connections, connection);
             }
-            Ok(((_, from), Err(_))) => tracing::warn!(%from, "too many pending peer handshakes; closed a connection"),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a peer's connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
     }
+
     while connections.join_next().await.is_some() {}
 }
 
@@ -124,13 +131,14 @@ async fn handle_connection<I: RequestHandler>(
     state: Arc<ServerState<I>>,
     stream: TcpStream,
     from: SocketAddr,
-    greeting: OwnedSemaphorePermit,
+    greeting_permit: OwnedSemaphorePermit,
     mut stop: watch::Receiver<bool>,
 ) {
     let connection = async {
         let greeted = timeout(state.timeouts.greeting, greet(&state, stream, from)).await;
-        let (mut link, hello, _slot) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
-        drop(greeting);
+        let (mut link, hello, _permit) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
+        drop(greeting_permit);
+
         let _incoming = state.peers.incoming(hello.node);
         let slot = state.connection_limit.add(hello.node, hello.purpose);
         host::select! {
@@ -138,6 +146,7 @@ async fn handle_connection<I: RequestHandler>(
             ended = state.serve_purpose(&mut link, &hello) => ended,
         }
     };
+
     host::select! {
         _ = stop.wait_for(|&stop| stop) => {}
         ended = connection => match ended {
@@ -160,8 +169,8 @@ impl<I: RequestHandler> ServerState<I> {
     }
 
     /// Checks whether the node may use a connection for this purpose now.
-    pub(super) fn admit(&self, node: u64, purpose: Purpose) -> Result<(), Rejected> {
-        if self.handler.may_connect(node, purpose) { Ok(()) } else { Err(Rejected::NoMember) }
+    pub(super) fn admit(&self, node: u64, purpose: Purpose) -> Result<(), Rejection> {
+        if self.handler.may_connect(node, purpose) { Ok(()) } else { Err(Rejection::NoMember) }
     }
 
     async fn serve_purpose(self: &Arc<Self>, link: &mut Link, hello: &Hello) -> Result<(), LinkError> {
@@ -190,16 +199,19 @@ async fn greet<I: RequestHandler>(
     let (channel, certificate) = open(local, stream, from).await?;
     let mut link = Link::new(channel);
     let hello: Hello = link.reader.read(GREETING_FORMAT).await?.ok_or(LinkError::Closed)?;
-    let slot = match state.check(&hello, certificate.as_ref()) {
-        Ok(slot) => slot,
+
+    let permit = match state.check(&hello, certificate.as_ref()) {
+        Ok(permit) => permit,
         Err(rejected) => {
             link.writer.send(GREETING_FORMAT, &Welcome::No(rejected.clone())).await?;
             link.writer.close().await?;
             return Err(LinkError::Rejected(rejected));
         }
     };
+
     link.messages = hello.newest.min(NEWEST_MESSAGES);
     link.writer.send(GREETING_FORMAT, &Welcome::Accepted { format: link.messages }).await?;
+
     if hello.purpose != Purpose::Join {
         let history = state.peers.history();
         let acknowledged = state.peers.acknowledged(hello.node);
@@ -207,11 +219,12 @@ async fn greet<I: RequestHandler>(
         history.as_server(&mut link, &greeting).await?;
         link.trust(&state.peers.count(hello.node));
     }
-    Ok((link, hello, slot))
+    Ok((link, hello, permit))
 }
 
+/// Performs the TLS handshake, if TLS is used, and returns the channel with the name in the peer's certificate.
 async fn open(
-    local: &Local,
+    local: &LocalNode,
     stream: TcpStream,
     from: SocketAddr,
 ) -> Result<(Box<dyn Channel>, Option<PeerName>), LinkError> {
@@ -233,34 +246,37 @@ async fn open(
 }
 
 impl<I: RequestHandler> ServerState<I> {
-    fn check(&self, hello: &Hello, certificate: Option<&PeerName>) -> Result<OwnedSemaphorePermit, Rejected> {
+    /// Checks that a greeting is meant for this node and comes from a legitimate peer, and takes a connection permit.
+    fn check(&self, hello: &Hello, certificate: Option<&PeerName>) -> Result<OwnedSemaphorePermit, Rejection> {
         let local = self.peers.local();
         if hello.magic != MAGIC || hello.newest < WIRE_FORMAT {
-            return Err(Rejected::NoPeer);
+            return Err(Rejection::NoPeer);
         }
-        let is_other = |name: &PeerName| match &local.security {
+
+        let is_other_cluster = |name: &PeerName| match &local.security {
             Security::Tls { authority, .. } => name.cluster != *authority,
             Security::PlainLoopback => false,
         };
-        if hello.cluster != local.cluster || certificate.is_some_and(is_other) {
-            return Err(Rejected::OtherCluster);
+        if hello.cluster != local.cluster || certificate.is_some_and(is_other_cluster) {
+            return Err(Rejection::OtherCluster);
         }
         if hello.target != local.node {
-            return Err(Rejected::OtherNode(local.node));
+            return Err(Rejection::OtherNode(local.node));
         }
         if let Some(name) = certificate.filter(|name| name.node != hello.node) {
-            return Err(Rejected::OtherCertificate(name.node));
+            return Err(Rejection::OtherCertificate(name.node));
         }
         if hello.node == local.node {
-            return Err(Rejected::NoMember);
+            return Err(Rejection::NoMember);
         }
+
         self.admit(hello.node, hello.purpose)?;
-        Arc::clone(&self.connection_permits).try_acquire_owned().map_err(|_full| Rejected::Full)
+        Arc::clone(&self.connection_permits).try_acquire_owned().map_err(|_full| Rejection::Full)
     }
 }
 
-impl From<Stopped> for LinkError {
-    fn from(Stopped(reason): Stopped) -> Self {
+impl From<HandlerError> for LinkError {
+    fn from(HandlerError(reason): HandlerError) -> Self {
         LinkError::Io(reason)
     }
 }

@@ -16,7 +16,7 @@ use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{FileHead, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT};
 use super::snapshot_progress::SnapshotProgress;
 use super::snapshot_send::{CHUNK_BYTES, DELTA_MESSAGES, MAX_QUEUED_CHUNKS, total_bytes};
-use super::{RequestHandler, Stopped};
+use super::{HandlerError, RequestHandler};
 use crate::host;
 use crate::types::{DeltaBase, SnapshotFiles, remove_snapshot};
 
@@ -42,8 +42,8 @@ enum Refusal {
     Link(#[from] LinkError),
 }
 
-fn invalid(what: impl Into<String>) -> Refusal {
-    Refusal::Invalid(what.into())
+fn invalid(reason: impl Into<String>) -> Refusal {
+    Refusal::Invalid(reason.into())
 }
 
 /// Removes the snapshots that an earlier run of this node did not finish receiving.
@@ -62,9 +62,18 @@ pub(crate) async fn remove_unfinished(snapshots: &Path) {
 /// Allows one incoming snapshot at a time. A new transfer cancels one that is still arriving, whose sender may no
 /// longer be the leader, but waits for one that is being installed.
 #[derive(Default)]
-pub(super) struct Turn {
+pub(super) struct TransferLock {
     held: Mutex<()>,
+    /// Notified when a newer transfer wants the lock.
     wanted: Notify,
+}
+
+/// A complete snapshot that has yet to be installed.
+struct ReceivedSnapshot {
+    /// The sender's vote.
+    vote: Vote,
+    meta: SnapshotMeta,
+    files: SnapshotFiles,
 }
 
 /// Receives snapshots into a directory, with a timeout for each part.
@@ -72,7 +81,7 @@ pub(super) struct SnapshotReceiver<'a> {
     /// The directory in which each snapshot gets a directory of its own.
     pub snapshots: &'a Path,
     /// Shared by all connections.
-    pub turn: &'a Turn,
+    pub turn: &'a TransferLock,
     pub progress: &'a SnapshotProgress,
     /// Receiving fails when the next part does not arrive within this time.
     pub timeout: Duration,
@@ -86,9 +95,10 @@ impl SnapshotReceiver<'_> {
         handler: &I,
         from: u64,
     ) -> Result<(), LinkError> {
+        // Cancel any older transfer before subscribing, so that this one does not cancel itself.
         self.turn.wanted.notify_waiters();
         let replaced = self.turn.wanted.notified();
-        let _held = reporting(&mut link.writer, self.turn.held.lock()).await?;
+        let _held = with_keepalive(&mut link.writer, self.turn.held.lock()).await?;
         let _transfer = self.progress.begin();
 
         let base = handler.delta_base();
@@ -103,8 +113,9 @@ impl SnapshotReceiver<'_> {
                 received = self.receive_snapshot(&mut link.reader, handler, base) => received,
             }
         };
-        let answer = match reporting(&mut link.writer, received).await? {
-            Ok((vote, meta, files)) => {
+
+        let answer = match with_keepalive(&mut link.writer, received).await? {
+            Ok(ReceivedSnapshot { vote, meta, files }) => {
                 tracing::info!(from, %meta, incremental = files.is_verified, "received a snapshot");
                 install(link, handler, vote, meta, files).await?
             }
@@ -126,15 +137,17 @@ impl SnapshotReceiver<'_> {
         reader: &mut Reader,
         handler: &I,
         base: Option<DeltaBase>,
-    ) -> Result<(Vote, SnapshotMeta, SnapshotFiles), Refusal> {
+    ) -> Result<ReceivedSnapshot, Refusal> {
         match (self.next(reader).await?, base) {
             (SnapshotPart::Begin { vote, meta, files }, _) => {
                 check_names(&files)?;
                 handler.check_room(total_bytes(&files)).await.map_err(Refusal::Unusable)?;
-                Ok((vote, meta, self.receive_files(reader, &files).await?))
+                let files = self.receive_files(reader, &files).await?;
+                Ok(ReceivedSnapshot { vote, meta, files })
             }
             (SnapshotPart::BeginDelta { vote, meta }, Some(base)) => {
-                Ok((vote, meta, self.receive_delta(reader, handler, base).await?))
+                let files = self.receive_delta(reader, handler, base).await?;
+                Ok(ReceivedSnapshot { vote, meta, files })
             }
             _ => Err(invalid("the snapshot header is missing")),
         }
@@ -192,22 +205,24 @@ impl SnapshotReceiver<'_> {
     ) -> Result<(), Refusal> {
         let mut file = host::file_io(move || File::create_new(path)).await?;
         let mut digest = Hasher::default();
-        let mut left = head.length;
+        let mut remaining = head.length;
         let name = &head.name;
+
         loop {
             match self.next(reader).await? {
                 SnapshotPart::Chunk(bytes) if bytes.len() > CHUNK_BYTES => return Err(invalid("a chunk is too large")),
                 SnapshotPart::Chunk(bytes) => {
-                    left = left
+                    remaining = remaining
                         .checked_sub(bytes.len() as u64)
                         .ok_or_else(|| invalid(format!("{name} is longer than announced")))?;
                     digest.update(&bytes);
+
                     let received = self.progress.add_bytes(bytes.len());
                     self.progress.set_share(received, total);
                     file = host::file_io(move || file.write_all(&bytes).map(|()| file)).await?;
                 }
                 SnapshotPart::End { digest: expected } => {
-                    if left != 0 || expected != digest.finish() {
+                    if remaining != 0 || expected != digest.finish() {
                         return Err(invalid(format!("{name} was corrupted in transit")));
                     }
                     return Ok(host::file_io(move || file.sync_all()).await?);
@@ -240,14 +255,14 @@ async fn install<I: RequestHandler>(
     files: SnapshotFiles,
 ) -> Result<SnapshotAnswer, LinkError> {
     let installing = handler.install_snapshot(vote, meta, files);
-    Ok(match reporting(&mut link.writer, installing).await? {
+    Ok(match with_keepalive(&mut link.writer, installing).await? {
         Ok(response) => SnapshotAnswer::Installed(response),
-        Err(Stopped(reason)) => SnapshotAnswer::Refused(reason),
+        Err(HandlerError(reason)) => SnapshotAnswer::Refused(reason),
     })
 }
 
 /// Runs `work` while sending progress messages.
-async fn reporting<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Result<T, LinkError> {
+async fn with_keepalive<T>(writer: &mut Writer, work: impl Future<Output = T>) -> Result<T, LinkError> {
     let mut work = std::pin::pin!(work);
     let mut working = interval(WORKING_EVERY);
     let mut sent = Ok(());

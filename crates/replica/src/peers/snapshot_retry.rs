@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::client::{Peer, Peers, lock};
+use super::client::{Peer, Peers};
+use super::messages::RequestBody;
 use super::snapshot_send::SendError;
 use crate::ignore;
 
@@ -35,16 +36,13 @@ impl Retries {
     pub(super) async fn wait(&mut self, peers: &Peers, error: &SendError) {
         if !matches!(error, SendError::Connect(_)) {
             tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "cannot send a snapshot to a peer; will retry");
-            *lock(&self.peer.snapshot_error) = Some(error.to_string());
+            *self.peer.snapshot_error.lock() = Some(error.to_string());
             sleep(FIRST_PAUSE).await;
             ignore(timeout(self.pause.saturating_sub(FIRST_PAUSE), peers.snapshots_needed()).await);
             self.pause = (self.pause * 2).min(MAX_PAUSE);
         }
-        while peers
-            .request(&self.peer, super::messages::RequestBody::Ping, Instant::now() + PING_TIMEOUT)
-            .await
-            .is_err()
-        {
+
+        while peers.request(&self.peer, RequestBody::Ping, Instant::now() + PING_TIMEOUT).await.is_err() {
             sleep(PING_PAUSE).await;
         }
     }
@@ -52,7 +50,7 @@ impl Retries {
 
 impl Drop for Retries {
     fn drop(&mut self) {
-        *lock(&self.peer.snapshot_error) = None;
+        *self.peer.snapshot_error.lock() = None;
     }
 }
 
@@ -60,7 +58,7 @@ impl Peers {
     /// Returns the peers to which this node cannot send a snapshot, with the last error of each.
     #[must_use]
     pub fn snapshot_errors(&self) -> BTreeMap<u64, String> {
-        let error = |peer: Arc<Peer>| Some((peer.node, lock(&peer.snapshot_error).clone()?));
+        let error = |peer: Arc<Peer>| Some((peer.node, peer.snapshot_error.lock().clone()?));
         self.all().into_iter().filter_map(error).collect()
     }
 }

@@ -13,7 +13,7 @@ use quartermaster_core::codec::sha256::Hasher;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, timeout};
 
-use super::client::{Peer, Peers, lock};
+use super::client::{Peer, Peers};
 use super::framing::{Link, LinkError, Reader, Writer};
 use super::messages::{
     FileHead, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, Vote, WIRE_FORMAT,
@@ -79,7 +79,7 @@ impl Peers {
         // The peer will need the log entries that follow the snapshot.
         let last = meta.last_log_id;
         let in_flight = Arc::new(last.map_or(0, |last| last.index));
-        *lock(&peer.snapshot_in_flight) = Arc::downgrade(&in_flight);
+        *peer.snapshot_in_flight.lock() = Arc::downgrade(&in_flight);
 
         let base = if messages >= DELTA_MESSAGES {
             read_base(&mut reader).await?
@@ -117,7 +117,7 @@ impl Peers {
         if response.vote.leader_id <= vote.leader_id
             && let Some(last) = last
         {
-            lock(&peer.rollback_guard).record_stored(&vote, last);
+            peer.rollback_guard.lock().record_stored(&vote, last);
         }
         Ok(response)
     }
@@ -177,9 +177,9 @@ fn list_files(dir: &Path) -> std::io::Result<Vec<FileHead>> {
     Ok(files)
 }
 
-/// Reads the next chunk of a file that should have `left` more bytes.
-fn read_chunk(mut file: &File, left: u64) -> std::io::Result<Vec<u8>> {
-    let mut chunk = vec![0; usize::try_from(left).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+/// Reads the next chunk of a file that should have `remaining` more bytes.
+fn read_chunk(mut file: &File, remaining: u64) -> std::io::Result<Vec<u8>> {
+    let mut chunk = vec![0; usize::try_from(remaining).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
     match file.read_exact(&mut chunk) {
         Ok(()) => Ok(chunk),
         Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
@@ -203,7 +203,7 @@ async fn read_result(peer: &Peer, reader: &mut Reader, progress: &Notify) -> Res
             SnapshotAnswer::Working => {
                 progress.notify_one();
                 if started.elapsed() >= ACCEPTED_AFTER {
-                    *lock(&peer.snapshot_error) = None;
+                    *peer.snapshot_error.lock() = None;
                 }
             }
             SnapshotAnswer::Installed(response) => return Ok(response),
@@ -252,11 +252,11 @@ impl PartSender<'_> {
     async fn send_file(&mut self, path: PathBuf, length: u64) -> Result<(), SendError> {
         let file = Arc::new(host::file_io(move || File::open(path)).await.map_err(SendError::Files)?);
         let mut digest = Hasher::default();
-        let mut left = length;
-        while left > 0 {
+        let mut remaining = length;
+        while remaining > 0 {
             let file = Arc::clone(&file);
-            let chunk = host::file_io(move || read_chunk(&file, left)).await.map_err(SendError::Files)?;
-            left -= chunk.len() as u64;
+            let chunk = host::file_io(move || read_chunk(&file, remaining)).await.map_err(SendError::Files)?;
+            remaining -= chunk.len() as u64;
             digest.update(&chunk);
             self.send(&SnapshotPart::Chunk(Bytes::from(chunk))).await?;
         }

@@ -27,12 +27,18 @@ impl Replica {
             page.retain(|stored| stored.seq <= last);
             let Some(newest) = page.last() else { return Ok(sum) };
             after = newest.seq;
-            let work = move || page.iter().try_for_each(|stored| add(&mut sum, stored)).map(|()| sum).map_err(failed);
+
+            let work = move || -> Result<T, Unavailable> {
+                for stored in &page {
+                    add(&mut sum, stored).map_err(failed)?;
+                }
+                Ok(sum)
+            };
             sum = host::spawn_blocking(work).await.map_err(failed)??;
         }
     }
 }
 
-fn failed(why: impl Display) -> Unavailable {
-    Unavailable::NotServing(format!("cannot read the audit records: {why}"))
+fn failed(cause: impl Display) -> Unavailable {
+    Unavailable::NotServing(format!("cannot read the audit records: {cause}"))
 }

@@ -34,8 +34,8 @@ impl Followers {
         self.0.lock().clone()
     }
 
-    fn set(&self, now: BTreeSet<u64>) {
-        *self.0.lock() = now;
+    fn set(&self, followers: BTreeSet<u64>) {
+        *self.0.lock() = followers;
     }
 }
 
@@ -52,12 +52,17 @@ impl Claim {
     /// Returns `None` if `node` is not the leader, or has not yet written a log entry in its term.
     fn from_state(state: &RaftState<TypeConfig>, node: u64) -> Option<Claim> {
         let vote = state.vote_ref();
-        let id = Some(vote.leader_id).filter(|leader| vote.committed && leader.node_id == node)?;
-        // Every write that an earlier leader acknowledged precedes this leader's first entry.
-        let own =
+        let id = vote.leader_id;
+        if !vote.committed || id.node_id != node {
+            return None;
+        }
+
+        // Use the committed position, unless this leader has committed nothing yet. Its last entry is then sufficient,
+        // because every write that an earlier leader acknowledged precedes this leader's first entry.
+        let own_entry =
             [state.local_committed(), state.log_ids.last()].into_iter().flatten().find(|log| log.leader_id == id)?;
         let voters = state.membership_state.effective().get_joint_config().clone();
-        Some(Claim { id, index: own.index, voters })
+        Some(Claim { id, index: own_entry.index, voters })
     }
 
     /// Returns the minimum number of additional followers needed for a quorum.
@@ -68,25 +73,27 @@ impl Claim {
     }
 }
 
-/// Returns true if a quorum confirms the leader. Contacts the peers in `last` first, and the rest only if needed.
+/// Returns true if a quorum confirms the leader, and adds the peers that do to `followers`. `ask` returns a peer's
+/// leader. Contacts the peers in `preferred` first, and the rest only if needed.
 async fn has_quorum<F: Future<Output = Option<LeaderId>>>(
     claim: &Claim,
     followers: &mut BTreeSet<u64>,
-    last: &BTreeSet<u64>,
+    preferred: &BTreeSet<u64>,
     ask: impl Fn(u64) -> F,
 ) -> bool {
     let others: BTreeSet<u64> =
         claim.voters.iter().flatten().filter(|peer| !followers.contains(peer)).copied().collect();
-    let (first, rest): (Vec<u64>, Vec<u64>) = others.into_iter().partition(|peer| last.contains(peer));
+    let (first, rest): (Vec<u64>, Vec<u64>) = others.into_iter().partition(|peer| preferred.contains(peer));
     let mut others = first.into_iter().chain(rest);
+
     let ask = |peer| ask(peer).map(move |leader| (leader == Some(claim.id)).then_some(peer));
-    let mut asked: FuturesUnordered<_> = others.by_ref().take(claim.missing(followers)).map(ask).collect();
+    let mut requests: FuturesUnordered<_> = others.by_ref().take(claim.missing(followers)).map(ask).collect();
     let mut late = pin!(sleep(ASK_ALL_AFTER));
     while claim.missing(followers) > 0 {
         host::select! {
             biased;
-            Some(peer) = asked.next() => followers.extend(peer),
-            () = &mut late, if !late.is_elapsed() => asked.extend(others.by_ref().map(ask)),
+            Some(peer) = requests.next() => followers.extend(peer),
+            () = &mut late, if !late.is_elapsed() => requests.extend(others.by_ref().map(ask)),
             else => return false,
         }
     }

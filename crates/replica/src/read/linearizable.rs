@@ -27,14 +27,14 @@ pub(crate) struct Reads {
 }
 
 /// The receiving end of the queue, for [`run`].
-pub(crate) struct Readers(mpsc::UnboundedReceiver<oneshot::Sender<()>>);
+pub(crate) struct ReadQueue(mpsc::UnboundedReceiver<oneshot::Sender<()>>);
 
 /// Creates both ends of the queue.
 #[must_use]
 #[expect(clippy::disallowed_methods, reason = "bounded by how many callers may wait on a node")]
-pub(crate) fn queue() -> (Reads, Readers) {
+pub(crate) fn queue() -> (Reads, ReadQueue) {
     let (waiting, readers) = mpsc::unbounded_channel();
-    (Reads { waiting }, Readers(readers))
+    (Reads { waiting }, ReadQueue(readers))
 }
 
 impl Reads {
@@ -54,7 +54,7 @@ impl Reads {
 }
 
 /// Runs one barrier after another until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers): Readers) {
+pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, ReadQueue(mut readers): ReadQueue) {
     let mut waiting = Vec::new();
     while let Some(first) = readers.recv().await {
         waiting.push(first);
@@ -64,12 +64,14 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
             while let Ok(more) = readers.try_recv() {
                 waiting.push(more);
             }
+
             let started = Instant::now();
             let leadership = *shared.leadership.borrow();
             let is_confirmed = barrier(&shared, &log, leadership).await;
             if is_confirmed {
                 shared.published.mark_fresh(started);
             }
+
             if is_confirmed && clock_sync::allows_reads(&shared) {
                 for ready in waiting.drain(..) {
                     // The reader may have been cancelled.
@@ -77,6 +79,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
                 }
                 break;
             }
+
             waiting.retain(|ready| !ready.is_closed());
             let mut changed = shared.leadership.subscribe();
             ignore(timeout(RETRY_DELAY, changed.wait_for(|now| *now != leadership)).await);
@@ -87,11 +90,12 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, Readers(mut readers
 /// Waits until this node has applied every write acknowledged so far. Returns false if no leader confirms a read index.
 async fn barrier(shared: &Shared, log: &LogHandle, leadership: Leadership) -> bool {
     let deadline = Instant::now() + shared.barrier_timeout();
-    let asked = read_index(shared, log, leadership.leader, deadline);
-    let Ok(Some(index)) = timeout_at(deadline, asked).await else { return false };
+    let request = read_index(shared, log, leadership.leader, deadline);
+    let Ok(Some(index)) = timeout_at(deadline, request).await else { return false };
     if shared.published.has_applied(index) {
         return true;
     }
+
     let mut applied = shared.published.applied();
     let mut changed = shared.leadership.subscribe();
     host::select! {

@@ -118,6 +118,7 @@ impl PublishedState {
 /// An update of the published state that is in progress.
 pub(crate) struct StateUpdate<'a> {
     published: &'a PublishedState,
+    /// With [`Readers::SameThread`], the lock that keeps readers out while no state is published.
     held: Option<RwLockWriteGuard<'a, Arc<FrozenState>>>,
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use tokio::sync::watch;
@@ -11,7 +11,7 @@ use tokio::sync::watch;
 #[derive(Default)]
 pub(crate) struct Departures {
     ids: Vec<u64>,
-    /// True if entries may have ended without being named.
+    /// True if an event may have removed entries without listing their ids.
     has_unnamed: bool,
 }
 
@@ -33,41 +33,40 @@ impl Departures {
 pub(crate) struct QueueWatch(Mutex<HashMap<u64, watch::Sender<()>>>);
 
 impl QueueWatch {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, watch::Sender<()>>> {
-        self.0.lock()
-    }
-
     /// Waits until `is_queued` returns false. It is called again whenever the entry may have left its queue.
     pub(crate) async fn wait(&self, id: u64, is_queued: impl Fn() -> bool) {
         // The guard is declared first, so that it is dropped after the receiver.
-        let _guard = Unsubscribe { watch: self, id };
+        let _guard = SubscriptionGuard { watch: self, id };
         // Subscribing before the first check ensures that no change is missed.
-        let mut changes = self.lock().entry(id).or_default().subscribe();
+        let mut changes = self.0.lock().entry(id).or_default().subscribe();
         while is_queued() && changes.changed().await.is_ok() {}
     }
 
     /// Wakes the requests of these entries. The state without them must already be published.
     pub(crate) fn wake(&self, departures: &Departures) {
         if departures.has_unnamed {
-            self.lock().values().for_each(|sender| sender.send_replace(()));
+            for sender in self.0.lock().values() {
+                sender.send_replace(());
+            }
             return;
         }
         for id in &departures.ids {
-            if let Some(sender) = self.lock().get(id) {
+            if let Some(sender) = self.0.lock().get(id) {
                 sender.send_replace(());
             }
         }
     }
 }
 
-struct Unsubscribe<'a> {
+/// Removes the channel of a queue entry when its last waiting request is dropped.
+struct SubscriptionGuard<'a> {
     watch: &'a QueueWatch,
     id: u64,
 }
 
-impl Drop for Unsubscribe<'_> {
+impl Drop for SubscriptionGuard<'_> {
     fn drop(&mut self) {
-        let mut senders = self.watch.lock();
+        let mut senders = self.watch.0.lock();
         if senders.get(&self.id).is_some_and(watch::Sender::is_closed) {
             senders.remove(&self.id);
         }
@@ -100,6 +99,6 @@ mod tests {
         assert!(poll!(&mut kept).is_pending());
         watch.wake(&Departures { ids: vec![7], has_unnamed: false });
         assert!(poll!(&mut kept).is_ready());
-        assert!(watch.lock().is_empty());
+        assert!(watch.0.lock().is_empty());
     }
 }

@@ -60,6 +60,7 @@ impl View {
             times_set: ledger.state.times_set,
             after_outage: false,
         };
+
         let id = IntentId { node: 0, run: 0, number: u64::MAX };
         let intent = Intent { id, actor: actor.clone(), key: None, command, origin: None };
         let mut record = None;
@@ -68,6 +69,7 @@ impl View {
                 record = Some(applied.record);
             }
         });
+
         let Record { seq, at, outcome, .. } = record.expect("each intent has a record");
         let view = View { state: Arc::new(ledger.state), ..self.clone() };
         Reply { seq, at, outcome, repeated: false, view, intent: Bytes::new() }

@@ -1,5 +1,11 @@
 //! Checkpoint files, which are stored in the `state` database's directory. Each is written once and never changed. A
 //! file gets its final name only after both the file and all rows up to its sequence number are on disk.
+//!
+//! Each number in a file has four big-endian bytes:
+//!
+//! ```text
+//! MAGIC | length, CRC-32, bytes | length, CRC-32, bytes | ... | END, number of chunks
+//! ```
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
@@ -37,7 +43,7 @@ pub struct CheckpointWriter<'a> {
     path: PathBuf,
     file: BufWriter<File>,
     chunks: u32,
-    unsynced: usize,
+    unsynced_bytes: usize,
 }
 
 /// The chunks of a checkpoint, in order. A missing chunk is an error, never an early end.
@@ -45,7 +51,8 @@ pub struct CheckpointChunks {
     path: PathBuf,
     file: BufReader<File>,
     /// Number of bytes in the file that have not been read yet.
-    left: u64,
+    unread_bytes: u64,
+    /// Number of chunks that have been read.
     read: u32,
     ended: bool,
 }
@@ -53,12 +60,10 @@ pub struct CheckpointChunks {
 impl<'a> CheckpointWriter<'a> {
     pub(super) fn begin(db: &'a StateDb, seq: u64) -> Result<Self, StoreError> {
         let path = db.dir().join(UNFINISHED);
-        let begun = File::create(&path).map(BufWriter::new).and_then(|mut file| {
-            file.write_all(MAGIC)?;
-            Ok(file)
-        });
-        let file = begun.map_err(|error| StoreError::system(WHAT, &path, "create", &error))?;
-        Ok(Self { db, seq, path, file, chunks: 0, unsynced: 0 })
+        let create_error = |error: io::Error| StoreError::system(WHAT, &path, "create", &error);
+        let mut file = BufWriter::new(File::create(&path).map_err(create_error)?);
+        file.write_all(MAGIC).map_err(create_error)?;
+        Ok(Self { db, seq, path, file, chunks: 0, unsynced_bytes: 0 })
     }
 
     /// Writes the next chunk.
@@ -72,15 +77,17 @@ impl<'a> CheckpointWriter<'a> {
     fn write(&mut self, chunk: &[u8]) -> io::Result<()> {
         let length = u32::try_from(chunk.len()).ok().filter(|length| *length != END);
         let length = length.ok_or_else(|| io::Error::other("a chunk is too long"))?;
+
         self.file.write_all(&length.to_be_bytes())?;
         self.file.write_all(&crc32(chunk).to_be_bytes())?;
         self.file.write_all(chunk)?;
         self.chunks += 1;
-        self.unsynced += chunk.len();
-        if self.unsynced >= SYNC_BYTES {
+
+        self.unsynced_bytes += chunk.len();
+        if self.unsynced_bytes >= SYNC_BYTES {
             self.file.flush()?;
             self.file.get_ref().sync_data()?;
-            self.unsynced = 0;
+            self.unsynced_bytes = 0;
         }
         Ok(())
     }
@@ -90,15 +97,14 @@ impl<'a> CheckpointWriter<'a> {
     /// # Errors
     /// Fails if a file cannot be written or renamed.
     pub fn finish(mut self) -> Result<(), StoreError> {
-        let ended = self.end();
-        ended.map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
+        self.write_trailer().map_err(|error| StoreError::system(WHAT, &self.path, "write", &error))?;
         self.db.flush()?;
         let _checkpoint_names = self.db.checkpoint_names.lock();
         let finished = path_of(self.db.dir(), self.seq);
         durable::rename(&self.path, &finished).map_err(|error| StoreError::system(WHAT, &finished, "finish", &error))
     }
 
-    fn end(&mut self) -> io::Result<()> {
+    fn write_trailer(&mut self) -> io::Result<()> {
         self.file.write_all(&END.to_be_bytes())?;
         self.file.write_all(&self.chunks.to_be_bytes())?;
         self.file.flush()?;
@@ -122,11 +128,12 @@ impl Checkpoint {
     pub(super) fn all(dir: &Path) -> Result<Vec<Self>, StoreError> {
         let files = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let files = files.map_err(|error| StoreError::system(WHAT, dir, "list", &error))?;
+
         let seq = |file: &fs::DirEntry| file.file_name().to_str()?.strip_prefix(FINISHED)?.parse().ok();
-        let mut found: Vec<_> =
+        let mut checkpoints: Vec<_> =
             files.iter().filter_map(|file| Some(Self { seq: seq(file)?, path: file.path() })).collect();
-        found.sort_unstable_by_key(|one| std::cmp::Reverse(one.seq));
-        Ok(found)
+        checkpoints.sort_unstable_by_key(|checkpoint| std::cmp::Reverse(checkpoint.seq));
+        Ok(checkpoints)
     }
 
     /// Removes the unfinished checkpoint that a crash left, if any.
@@ -136,9 +143,9 @@ impl Checkpoint {
 
     /// Creates hard links to the finished checkpoints in another directory.
     pub(super) fn link_all(from: &Path, to: &Path) -> Result<(), StoreError> {
-        for one in Self::all(from)? {
-            let link = path_of(to, one.seq);
-            fs::hard_link(&one.path, &link).map_err(|error| StoreError::system(WHAT, &link, "link", &error))?;
+        for checkpoint in Self::all(from)? {
+            let link = path_of(to, checkpoint.seq);
+            fs::hard_link(&checkpoint.path, &link).map_err(|error| StoreError::system(WHAT, &link, "link", &error))?;
         }
         Ok(())
     }
@@ -164,8 +171,9 @@ impl Checkpoint {
     /// # Errors
     /// Fails if the file cannot be read.
     pub fn bytes(&self) -> Result<u64, StoreError> {
-        let about = fs::metadata(&self.path).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
-        Ok(about.len())
+        let metadata =
+            fs::metadata(&self.path).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
+        Ok(metadata.len())
     }
 
     /// Opens the checkpoint for reading its chunks.
@@ -173,11 +181,12 @@ impl Checkpoint {
     /// # Errors
     /// Fails if the file cannot be read, or is not a checkpoint.
     pub fn chunks(&self) -> Result<CheckpointChunks, StoreError> {
-        let refused = |error: io::Error| StoreError::system(WHAT, &self.path, "read", &error);
-        let file = File::open(&self.path).map_err(refused)?;
-        let left = file.metadata().map_err(refused)?.len();
+        let read_error = |error: io::Error| StoreError::system(WHAT, &self.path, "read", &error);
+        let file = File::open(&self.path).map_err(read_error)?;
+        let unread_bytes = file.metadata().map_err(read_error)?.len();
+
         let path = self.path.clone();
-        let mut chunks = CheckpointChunks { path, file: BufReader::new(file), left, read: 0, ended: false };
+        let mut chunks = CheckpointChunks { path, file: BufReader::new(file), unread_bytes, read: 0, ended: false };
         if chunks.array()? != *MAGIC {
             return Err(chunks.damaged("the file has no checkpoint header"));
         }
@@ -192,7 +201,8 @@ impl CheckpointChunks {
 
     /// Reads exactly `bytes.len()` bytes.
     fn fill(&mut self, bytes: &mut [u8]) -> Result<(), StoreError> {
-        self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| self.damaged("the file is truncated"))?;
+        self.unread_bytes =
+            self.unread_bytes.checked_sub(bytes.len() as u64).ok_or_else(|| self.damaged("the file is truncated"))?;
         self.file.read_exact(bytes).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
     }
 
@@ -211,16 +221,19 @@ impl CheckpointChunks {
         if length == END {
             return if self.number()? == self.read { Ok(None) } else { Err(self.damaged("chunks are missing")) };
         }
-        let sum = self.number()?;
+
+        let checksum = self.number()?;
         // Check before allocating, because a corrupt length can be arbitrarily large.
-        if u64::from(length) > self.left {
+        if u64::from(length) > self.unread_bytes {
             return Err(self.damaged("the file is truncated"));
         }
+
         let mut chunk = vec![0; length as usize];
         self.fill(&mut chunk)?;
-        if crc32(&chunk) != sum {
+        if crc32(&chunk) != checksum {
             return Err(self.damaged("a chunk does not match its checksum"));
         }
+
         self.read += 1;
         Ok(Some(chunk))
     }

@@ -10,8 +10,7 @@ use std::fs;
 use std::io::ErrorKind::NotFound;
 use std::path::Path;
 
-use parking_lot::MutexGuard;
-use rocksdb::checkpoint::Checkpoint as Links;
+use rocksdb::checkpoint::Checkpoint as RocksCheckpoint;
 use rocksdb::{DB, ErrorKind, ReadOptions};
 
 use super::checkpoint::Checkpoint;
@@ -33,7 +32,7 @@ pub type Damage = BTreeMap<String, String>;
 
 /// The progress made by [`StateDb::scrub`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Scrubbed {
+pub struct ScrubProgress {
     /// Total size of the files that were read.
     pub bytes: u64,
     /// The position to continue from; `None` after the last file.
@@ -77,10 +76,12 @@ impl Checksums {
         self.read(run.retention.family(), options)
     }
 
+    /// Reads and discards the rows of a column family, which makes RocksDB verify the checksums of their blocks.
     fn read(&self, family: &str, mut options: ReadOptions) -> Result<(), rocksdb::Error> {
         options.fill_cache(false);
         #[expect(deprecated, reason = "nothing else reads the dropped rows, which a compaction may read")]
         options.set_ignore_range_deletions(true);
+
         let mut rows = self.0.raw_iterator_cf_opt(self.0.cf_handle(family).expect("it was opened"), options);
         rows.seek_to_first();
         while rows.valid() {
@@ -119,37 +120,41 @@ impl StateDb {
     ///
     /// # Errors
     /// Fails on an I/O error other than corruption.
-    pub fn scrub(&self, from: u64, max_bytes: u64) -> Result<Scrubbed, StoreError> {
+    pub fn scrub(&self, from: u64, max_bytes: u64) -> Result<ScrubProgress, StoreError> {
         self.with_checksums(|checksums| {
             let mut bytes = 0;
-            let mut done = None;
+            let mut verified_upto = None;
             for (end, part) in checksums.parts(self.dir())?.into_iter().filter(|(end, _)| *end >= from) {
-                if bytes >= max_bytes && done.is_some_and(|done| done < end) {
-                    return Ok(Scrubbed { bytes, next: Some(end) });
+                // The next call resumes at a sequence number, so never stop between two parts that end at the same one.
+                if bytes >= max_bytes && verified_upto.is_some_and(|upto| upto < end) {
+                    return Ok(ScrubProgress { bytes, next: Some(end) });
                 }
+
                 bytes += match part {
                     Part::Tables(run) => self.is_intact(checksums, &run).map(|_| run.bytes)?,
                     Part::Checkpoint(checkpoint) => self.check_checkpoint(&checkpoint)?,
                 };
-                done = Some(end);
+                verified_upto = Some(end);
             }
+
             if let Err(error) = checksums.read(VALUES_FAMILY, ReadOptions::default())
                 && !self.note_damage(&error)
             {
                 return Err(self.error("check", &error));
             }
-            Ok(Scrubbed { bytes, next: None })
+            Ok(ScrubProgress { bytes, next: None })
         })
     }
 
     /// Returns the damaged files that have been found since the database was opened and still exist.
     #[must_use]
     pub fn damage(&self) -> Damage {
-        let mut damage = self.damaged_files().clone();
+        let mut damage = self.damaged_files.lock().clone();
         damage.retain(|file, _| self.dir().join(file).exists());
         damage
     }
 
+    /// Runs `work` on a temporary hard-linked copy of the database.
     pub(super) fn with_checksums<T>(
         &self,
         work: impl FnOnce(&Checksums) -> Result<T, StoreError>,
@@ -158,11 +163,12 @@ impl StateDb {
         let copy = self.dir().with_added_extension(COPY_EXTENSION);
         // Remove any copy that an earlier failure left behind.
         remove_copy(self.dir())?;
-        Links::new(&self.db)
-            .and_then(|links| links.create_checkpoint_with_log_size(&copy, NEVER_FLUSH))
+        RocksCheckpoint::new(&self.db)
+            .and_then(|checkpoint| checkpoint.create_checkpoint_with_log_size(&copy, NEVER_FLUSH))
             .map_err(|error| self.error("check", &error))?;
-        let done = Checksums::open(&copy).and_then(|checksums| work(&checksums));
-        remove_copy(self.dir()).and(done)
+
+        let result = Checksums::open(&copy).and_then(|checksums| work(&checksums));
+        remove_copy(self.dir()).and(result)
     }
 
     /// Returns true if these tables can be read. A failure may also be caused by a later table that RocksDB accesses
@@ -170,7 +176,7 @@ impl StateDb {
     pub(super) fn is_intact(&self, checksums: &Checksums, run: &Run) -> Result<bool, StoreError> {
         match checksums.read_tables(run) {
             Ok(()) => {
-                self.damaged_files().retain(|file, _| !run.files.contains(file));
+                self.damaged_files.lock().retain(|file, _| !run.files.contains(file));
                 return Ok(true);
             }
             Err(error) if self.note_damage(&error) => {}
@@ -183,7 +189,7 @@ impl StateDb {
     /// Verifies a checkpoint and returns its size.
     fn check_checkpoint(&self, checkpoint: &Checkpoint) -> Result<u64, StoreError> {
         match checkpoint.verify() {
-            Ok(()) => drop(self.damaged_files().remove(&checkpoint.name())),
+            Ok(()) => drop(self.damaged_files.lock().remove(&checkpoint.name())),
             Err(StoreError::Damaged { detail, .. }) => self.add_damage(&checkpoint.name(), &detail),
             Err(StoreError::DeviceFailed(error)) => self.add_damage(&checkpoint.name(), &error.to_string()),
             // The checkpoint was removed concurrently.
@@ -209,12 +215,8 @@ impl StateDb {
     }
 
     fn add_damage(&self, file: &str, detail: &str) {
-        if self.damaged_files().insert(file.to_owned(), detail.to_owned()).is_none() {
+        if self.damaged_files.lock().insert(file.to_owned(), detail.to_owned()).is_none() {
             tracing::error!(file = %self.dir().join(file).display(), detail, "a file is damaged; {}", super::REPLACE);
         }
-    }
-
-    fn damaged_files(&self) -> MutexGuard<'_, Damage> {
-        self.damaged_files.lock()
     }
 }

@@ -37,25 +37,31 @@ impl StateDb {
         let damage = self.damage();
         let is_damaged = |run: &Run| run.files.iter().any(|file| damage.contains_key(file));
         let runs = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
-        let mut merges: VecDeque<Run> = runs.iter().flat_map(|runs| due(runs, is_damaged)).collect();
-        let mut skipped = None;
+        let mut merges: VecDeque<Run> = runs.iter().flat_map(|runs| due_merges(runs, is_damaged)).collect();
+
+        let mut no_room = None;
         while let Some(merge) = merges.pop_front() {
             let needed = self.room_to_merge(&merge, space);
             if needed > space.free {
-                if skipped.is_none() {
-                    skipped = Some(StoreError::NoRoom { path: self.dir().to_owned(), needed, free: space.free });
-                    merges.extend(runs.iter().flat_map(|runs| smaller(runs)).filter(|merge| !is_damaged(merge)));
+                // The fallbacks are queued only once, behind the merges that are due.
+                if no_room.is_none() {
+                    no_room = Some(StoreError::NoRoom { path: self.dir().to_owned(), needed, free: space.free });
+                    let fallbacks = runs.iter().flat_map(|runs| fallback_merges(runs));
+                    merges.extend(fallbacks.filter(|merge| !is_damaged(merge)));
                 }
                 continue;
             }
+
             if self.with_checksums(|checksums| self.is_intact(checksums, &merge))? {
                 return self.merge(&merge).map(|()| true);
             }
+
+            // Newly found damage changes which merges are due, so the caller must start over.
             if self.damage().len() > damage.len() {
                 return Ok(true);
             }
         }
-        skipped.map_or(Ok(false), Err)
+        no_room.map_or(Ok(false), Err)
     }
 
     /// Merges only the tables that still contain dropped rows, provided that they are intact and there is room.
@@ -82,9 +88,10 @@ impl StateDb {
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
         let [from, to] = [tables.first, tables.last].map(|seq| Some(row_key(tables.retention, seq)));
         self.db.compact_range_cf_opt(self.family(tables.retention), from, to, &options);
+
         // The compaction call reports no errors, so check whether the input files are gone.
-        let left = self.db.live_files().map_err(|error| self.error("list the tables of", &error))?;
-        if left.iter().any(|table| table.name.trim_start_matches('/') == tables.files[0]) {
+        let live_tables = self.db.live_files().map_err(|error| self.error("list the tables of", &error))?;
+        if live_tables.iter().any(|table| table.name.trim_start_matches('/') == tables.files[0]) {
             let path = self.dir().to_owned();
             let detail = "see the file LOG in that directory for the cause".to_owned();
             return Err(StoreError::Refused { doing: "merge tables of", what: super::state_db::WHAT, path, detail });
@@ -94,29 +101,36 @@ impl StateDb {
 }
 
 /// Returns the merges that are due among the runs of one retention class, oldest first.
-fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
-    let stays = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
+///
+/// Consecutive runs are collected into a group. A group is complete once it is large enough, or when it reaches a run
+/// that must be left alone because it is full or damaged. The last, incomplete group waits for [`NEWEST_TABLES`] runs.
+///
+/// For example, take tables of 20, 12, 12, 12 and 1 MiB, of which the first is the result of an earlier merge. That one
+/// is full, the next three reach [`MERGE_BYTES`] and are merged, and the last one waits.
+fn due_merges(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
+    let is_left_alone = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
+
     let mut merges = Vec::new();
-    let mut start = 0;
+    let mut group_start = 0;
     let mut bytes = 0;
-    for (at, run) in runs.iter().enumerate() {
+    for (index, run) in runs.iter().enumerate() {
         bytes += run.bytes;
-        let end = if stays(run) {
-            at
-        } else if bytes >= MERGE_BYTES || at + 1 - start >= MAX_MERGE_TABLES {
-            at + 1
+        let end = if is_left_alone(run) {
+            index
+        } else if bytes >= MERGE_BYTES || index + 1 - group_start >= MAX_MERGE_TABLES {
+            index + 1
         } else {
             continue;
         };
-        merges.extend(joined(&runs[start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
-        start = at + 1;
+        merges.extend(joined(&runs[group_start..end]).filter(|merge| merge.files.len() > 1 || merge.is_new));
+        group_start = index + 1;
         bytes = 0;
     }
 
     // More tables will follow. A table that is larger than all later ones together is not merged yet, so that its size
     // at least doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees
     // space.
-    let mut newest = &runs[start..];
+    let mut newest = &runs[group_start..];
     while let [oldest, later @ ..] = newest
         && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)
     {
@@ -132,16 +146,19 @@ fn due(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
 
 /// Returns smaller merges to try if there is no space for a merge that is due. Both kinds free space: tables overlap
 /// where rows were dropped, and each new table takes at least one disk block.
-fn smaller(runs: &[Run]) -> impl Iterator<Item = Run> {
+fn fallback_merges(runs: &[Run]) -> impl Iterator<Item = Run> {
     let newest = runs.last_chunk::<NEWEST_TABLES>().filter(|newest| newest.iter().all(|run| run.is_new));
     runs.iter().filter(|run| run.files.len() > 1).cloned().chain(newest.and_then(|newest| joined(newest)))
 }
 
+/// Combines consecutive runs into one. Returns `None` if there are none.
 fn joined(runs: &[Run]) -> Option<Run> {
     let (first, rest) = runs.split_first()?;
-    let mut all = first.clone();
-    rest.iter().for_each(|run| all.extend(run));
-    Some(all)
+    let mut combined = first.clone();
+    for run in rest {
+        combined.extend(run);
+    }
+    Some(combined)
 }
 
 #[cfg(test)]
@@ -153,22 +170,22 @@ mod tests {
         Run { retention: Retention::Bulk, first, last, files: vec![format!("{first}-{last}")], bytes, is_new }
     }
 
-    /// The most tables at any time, and the bytes that merges wrote, for flushes of these sizes.
+    /// Returns the peak number of tables, and the bytes that merges wrote, for flushes of these sizes.
     fn simulate(flushes: impl Iterator<Item = u64>) -> (u64, u64) {
         let mut tables = Vec::new();
-        let mut most = 0;
+        let mut peak_tables = 0;
         let mut written = 0;
         for (seq, bytes) in (1..).zip(flushes) {
             tables.push(table(seq, seq, bytes, true));
-            most = most.max(tables.len() as u64);
-            while let Some(merge) = due(&tables, |_| false).first() {
+            peak_tables = peak_tables.max(tables.len() as u64);
+            while let Some(merge) = due_merges(&tables, |_| false).first() {
                 tables.retain(|table| !(merge.first..=merge.last).contains(&table.first));
                 tables.push(table(merge.first, merge.last, merge.bytes, false));
                 tables.sort_by_key(|table| table.first);
                 written += merge.bytes;
             }
         }
-        (most, written)
+        (peak_tables, written)
     }
 
     #[test]
@@ -176,9 +193,9 @@ mod tests {
         for (flushes, bytes, times) in
             [(200_000, 200, 12), (20_000, 100_000, 4), (2_000, 2 << 20, 1), (500, 40 << 20, 1)]
         {
-            let (most, written) = simulate(std::iter::repeat_n(bytes, flushes));
+            let (peak_tables, written) = simulate(std::iter::repeat_n(bytes, flushes));
             let total = bytes * flushes as u64;
-            assert!(most <= total / FULL_BYTES + 50, "{most} tables for flushes of {bytes} bytes");
+            assert!(peak_tables <= total / FULL_BYTES + 50, "{peak_tables} tables for flushes of {bytes} bytes");
             assert!(written <= times * total, "{written} of {total} bytes");
         }
     }
@@ -186,7 +203,7 @@ mod tests {
     #[test]
     fn tables_on_both_sides_of_a_damaged_one_are_merged() {
         let tables: Vec<Run> = (1..=100).map(|seq| table(seq, seq, 1_600, false)).collect();
-        let merges = due(&tables, |run| run.first == 10);
+        let merges = due_merges(&tables, |run| run.first == 10);
         assert_eq!(merges.iter().map(|merge| (merge.first, merge.last)).collect::<Vec<_>>(), [(1, 9), (11, 100)]);
     }
 }

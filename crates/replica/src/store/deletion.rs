@@ -26,6 +26,7 @@ impl StateDb {
         for (name, bytes) in meta {
             batch.put_cf(self.values(), name, bytes);
         }
+
         let _compacting = self.compacting.lock();
         {
             // Block appends, so that the deletion gets its own table. If that table also contained new rows, it would
@@ -35,6 +36,7 @@ impl StateDb {
             self.write(batch)?;
             self.flush()?;
         }
+
         // Delete files only now that the deletion is durable, or a crash could bring some rows back. The deletion's own
         // table survives, because RocksDB deletes no files at level 0.
         self.db.delete_file_in_range_cf(family, from, to).map_err(|error| self.error("delete files of", &error))
@@ -42,21 +44,27 @@ impl StateDb {
 
     /// Returns a batch that deletes the rows of one retention class from `first` to `last`. Other rows in the same
     /// blocks are kept.
+    ///
+    /// Bulk rows are stored in blocks under the key of their last row, so the blocks at both ends of the range must be
+    /// rewritten. For example, deleting rows 3 to 7 from the blocks 1-4 and 5-9 leaves the blocks 1-2 and 8-9.
     pub(super) fn deletion(&self, retention: Retention, first: u64, last: u64) -> Result<WriteBatch, StoreError> {
         let mut batch = WriteBatch::default();
         let after_last = last.saturating_add(1);
         // No row has the sequence number `u64::MAX`, so saturating loses nothing.
         batch.delete_range_cf(self.family(retention), row_key(retention, first), row_key(retention, after_last));
-        if retention == Retention::Bulk {
-            for end in [first, after_last].into_iter().filter(|end| *end > 0) {
-                let Some(item) = self.items(retention, end, ReadOptions::default()).next() else { continue };
-                let rows = self.rows(retention, item)?;
-                for stays in [0..first, after_last..u64::MAX] {
-                    let mut block = RecordBlock::default();
-                    let rows = rows.iter().filter(|row| stays.contains(&row.seq));
-                    rows.for_each(|row| block.add(row.seq, &[&row.bytes]));
-                    self.put_block(&mut block, &mut batch);
+        if retention != Retention::Bulk {
+            return Ok(batch);
+        }
+
+        for boundary in [first, after_last].into_iter().filter(|boundary| *boundary > 0) {
+            let Some(item) = self.items(retention, boundary, ReadOptions::default()).next() else { continue };
+            let rows = self.rows(retention, item)?;
+            for stays in [0..first, after_last..u64::MAX] {
+                let mut block = RecordBlock::default();
+                for row in rows.iter().filter(|row| stays.contains(&row.seq)) {
+                    block.add(row.seq, &[&row.bytes]);
                 }
+                self.put_block(&mut block, &mut batch);
             }
         }
         Ok(batch)

@@ -130,10 +130,10 @@ impl StoreError {
     pub(super) fn rocks(what: &'static str, path: &Path, doing: &'static str, error: &rocksdb::Error) -> Self {
         let path = path.to_owned();
         let detail = error.to_string();
-        let of_the_lock = detail.contains("lock hold by current process") || detail.contains("While lock file");
+        let is_lock_error = detail.contains("lock hold by current process") || detail.contains("While lock file");
         match error.kind() {
             rocksdb::ErrorKind::Corruption => StoreError::Damaged { what, path, detail },
-            rocksdb::ErrorKind::IOError if of_the_lock => StoreError::InUse { what, path, detail },
+            rocksdb::ErrorKind::IOError if is_lock_error => StoreError::InUse { what, path, detail },
             _ => StoreError::Refused { doing, what, path, detail },
         }
     }

@@ -123,14 +123,19 @@ impl LogDb {
         for (key, bytes) in named {
             values.put_cf(self.family(VALUES), key, bytes);
         }
-        for (batch, in_rocksdb_wal) in
-            [(entries, false), (values, true)].into_iter().filter(|(batch, _)| !batch.is_empty())
-        {
-            let mut options = WriteOptions::default();
-            options.disable_wal(!in_rocksdb_wal);
-            self.db.write_opt(batch, &options).map_err(|error| self.error("write", &error))?;
+
+        self.write_batch(entries, false)?;
+        self.write_batch(values, true)
+    }
+
+    fn write_batch(&self, batch: WriteBatch, in_rocksdb_wal: bool) -> Result<(), StoreError> {
+        if batch.is_empty() {
+            return Ok(());
         }
-        Ok(())
+
+        let mut options = WriteOptions::default();
+        options.disable_wal(!in_rocksdb_wal);
+        self.db.write_opt(batch, &options).map_err(|error| self.error("write", &error))
     }
 
     /// Blocks until everything written before this call, including entries, is durable.
@@ -138,7 +143,7 @@ impl LogDb {
     /// # Errors
     /// Fails if the flush fails. It is then unknown what is durable.
     pub fn flush(&self) -> Result<(), StoreError> {
-        self.flush_and(true)
+        self.flush_families(true)
     }
 
     /// Begins a [flush](LogDb::flush) and does not wait for it. It has ended when [`LogDb::is_flushing`] returns false.
@@ -146,10 +151,10 @@ impl LogDb {
     /// # Errors
     /// Fails if the flush cannot begin.
     pub fn begin_flush(&self) -> Result<(), StoreError> {
-        self.flush_and(!host::allows_background_work())
+        self.flush_families(!host::allows_background_work())
     }
 
-    fn flush_and(&self, wait: bool) -> Result<(), StoreError> {
+    fn flush_families(&self, wait: bool) -> Result<(), StoreError> {
         let mut options = FlushOptions::default();
         options.set_wait(wait);
         let families = [ENTRIES, VALUES].map(|name| self.family(name));
@@ -212,17 +217,17 @@ impl LogDb {
     /// # Errors
     /// Fails if an entry cannot be read.
     pub fn entries(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<(u64, Vec<u8>)>, StoreError> {
-        let mut found = Vec::new();
+        let mut entries = Vec::new();
         let mut bytes = 0;
         self.each_entry(range, |index, entry| {
             bytes += entry.len();
-            let fits = found.is_empty() || bytes <= max_bytes;
+            let fits = entries.is_empty() || bytes <= max_bytes;
             if fits {
-                found.push((index, entry.to_vec()));
+                entries.push((index, entry.to_vec()));
             }
             fits
         })?;
-        Ok(found)
+        Ok(entries)
     }
 
     /// Passes the entries of a range to `visit`, in order, until it returns false.
@@ -233,6 +238,7 @@ impl LogDb {
         if range.is_empty() {
             return Ok(());
         }
+
         let from = entry_key(range.start);
         let to = entry_key(range.end);
         let mut options = ReadOptions::default();

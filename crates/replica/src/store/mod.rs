@@ -25,7 +25,7 @@ mod tuning;
 mod wal;
 
 pub(crate) use ballast::Ballast;
-pub use checksums::{Damage, Scrubbed};
+pub use checksums::{Damage, ScrubProgress};
 pub use error::{REPLACE, StoreError};
 pub use log_db::{LogBatch, LogDb};
 pub(crate) use snapshot_space::bytes_held_by;

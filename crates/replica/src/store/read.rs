@@ -13,6 +13,8 @@ impl StateDb {
     /// Fails if a row cannot be read.
     pub fn audit_range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let items = self.items(Retention::Audit, after.saturating_add(1), ReadOptions::default());
+
+        // Each stored value holds exactly one audit row.
         let rows = items.filter_map(|item| self.rows(Retention::Audit, item).map(|mut rows| rows.pop()).transpose());
         merge(rows, std::iter::empty(), |_, _| true, limit, max_bytes)
     }
@@ -46,9 +48,11 @@ impl StateDb {
         max_bytes: usize,
         audit_only: bool,
     ) -> Result<Vec<StoredRow>, StoreError> {
-        let view = self.db.snapshot();
-        let audit = self.walk_back(Retention::Audit, before, &view);
-        let bulk = self.walk_back(Retention::Bulk, if audit_only { 0 } else { before }, &view);
+        let snapshot = self.db.snapshot();
+        let audit = self.walk_back(Retention::Audit, before, &snapshot);
+
+        // No row precedes 0, so starting there skips all bulk rows.
+        let bulk = self.walk_back(Retention::Bulk, if audit_only { 0 } else { before }, &snapshot);
         merge(audit, bulk, |audit, bulk| audit > bulk, limit, max_bytes)
     }
 
@@ -57,20 +61,26 @@ impl StateDb {
         &'a self,
         retention: Retention,
         before: u64,
-        view: &'a Snapshot<'a>,
+        snapshot: &'a Snapshot<'a>,
     ) -> impl Iterator<Item = Result<StoredRow, StoreError>> + 'a {
         let options = || {
             let mut options = ReadOptions::default();
-            options.set_snapshot(view);
+            options.set_snapshot(snapshot);
             options
         };
         let last = row_key(retention, before.saturating_sub(1));
+
         // A block of bulk rows has the key of its last row, so the block after `last` may contain earlier rows.
-        let has_next = retention == Retention::Bulk && before > 1;
-        let next = has_next.then(|| self.items(retention, before, options()).next()).flatten();
+        let straddling_block = if retention == Retention::Bulk && before > 1 {
+            self.items(retention, before, options()).next()
+        } else {
+            None
+        };
         let earlier =
             self.db.iterator_cf_opt(self.family(retention), options(), IteratorMode::From(&last, Direction::Reverse));
-        let blocks = next.into_iter().chain(earlier).take_while(move |_| before > 1);
+
+        // Sequence numbers start at 1, so there is nothing to read unless `before` is greater.
+        let blocks = straddling_block.into_iter().chain(earlier).take_while(move |_| before > 1);
         blocks.flat_map(move |block| match self.rows(retention, block) {
             Ok(rows) => rows.into_iter().rev().filter(|row| row.seq < before).map(Ok).collect(),
             Err(error) => vec![Err(error)],
@@ -92,7 +102,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let db = StateDb::create(&dir.path().join("state")).expect("a database");
         let bytes = vec![7; 1_000];
-        // Several blocks of bulk rows, written at several times.
+        // Several writes produce several blocks of bulk rows.
         for part in [1..=40, 41..=41, 42..=100] {
             let rows = part.map(|seq| Row { seq, retention: retention(seq), follows: None, parts: [&bytes, b"x"] });
             db.append(rows, &[]).expect("written");
@@ -116,7 +126,7 @@ mod tests {
     fn a_stretch_is_measured_over_audit_and_bulk_rows() {
         let dir = tempfile::tempdir().expect("a directory");
         let db = StateDb::create(&dir.path().join("state")).expect("a database");
-        // bytes that cannot be compressed
+        // These bytes cannot be compressed.
         let mut bytes = vec![0; 1_000_000];
         blake3::Hasher::new().finalize_xof().fill(&mut bytes);
         let retentions = [Retention::Audit, Retention::Bulk].into_iter().cycle();

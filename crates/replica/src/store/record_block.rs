@@ -1,13 +1,19 @@
 //! Record blocks: bulk records that are written together are stored as one database value, because the cost of a write
 //! depends little on the value's size. The key is the sequence number of the last record.
 //!
-//! A block is a sequence of entries, which their first byte tells apart:
+//! A block is a sequence of entries. The first byte of an entry gives its kind:
 //!
 //! - A plain row has a sequence number (whose first byte is 0), a length, and the row's bytes.
 //! - [`HEADS`] precedes a position and the heads of both hash chains at that position.
 //! - [`CHAINED`] precedes the record that continues those chains, and the beginning of its digest.
 //!
-//! Digests do not compress, so chained rows are smaller. Readers get the same bytes from both kinds of row.
+//! Digests do not compress, so a chained row omits most of its digest, and the reader recomputes it from the heads.
+//! Readers get the same bytes from both kinds of row. For example, if record 10 is an audit record, which is stored
+//! elsewhere, then the bulk records 8, 9 and 11 are stored under the key 11 as:
+//!
+//! ```text
+//! HEADS at 7 | CHAINED record 8 | CHAINED record 9 | HEADS at 10 | CHAINED record 11
+//! ```
 
 use quartermaster_core::codec::dictionary::{Reader, Writer};
 use quartermaster_core::domain::command::Class;
@@ -20,13 +26,14 @@ use super::state_db::{Retention, StoredRow};
 const FULL_BYTES: usize = 16 << 10;
 const HEADS: u8 = 0xFF;
 const CHAINED: u8 = 0xFE;
-/// Number of bytes of its digest that a chained row stores. Without them, a damaged record would be read with a matching
-/// digest, and verification would blame a later record or, at the end of the journal, none.
+/// Number of bytes of its digest that a chained row stores. Without them, a damaged record would be read with a
+/// matching digest, and verification would blame a later record or, at the end of the journal, none.
 const CHECK_BYTES: usize = 4;
 
 /// A block that is being filled.
 #[derive(Default)]
 pub(super) struct RecordBlock {
+    /// The sequence number of the last row.
     last: u64,
     /// The sequence number of the last chained row.
     last_chained: Option<u64>,
@@ -39,13 +46,15 @@ impl RecordBlock {
         let length = u32::try_from(parts.iter().map(|part| part.len()).sum::<usize>());
         self.bytes.extend_from_slice(&seq.to_be_bytes());
         self.bytes.extend_from_slice(&length.expect("a record is far below 4 GiB").to_be_bytes());
-        parts.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        for part in parts {
+            self.bytes.extend_from_slice(part);
+        }
         self.last = seq;
     }
 
     /// Adds the row that follows `heads`, without most of its digest.
     pub(super) fn add_chained(&mut self, heads: &Heads, [digest, record]: [&[u8]; 2]) {
-        // Each block is read on its own, and so without the audit records between its rows.
+        // A reader sees only this block, so it needs the heads at the start and after each gap between chained rows.
         if self.last_chained != Some(heads.seq) {
             self.bytes.push(HEADS);
             self.bytes.extend_from_slice(&heads.seq.to_be_bytes());

@@ -1,4 +1,7 @@
 //! Replaces the files of the `state` database with those of a snapshot. The swap is atomic even if the node is killed.
+//!
+//! The database's directory is renamed to `NAME.old`, the snapshot takes its place, and `NAME.old` is removed.
+//! RocksDB's `CURRENT` file shows whether a directory holds a database.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,12 +21,14 @@ impl StateDb {
         }
         finish(dir)?;
         StateDb::sync_files(snapshot)?;
-        let old = old_of(dir);
-        let refused = |error: std::io::Error| StoreError::system(WHAT, dir, "replace", &error);
+
+        let old = old_dir(dir);
+        let replace_error = |error: std::io::Error| StoreError::system(WHAT, dir, "replace", &error);
         if dir.exists() {
-            fs::rename(dir, &old).map_err(refused)?;
+            fs::rename(dir, &old).map_err(replace_error)?;
         }
-        fs::rename(snapshot, dir).map_err(refused)?;
+        fs::rename(snapshot, dir).map_err(replace_error)?;
+
         sync_dir(dir.parent().unwrap_or(dir))?;
         finish(dir)
     }
@@ -39,7 +44,7 @@ impl StateDb {
     }
 }
 
-fn old_of(dir: &Path) -> PathBuf {
+fn old_dir(dir: &Path) -> PathBuf {
     let mut name = dir.file_name().unwrap_or_default().to_owned();
     name.push(".old");
     dir.with_file_name(name)
@@ -47,19 +52,19 @@ fn old_of(dir: &Path) -> PathBuf {
 
 /// Returns the directory that holds the database. A crash during a replacement may leave only the old one.
 pub(super) fn present(dir: &Path) -> PathBuf {
-    let old = old_of(dir);
+    let old = old_dir(dir);
     if !dir.join("CURRENT").exists() && old.exists() { old } else { dir.to_owned() }
 }
 
 /// Completes a replacement that a crash interrupted: removes the old files if the new ones are in place, and otherwise
 /// restores them.
 pub(super) fn finish(dir: &Path) -> Result<(), StoreError> {
-    let old = old_of(dir);
+    let old = old_dir(dir);
     if !old.exists() {
         return Ok(());
     }
-    let done = if dir.join("CURRENT").exists() { fs::remove_dir_all(&old) } else { fs::rename(&old, dir) };
-    done.map_err(|error| StoreError::system(WHAT, &old, "clean up", &error))
+    let result = if dir.join("CURRENT").exists() { fs::remove_dir_all(&old) } else { fs::rename(&old, dir) };
+    result.map_err(|error| StoreError::system(WHAT, &old, "clean up", &error))
 }
 
 pub(super) fn sync_dir(dir: &Path) -> Result<(), StoreError> {

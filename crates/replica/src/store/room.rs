@@ -29,35 +29,50 @@ impl StateDb {
 
     /// Returns the free space needed to merge these tables, which stay on disk until their rows have been rewritten.
     pub(super) fn room_to_merge(&self, tables: &Run, space: Space) -> u64 {
-        let whole = space.needed_for(tables.bytes);
-        if whole <= space.free || tables.retention == Retention::Audit {
-            return whole;
+        let room_for_all = space.needed_for(tables.bytes);
+        if room_for_all <= space.free || tables.retention == Retention::Audit {
+            return room_for_all;
         }
+
         // Dropped rows are not rewritten, so they need no space. This merge is what frees their space.
-        let first = self.items(Retention::Bulk, tables.first, ReadOptions::default()).next();
-        let first = first.map_or(u64::MAX, |item| item.ok().and_then(|(key, _)| self.seq_of(&key).ok()).unwrap_or(0));
-        space.needed_for(self.bytes_within(Retention::Bulk, first.max(tables.first), tables.last.saturating_add(1)))
+        let first_live = match self.items(Retention::Bulk, tables.first, ReadOptions::default()).next() {
+            Some(Ok((key, _))) => self.seq_of(&key).unwrap_or(0),
+            // To be safe, assume that nothing was dropped.
+            Some(Err(_)) => 0,
+            None => u64::MAX,
+        };
+        let live_bytes =
+            self.bytes_within(Retention::Bulk, first_live.max(tables.first), tables.last.saturating_add(1));
+        space.needed_for(live_bytes)
     }
 
     /// Estimates, for each position, the space freed by dropping the bulk rows up to it. Rows that share a table with
     /// later ones count only if there is space for the merge that frees them.
     ///
+    /// For example, take two merged tables of 32 MB, and a position 8 MB into the second. The first table is simply
+    /// deleted. The estimate is 40 MB if there is then room to rewrite the remaining 24 MB, and otherwise 32 MB.
+    ///
     /// # Errors
     /// Fails if the tables cannot be listed.
     pub fn freed_by_dropping(&self, positions: &[u64], space: Space) -> Result<Vec<u64>, StoreError> {
         let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
-        let freed = |&upto: &u64| {
-            let (whole, rest) = bulk.split_at(bulk.partition_point(|run| run.last <= upto));
-            let at_once: u64 = whole.iter().filter(|run| !run.is_new).map(|run| run.bytes).sum();
-            let shared = rest.first().filter(|run| run.first <= upto.saturating_add(1));
-            let stays =
-                shared.map_or(0, |run| self.bytes_within(Retention::Bulk, upto + 1, run.last.saturating_add(1)));
-            if space.needed_for(stays) > space.free.saturating_add(at_once) {
-                return at_once;
-            }
-            whole.iter().chain(shared).map(|run| run.bytes).sum::<u64>().saturating_sub(stays)
-        };
-        Ok(positions.iter().map(freed).collect())
+        Ok(positions.iter().map(|&upto| self.freed_upto(&bulk, upto, space)).collect())
+    }
+
+    fn freed_upto(&self, bulk: &[Run], upto: u64, space: Space) -> u64 {
+        let (dropped, later) = bulk.split_at(bulk.partition_point(|run| run.last <= upto));
+        // RocksDB only deletes new tables (those at level 0) in a merge.
+        let freed_without_merge: u64 = dropped.iter().filter(|run| !run.is_new).map(|run| run.bytes).sum();
+
+        let straddling = later.first().filter(|run| run.first <= upto.saturating_add(1));
+        let rewritten =
+            straddling.map_or(0, |run| self.bytes_within(Retention::Bulk, upto + 1, run.last.saturating_add(1)));
+        if space.needed_for(rewritten) > space.free.saturating_add(freed_without_merge) {
+            return freed_without_merge;
+        }
+
+        let deleted: u64 = dropped.iter().chain(straddling).map(|run| run.bytes).sum();
+        deleted.saturating_sub(rewritten)
     }
 }
 
@@ -68,7 +83,7 @@ mod tests {
 
     const MB: u64 = 1 << 20;
 
-    /// A database with so many flushes of a megabyte that cannot be compressed, in 16 rows each.
+    /// Creates a database with `flushes` tables, each with one incompressible megabyte in 16 rows.
     fn flushed(dir: &std::path::Path, flushes: u64) -> StateDb {
         let db = StateDb::create(&dir.join("state")).unwrap();
         let mut random = fastrand::Rng::with_seed(1);
@@ -83,7 +98,7 @@ mod tests {
         db
     }
 
-    /// A disk on which a merge leaves 4 MB free.
+    /// Returns a disk on which a merge leaves 4 MB free.
     fn disk(free_mb: u64) -> Space {
         Space { free: free_mb * MB, total: 64 * MB }
     }

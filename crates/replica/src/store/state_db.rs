@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use quartermaster_core::domain::state::Heads;
-use rocksdb::checkpoint::Checkpoint as Links;
+use rocksdb::checkpoint::Checkpoint as RocksCheckpoint;
 use rocksdb::{
     ColumnFamily, DB, DBIterator, Direction, FlushOptions, IteratorMode, ReadOptions, WriteBatch, WriteOptions,
 };
@@ -135,6 +135,7 @@ impl StateDb {
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir.to_owned() });
         }
+
         let db = Self::open_with(dir, Access::Change)?;
         if db.is_unreleased() {
             return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
@@ -170,11 +171,13 @@ impl StateDb {
         let options = tuning::state(create);
         let families =
             FAMILIES.map(|name| (name, if name == VALUES_FAMILY { options.clone() } else { tuning::rows(create) }));
+
         let db = match access {
             Access::Create | Access::Change => DB::open_cf_with_opts(&options, dir, families),
             Access::Read => DB::open_cf_with_opts_for_read_only(&options, dir, families, false),
         };
         let db = db.map_err(|error| StoreError::rocks(WHAT, dir, if create { "make" } else { "open" }, &error))?;
+
         Ok(Self {
             db,
             dir: dir.to_owned(),
@@ -238,6 +241,7 @@ impl StateDb {
         let mut batch = WriteBatch::default();
         let mut block = RecordBlock::default();
         let mut bytes = Vec::new();
+
         for row in rows {
             match row.retention {
                 Retention::Bulk => {
@@ -251,14 +255,18 @@ impl StateDb {
                 }
                 Retention::Audit => {
                     bytes.clear();
-                    row.parts.iter().for_each(|part| bytes.extend_from_slice(part));
+                    for part in row.parts {
+                        bytes.extend_from_slice(part);
+                    }
                     batch.put_cf(self.family(row.retention), row_key(row.retention, row.seq), &bytes);
                 }
             }
+
             if batch.size_in_bytes() >= MAX_WRITE_BYTES {
                 self.write(std::mem::take(&mut batch))?;
             }
         }
+
         self.put_block(&mut block, &mut batch);
         for (name, bytes) in meta {
             batch.put_cf(self.values(), name, bytes);
@@ -266,9 +274,9 @@ impl StateDb {
         self.write(batch)
     }
 
-    pub(super) fn put_block(&self, block: &mut RecordBlock, to: &mut WriteBatch) {
+    pub(super) fn put_block(&self, block: &mut RecordBlock, batch: &mut WriteBatch) {
         let retention = Retention::Bulk;
-        block.take(|last, bytes| to.put_cf(self.family(retention), row_key(retention, last), bytes));
+        block.take(|last, bytes| batch.put_cf(self.family(retention), row_key(retention, last), bytes));
     }
 
     /// Makes all earlier writes durable.
@@ -308,12 +316,13 @@ impl StateDb {
     /// Fails if a row cannot be read.
     pub fn range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
-        let view = self.db.snapshot();
+        let snapshot = self.db.snapshot();
         let options = || {
             let mut options = ReadOptions::default();
-            options.set_snapshot(&view);
+            options.set_snapshot(&snapshot);
             options
         };
+
         let audit = self.walk(Retention::Audit, first, options());
         let bulk = self.walk(Retention::Bulk, first, options());
         merge(audit, bulk, |audit, bulk| audit < bulk, limit, max_bytes)
@@ -352,9 +361,10 @@ impl StateDb {
         if dir.exists() {
             return Err(StoreError::Exists { what: "snapshot", path: dir.to_owned() });
         }
+
         let _checkpoint_names = self.checkpoint_names.lock();
-        Links::new(&self.db)
-            .and_then(|links| links.create_checkpoint(dir))
+        RocksCheckpoint::new(&self.db)
+            .and_then(|checkpoint| checkpoint.create_checkpoint(dir))
             .map_err(|error| StoreError::rocks("snapshot", dir, "make", &error))?;
         Checkpoint::link_all(&self.dir, dir)
     }
@@ -365,8 +375,15 @@ impl StateDb {
         Sizes::of(&self.db, &self.families())
     }
 
-    fn walk(&self, retention: Retention, first: u64, options: ReadOptions) -> Walk<'_> {
-        Walk { db: self, retention, first, items: self.items(retention, first, options), rows: Vec::new().into_iter() }
+    /// Iterates over the rows of one retention class from `first` on.
+    fn walk(&self, retention: Retention, first: u64, options: ReadOptions) -> RowIterator<'_> {
+        RowIterator {
+            db: self,
+            retention,
+            first,
+            items: self.items(retention, first, options),
+            rows: Vec::new().into_iter(),
+        }
     }
 
     /// Returns the stored keys and values of one retention class, starting with the value that holds the first row at
@@ -429,7 +446,7 @@ impl StateDb {
 pub(super) type Item = <DBIterator<'static> as Iterator>::Item;
 
 /// The rows of one retention class, in order.
-struct Walk<'a> {
+struct RowIterator<'a> {
     db: &'a StateDb,
     retention: Retention,
     first: u64,
@@ -438,7 +455,7 @@ struct Walk<'a> {
     rows: std::vec::IntoIter<StoredRow>,
 }
 
-impl Iterator for Walk<'_> {
+impl Iterator for RowIterator<'_> {
     type Item = Result<StoredRow, StoreError>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -469,26 +486,29 @@ pub(super) fn merge(
     limit: usize,
     max_bytes: usize,
 ) -> Result<Vec<StoredRow>, StoreError> {
-    let mut one = audit.next().transpose()?;
-    let mut other = bulk.next().transpose()?;
-    let mut found = Vec::new();
+    let mut next_audit = audit.next().transpose()?;
+    let mut next_bulk = bulk.next().transpose()?;
+    let mut rows = Vec::new();
     let mut bytes = 0_usize;
-    while found.len() < limit {
-        let is_audit = match (&one, &other) {
-            (Some(one), Some(other)) => audit_first(one.seq, other.seq),
-            (one, _) => one.is_some(),
+
+    while rows.len() < limit {
+        let is_audit = match (&next_audit, &next_bulk) {
+            (Some(audit_row), Some(bulk_row)) => audit_first(audit_row.seq, bulk_row.seq),
+            (Some(_), None) => true,
+            (None, _) => false,
         };
         let row = if is_audit {
-            std::mem::replace(&mut one, audit.next().transpose()?)
+            std::mem::replace(&mut next_audit, audit.next().transpose()?)
         } else {
-            std::mem::replace(&mut other, bulk.next().transpose()?)
+            std::mem::replace(&mut next_bulk, bulk.next().transpose()?)
         };
         let Some(row) = row else { break };
+
         bytes = bytes.saturating_add(row.bytes.len());
-        if !found.is_empty() && bytes > max_bytes {
+        if !rows.is_empty() && bytes > max_bytes {
             break;
         }
-        found.push(row);
+        rows.push(row);
     }
-    Ok(found)
+    Ok(rows)
 }

@@ -21,7 +21,8 @@ pub(super) struct Run {
 }
 
 impl Run {
-    fn of(retention: Retention, table: &LiveFile) -> Run {
+    fn from_table(retention: Retention, table: &LiveFile) -> Run {
+        // A key is one byte for the retention class, followed by the sequence number.
         let seq = |key: &Option<Vec<u8>>| Some(u64::from_be_bytes(key.as_ref()?.get(1..9)?.try_into().ok()?));
         Run {
             retention,
@@ -44,20 +45,24 @@ impl Run {
 
 /// Returns the runs of audit rows and those of bulk rows, each in the order of their keys.
 pub(super) fn runs(db: &DB) -> Result<[Vec<Run>; 2], rocksdb::Error> {
-    let all = db.live_files()?;
-    Ok([Retention::Audit, Retention::Bulk].map(|retention| {
-        let own = all.iter().filter(|table| table.column_family_name == retention.family());
-        let mut tables: Vec<Run> = own.map(|table| Run::of(retention, table)).collect();
-        tables.sort_by_key(|table| table.first);
-        tables.dedup_by(|table, run| {
-            let overlaps = table.first <= run.last;
-            if overlaps {
-                run.extend(table);
-            }
-            overlaps
-        });
-        tables
-    }))
+    let files = db.live_files()?;
+    Ok([Retention::Audit, Retention::Bulk].map(|retention| group_into_runs(&files, retention)))
+}
+
+/// Groups overlapping tables. For example, tables with the keys 1-5, 4-8 and 9-12 form the runs 1-8 and 9-12.
+fn group_into_runs(files: &[LiveFile], retention: Retention) -> Vec<Run> {
+    let in_family = files.iter().filter(|file| file.column_family_name == retention.family());
+    let mut tables: Vec<Run> = in_family.map(|file| Run::from_table(retention, file)).collect();
+    tables.sort_by_key(|table| table.first);
+
+    let mut runs: Vec<Run> = Vec::new();
+    for table in tables {
+        match runs.last_mut() {
+            Some(run) if table.first <= run.last => run.extend(&table),
+            Some(_) | None => runs.push(table),
+        }
+    }
+    runs
 }
 
 #[cfg(test)]

@@ -23,8 +23,8 @@ const MAX_OPEN_FILES: i32 = 256;
 const FILTER_BITS: f64 = 10.0;
 /// Number of flush and compaction threads per database. It is low because a node shares its cores with its clients.
 const BACKGROUND_JOBS: i32 = 2;
-/// Number of bytes of rows that are compressed together. Reports repeat each other's names, so they compress better than
-/// with the default of 4 KiB.
+/// Number of bytes of rows that are compressed together. Reports repeat each other's names, so they compress better
+/// than with the default of 4 KiB.
 const ROW_BLOCK_BYTES: usize = 16 << 10;
 /// RocksDB's default number of levels.
 const LEVELS: usize = 7;
@@ -60,29 +60,33 @@ impl Sizes {
     }
 }
 
-fn tables() -> BlockBasedOptions {
-    let mut tables = BlockBasedOptions::default();
-    tables.set_bloom_filter(FILTER_BITS, false);
-    tables.set_format_version(6);
-    tables
+fn table_options() -> BlockBasedOptions {
+    let mut options = BlockBasedOptions::default();
+    options.set_bloom_filter(FILTER_BITS, false);
+    options.set_format_version(6);
+    options
 }
 
 fn common(create: bool) -> Options {
     let mut options = Options::default();
     options.create_if_missing(create);
     options.set_error_if_exists(create);
-    options.set_block_based_table_factory(&tables());
+    options.set_block_based_table_factory(&table_options());
+
     options.set_write_buffer_size(WRITE_BUFFER_BYTES);
     options.set_max_write_buffer_number(MAX_WRITE_BUFFERS);
     options.set_max_background_jobs(BACKGROUND_JOBS);
     options.set_disable_auto_compactions(!host::allows_background_work());
+
     options.set_max_open_files(MAX_OPEN_FILES);
     // Each of the 16 default threads reserves 64 MB of address space, which may be limited.
     options.set_max_file_opening_threads(1);
+
     options.set_max_log_file_size(TEXT_LOG_BYTES);
     options.set_keep_log_file_num(TEXT_LOGS);
     options.set_max_manifest_file_size(MANIFEST_BYTES);
     options.set_log_level(LogLevel::Warn);
+
     // RocksDB would preallocate over 20 MB when it opens the log, and as much as a merge reads even if most of that is
     // dropped. Either could fill the disk. The rocksdb crate has no setter for this option.
     options.get_options_from_string("allow_fallocate=false").expect("RocksDB knows this option")
@@ -112,7 +116,7 @@ pub(super) fn state(create: bool) -> Options {
 
 /// Options of the column families that hold rows. They are only compacted by [`super::StateDb::compact`].
 pub(super) fn rows(create: bool) -> Options {
-    let mut tables = tables();
+    let mut tables = table_options();
     tables.set_block_size(ROW_BLOCK_BYTES);
 
     let mut options = state(create);

@@ -138,7 +138,7 @@ impl Wal {
         file.set_len(shape.file_bytes()).map_err(error)?;
 
         let free =
-            shape.segment_offsets().rev().map(|at| Segment { offset: at, used: 0, allocated: 0, end: 0 }).collect();
+            shape.segment_offsets().rev().map(|offset| Segment { offset, used: 0, allocated: 0, end: 0 }).collect();
         let live = VecDeque::new();
         let pages = Vec::new();
         Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn: 0, pages })
@@ -146,7 +146,7 @@ impl Wal {
 
     /// Syncs a new file and its directory entry.
     fn sync_new(&self) -> Result<(), StoreError> {
-        let synced = self.file.sync_all().and_then(|()| File::open(folder(&self.path))?.sync_all());
+        let synced = self.file.sync_all().and_then(|()| File::open(parent_dir(&self.path))?.sync_all());
         synced.map_err(|error| StoreError::system(WHAT, &self.path, "sync", &error))
     }
 
@@ -162,12 +162,12 @@ impl Wal {
             return Ok(self);
         }
 
-        let old = self.path.as_path();
+        let original = self.path.as_path();
         let path = self.path.with_extension(COPY_EXTENSION);
-        let error = |doing| move |error: io::Error| StoreError::system(WHAT, old, doing, &error);
-        Wal::remove_leftovers(old)?;
+        let error = |doing| move |error: io::Error| StoreError::system(WHAT, original, doing, &error);
+        Wal::remove_leftovers(original)?;
 
-        let space = host::space(old).map_err(error("measure the free space for"))?;
+        let space = host::space(original).map_err(error("measure the free space for"))?;
         if space.needed_for(self.live.iter().map(|segment| segment.used as u64).sum()) > space.free {
             tracing::warn!("not enough disk space to convert the write-ahead log; will retry at the next start");
             return Ok(self);
@@ -176,22 +176,24 @@ impl Wal {
         let mut mark = FIRST_MARK;
         rand::fill(&mut mark).map_err(|failed| error("replace")(io::Error::other(failed)))?;
         let mut copy = Self::empty(&path, self.shape, mark)?;
+
         let mut bytes = vec![0; self.shape.segment_bytes];
         for segment in &self.live {
             self.file.read_exact_at(&mut bytes[..segment.used], segment.offset).map_err(error("read"))?;
             let mut rest = &bytes[..segment.used];
             while !rest.is_empty() {
                 let (lsn, payload) = self.record(rest)?;
+                // `write` gives the record the number after `copy.lsn`.
                 copy.lsn = lsn - 1;
                 copy.write(|pages| pages.extend_from_slice(payload)).map_err(error("copy"))?;
                 copy.lsn = lsn;
-                rest = &rest[pages_of(payload.len())..];
+                rest = &rest[framed_bytes(payload.len())..];
             }
         }
 
         copy.file.sync_all().map_err(error("sync"))?;
-        fs::rename(&path, old).map_err(error("replace"))?;
-        old.clone_into(&mut copy.path);
+        fs::rename(&path, original).map_err(error("replace"))?;
+        original.clone_into(&mut copy.path);
         copy.sync_new()?;
         Ok(copy)
     }
@@ -249,11 +251,11 @@ impl Wal {
             return Err(damaged(format!("the data after record {lsn} is corrupt, but later records are intact")));
         }
 
-        // The live segments are those after the last gap in the sequence numbers.
+        // The live segments are those after the last gap in the sequence numbers. For example, of segments with the
+        // records 1-3, 7-9 and 10-12, the last two are live: records 4-6 were overwritten, so 1-3 were released too.
         let gap = found.windows(2).rposition(|pair| pair[0].used == 0 || pair[0].last + 1 != pair[1].first);
         let live = found.split_off(gap.map_or(0, |before| before + 1));
-        let segment =
-            |SegmentScan { offset: at, used, .. }| Segment { offset: at, used, allocated: used, end: u64::MAX };
+        let segment = |SegmentScan { offset, used, .. }| Segment { offset, used, allocated: used, end: u64::MAX };
         let live = live.into_iter().map(segment).collect();
         let free = found.into_iter().map(segment).collect();
         Ok(Self { file, path: path.to_owned(), shape, mark, live, free, lsn, pages: Vec::new() })
@@ -274,8 +276,8 @@ impl Wal {
     pub fn replay(&mut self, mut visit: impl FnMut(&[u8]) -> Result<u64, StoreError>) -> Result<(), StoreError> {
         let mut bytes = vec![0; self.shape.segment_bytes];
         for nth in 0..self.live.len() {
-            let Segment { offset: at, used, .. } = self.live[nth];
-            let read = self.file.read_exact_at(&mut bytes[..used], at);
+            let Segment { offset, used, .. } = self.live[nth];
+            let read = self.file.read_exact_at(&mut bytes[..used], offset);
             read.map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))?;
 
             let mut rest = &bytes[..used];
@@ -283,7 +285,7 @@ impl Wal {
                 let (_, payload) = self.record(rest)?;
                 let end = visit(payload)?;
                 self.set_end(nth, end);
-                rest = &rest[pages_of(payload.len())..];
+                rest = &rest[framed_bytes(payload.len())..];
             }
         }
         uncache(&self.file).map_err(|error| StoreError::system(WHAT, &self.path, "read", &error))
@@ -344,6 +346,7 @@ impl Wal {
         Ok(())
     }
 
+    /// Writes the next record without syncing it.
     fn write(&mut self, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         frame(&mut self.pages, self.mark, self.lsn + 1, payload)?;
         let bytes = self.pages.len();
@@ -389,7 +392,7 @@ impl Wal {
 }
 
 /// Returns the directory of a file.
-fn folder(path: &Path) -> &Path {
+fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
@@ -406,10 +409,11 @@ const fn uncache(_file: &File) -> io::Result<()> {
 }
 
 /// Returns the space that a payload takes in the file.
-const fn pages_of(payload_bytes: usize) -> usize {
+const fn framed_bytes(payload_bytes: usize) -> usize {
     (HEAD_BYTES + payload_bytes + SUM_BYTES).next_multiple_of(PAGE_BYTES)
 }
 
+/// Replaces the contents of `pages` with one record, including its header, checksum and padding.
 fn frame(pages: &mut Vec<u8>, mark: Mark, lsn: u64, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
     pages.clear();
     pages.extend_from_slice(&mark);
@@ -423,7 +427,7 @@ fn frame(pages: &mut Vec<u8>, mark: Mark, lsn: u64, payload: impl FnOnce(&mut Ve
     pages[HEAD_BYTES - LENGTH_BYTES..HEAD_BYTES].copy_from_slice(&field.to_be_bytes());
 
     pages.extend_from_slice(&crc32(pages).to_be_bytes());
-    pages.resize(pages_of(length), 0);
+    pages.resize(framed_bytes(length), 0);
     Ok(())
 }
 
@@ -462,12 +466,12 @@ struct SegmentScan {
 /// segment, so it cannot forge the mark.
 fn find_mark(file: &File, shape: Shape) -> io::Result<Option<Mark>> {
     let mut bytes = vec![0; shape.segment_bytes];
-    for at in shape.segment_offsets() {
-        if !is_written(file, at..at + shape.segment_bytes as u64)? {
+    for offset in shape.segment_offsets() {
+        if !is_written(file, offset..offset + shape.segment_bytes as u64)? {
             continue;
         }
 
-        file.read_exact_at(&mut bytes, at)?;
+        file.read_exact_at(&mut bytes, offset)?;
         if let Some(&mark) = bytes.first_chunk()
             && unframe(mark, &bytes).is_some()
         {
@@ -479,16 +483,16 @@ fn find_mark(file: &File, shape: Shape) -> io::Result<Option<Mark>> {
 
 fn scan(file: &File, shape: Shape, mark: Mark) -> io::Result<Vec<SegmentScan>> {
     let mut bytes = vec![0; shape.segment_bytes];
-    let mut found = Vec::new();
-    for at in shape.segment_offsets() {
-        if is_written(file, at..at + shape.segment_bytes as u64)? {
-            file.read_exact_at(&mut bytes, at)?;
-            found.push(SegmentScan::of(at, mark, &bytes));
+    let mut scans = Vec::new();
+    for offset in shape.segment_offsets() {
+        if is_written(file, offset..offset + shape.segment_bytes as u64)? {
+            file.read_exact_at(&mut bytes, offset)?;
+            scans.push(SegmentScan::new(offset, mark, &bytes));
         } else {
-            found.push(SegmentScan { offset: at, ..SegmentScan::default() });
+            scans.push(SegmentScan { offset, ..SegmentScan::default() });
         }
     }
-    Ok(found)
+    Ok(scans)
 }
 
 /// Returns true if a segment was ever written, so that a scan can skip the others. Some file systems have reported
@@ -508,8 +512,8 @@ fn is_written(file: &File, part: Range<u64>) -> io::Result<bool> {
 }
 
 impl SegmentScan {
-    fn of(at: u64, mark: Mark, segment: &[u8]) -> Self {
-        let mut found = Self { offset: at, ..Self::default() };
+    fn new(offset: u64, mark: Mark, segment: &[u8]) -> Self {
+        let mut found = Self { offset, ..Self::default() };
         let mut offset_in_segment = 0;
         while offset_in_segment < segment.len() {
             let Some((lsn, payload)) = unframe(mark, &segment[offset_in_segment..]) else {
@@ -518,7 +522,7 @@ impl SegmentScan {
             };
 
             let follows = offset_in_segment == found.used && (offset_in_segment == 0 || lsn == found.last + 1);
-            offset_in_segment += pages_of(payload.len());
+            offset_in_segment += framed_bytes(payload.len());
             if follows {
                 if found.first == 0 {
                     found.first = lsn;

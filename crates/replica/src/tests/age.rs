@@ -10,7 +10,7 @@ use super::fixture::{Fixture, Node, wait_until};
 use crate::FlushPolicy;
 use crate::node::offline;
 
-/// Each report is flushed on its own, and the log keeps nothing.
+/// With this policy, each report is flushed on its own, and the log keeps nothing.
 fn hurried() -> FlushPolicy {
     let moment = Duration::from_millis(1);
     FlushPolicy { write: moment, flush: moment, keep_log_bytes: 0, ..FlushPolicy::default() }

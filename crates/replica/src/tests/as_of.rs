@@ -124,7 +124,7 @@ async fn a_node_that_stops_before_it_has_saved_the_start_of_a_day_saves_it_after
 fn as_of_queries_work_on_the_first_releases_journal_and_can_be_cancelled() {
     let folder = tempfile::tempdir().expect("a folder");
     let db = StateDb::open(&released(folder.path()).state()).expect("its state opens");
-    let (today, position, _) = state::load(&db, |_, _| {}).expect("it loads");
+    let state::LoadedState { applied_state: today, position, .. } = state::load(&db, |_, _| {}).expect("it loads");
     let journal = Journal::new(db, position, RulesMark::default());
     let today = today.ledger.state;
     let mut cache = Cache::default();

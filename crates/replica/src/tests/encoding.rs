@@ -11,8 +11,9 @@ use quartermaster_core::codec;
 use super::fixture::full_report;
 use crate::apply::journal::Position;
 use crate::peers::messages::{
-    Acknowledged, Append, AppendRequest, Appended, LeaderId, LogId, PeerCall, PeerReply, RequestBody, ResponseBody,
-    SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, TransferRequest, Vote, VoteRequest, VoteResponse,
+    Acknowledgement, Append, AppendRequest, AppendResponse, LeaderId, LogId, PeerCall, PeerReply, RequestBody,
+    ResponseBody, SnapshotAnswer, SnapshotMeta, SnapshotPart, SnapshotResponse, TransferRequest, Vote, VoteRequest,
+    VoteResponse,
 };
 use crate::types::encoding::{Encodable, decode, encode};
 use crate::types::{Batch, Member, NodeReport, TypeConfig};
@@ -22,7 +23,7 @@ const LOG_ID: LogId = LogId { leader_id: LEADER, index: 300 };
 const ELECTED: Vote = Vote { leader_id: LEADER, committed: true };
 const CANDIDATE: Vote = Vote { leader_id: LeaderId { term: 8, node_id: 3 }, committed: false };
 
-/// The bytes that a text describes: hexadecimal ones, and names for those of the values above.
+/// Returns the bytes that a text describes. It consists of hexadecimal bytes and the names of the values above.
 fn bytes(text: &str) -> Vec<u8> {
     let word = |word| match word {
         "LOG_ID" => bytes("07 02 fb 2c 01"),
@@ -113,7 +114,7 @@ fn appends_are_sent_as_released() {
     let request =
         AppendRequest { vote: ELECTED, prev_log_id: Some(LOG_ID), entries: entries().into(), leader_commit: None };
     check(&Append { session: 5, request }, "05 ELECTED 01 LOG_ID 03 LOG_ID 00 LOG_ID 01 02 aa bb LOG_ID 02 MEMBERS 00");
-    let answer = |result| Appended { session: 5, result };
+    let answer = |result| AppendResponse { session: 5, result };
     check(&answer(Ok(Ok(Some(LOG_ID)))), "05 00 00 01 LOG_ID");
     check(&answer(Ok(Err(AppendError::Conflict { log_id: LOG_ID, hint: None }))), "05 00 01 00 LOG_ID");
     check(&answer(Ok(Err(AppendError::HigherVote(CANDIDATE)))), "05 00 01 01 CANDIDATE");
@@ -134,7 +135,7 @@ fn snapshots_are_sent_as_released() {
 fn calls_name_leaders_as_released() {
     check(&ResponseBody::Pong(Some(LEADER)), "00 01 07 02");
     check(&PeerCall::ReadIndex { followed_leader: LEADER }, "01 07 02");
-    check(&PeerReply::Acknowledged(Some(Acknowledged { leader: LEADER, last: LOG_ID })), "04 01 07 02 LOG_ID");
+    check(&PeerReply::Acknowledged(Some(Acknowledgement { leader: LEADER, last: LOG_ID })), "04 01 07 02 LOG_ID");
 }
 
 #[test]

@@ -25,13 +25,13 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 
 use crate::host::Process;
 use crate::peers::messages::{PeerCall, PeerReply};
-use crate::peers::{CallFailed, Local, Peers, Security};
+use crate::peers::{CallError, LocalNode, Peers, Security};
 use crate::types::{Member, NodeReport};
 use crate::{
     Cluster, Consistency, FlushPolicy, Options, Phase, Readers, Replica, Reply, Timing, Unavailable, View, create,
 };
 
-/// A timeout that is long enough for a machine that stalls. It only passes when a test fails.
+/// A timeout that is long enough for a machine that stalls. It only expires when a test fails.
 pub(crate) const LONG: Duration = Duration::from_secs(60);
 /// The pause before a request is sent again.
 const RETRY: Duration = Duration::from_millis(100);
@@ -95,7 +95,7 @@ impl Fixture {
         }
     }
 
-    /// The first node of a new cluster, created and started.
+    /// Creates and starts the first node of a new cluster.
     pub(crate) async fn first(&self) -> Node {
         let (listener, address) = listen();
         let dir = self.path("n1");
@@ -133,7 +133,7 @@ impl Fixture {
         self.start_on(id, &dir, listener, &address)
     }
 
-    /// A new cluster of three voters.
+    /// Starts a new cluster of three voters.
     pub(crate) async fn three(&self) -> [Node; 3] {
         let one = self.first().await;
         let two = self.join(&one).await;
@@ -270,9 +270,9 @@ impl Node {
         asked: u64,
         address: &str,
         deadline: Instant,
-    ) -> Result<PeerReply, CallFailed> {
+    ) -> Result<PeerReply, CallError> {
         let node = self.id;
-        let peers = Peers::new(Local { node, cluster: CLUSTER.to_owned(), security });
+        let peers = Peers::new(LocalNode { node, cluster: CLUSTER.to_owned(), security });
         let call = PeerCall::Join { node, secret: TICKET_SECRET.to_owned(), member: member(node, &self.address) };
         Box::pin(peers.join(asked, address, call, deadline)).await
     }
@@ -306,7 +306,7 @@ impl Node {
         self.replica.submit(&admin(), None, &command, long_deadline()).await
     }
 
-    /// The same, repeated while it is surely not done.
+    /// Submits a command, and retries for as long as it has definitely not been applied.
     pub(crate) async fn insist(&self, command: Command) -> Result<Reply, Unavailable> {
         retry(|| self.admin(command.clone())).await
     }
@@ -333,7 +333,7 @@ impl Node {
         retry(|| self.replica.view(Consistency::Linearizable, long_deadline())).await.expect("a view")
     }
 
-    /// Bytes that a slave has used in the current license day, by a linearizable read on this node.
+    /// Returns the bytes that a slave has used in the current license day, using a linearizable read on this node.
     pub(crate) async fn used(&self, slave: &str) -> u64 {
         used(&self.linearizable_view().await, slave)
     }
@@ -349,7 +349,7 @@ impl Node {
     }
 }
 
-/// Repeats a request while it is surely not done, as a client does. A node refuses requests for a moment after an
+/// Retries a request that has definitely not been applied, as a client does. A node briefly rejects requests after an
 /// election, and when a busy machine makes it seem cut off.
 async fn retry<T, F: Future<Output = Result<T, Unavailable>>>(request: impl Fn() -> F) -> Result<T, Unavailable> {
     let deadline = long_deadline();

@@ -10,7 +10,7 @@ use rocksdb::IteratorMode;
 use super::fixture::usage;
 use super::released::{journal, unpack};
 use crate::apply::journal::{POSITION_KEY, Position, row, stored};
-use crate::apply::verify::{Broken, verify_database};
+use crate::apply::verify::{VerifyError, verify_database};
 use crate::node::offline;
 use crate::store::{Retention, StateDb};
 
@@ -137,7 +137,7 @@ fn damage_to_any_byte_of_a_block_is_found_and_a_changed_report_is_named() {
     }
     for record in reports(&world) {
         let result = verify_with_flip(find(&block, format!("<key {}>", record.seq).as_bytes()).unwrap());
-        assert!(matches!(result, Err(Broken::Changed(seq)) if seq == record.seq), "{result:?}");
+        assert!(matches!(result, Err(VerifyError::Changed(seq)) if seq == record.seq), "{result:?}");
     }
 }
 

@@ -18,7 +18,7 @@ use crate::log::{LogOptions, LogStore};
 use crate::node::shared::Dirs;
 use crate::store::StateDb;
 
-/// How many log entries or rows are read at a time.
+/// Number of log entries or rows that are read at a time.
 const AT_A_TIME: u64 = 500;
 
 /// Unpacks the data directory of a stopped node of the first release.
@@ -32,7 +32,7 @@ pub(super) fn unpack(release: &str, to: &Path) -> Dirs {
     Dirs { root: to.join("node") }
 }
 
-/// All records, and the state after replaying them.
+/// Returns all records, and the state after replaying them.
 pub(super) fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
     let mut journal = Vec::<Stored>::new();
     let mut applied_state = AppliedState::default();
@@ -118,7 +118,7 @@ async fn decide_again(release: &str, rules: u32, seq: u64, digest: &str) {
     assert_eq!(written.len(), again.len());
     assert_eq!(decided.ledger.state.rules, rules);
     assert_eq!(digest_at_seq, digest);
-    let (loaded, ..) = state::load(&db, |_, _| {}).expect("its checkpoint loads");
+    let loaded = state::load(&db, |_, _| {}).expect("its checkpoint loads").applied_state;
     assert_eq!(loaded.ledger.state.heads, decided.ledger.state.heads);
     assert_eq!(loaded.ledger.state_digest(), decided.ledger.state_digest(), "and it gives the same state");
     assert!(

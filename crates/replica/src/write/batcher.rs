@@ -138,6 +138,7 @@ impl Proposals {
 /// The content of the next log entry.
 #[derive(Default)]
 struct PendingBatch {
+    /// The numbers of the intents that were submitted on this node.
     numbers: Vec<u64>,
     intents: Vec<Bytes>,
     bytes: usize,
@@ -214,7 +215,7 @@ pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
         let Some(first) = first else { return };
 
         // The batches in flight are futures of this task, so every wait goes through `window`, which polls them.
-        window.room(may_overlap).await;
+        window.wait_for_room(may_overlap).await;
         window.meanwhile(wait_to_fill(&queue)).await;
 
         let mut pending = PendingBatch::default();
@@ -307,6 +308,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     let outage = shared.outages.unrecorded();
     stamp.after_outage = outage.is_some() && shared.published.newest().state.rules.extends_leases_after_outage();
 
+    // If the license day has ended, the stamp carries the calendar of the next one.
     if stamp.at >= ends {
         stamp.calendar = next_calendar(&shared.published.newest().state, &zone, stamp.at).unwrap_or(stamp.calendar);
     }

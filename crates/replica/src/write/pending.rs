@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_core::domain::command::IntentId;
 use quartermaster_core::domain::engine::record::Record;
 use tokio::sync::oneshot;
@@ -53,13 +53,13 @@ struct Waiter {
 
 /// The pending proposals, keyed by intent number.
 #[derive(Default)]
-struct Waiting {
+struct WaiterTable {
     by_number: HashMap<u64, Waiter>,
     /// Total size of the pending intents.
     bytes: usize,
 }
 
-impl Waiting {
+impl WaiterTable {
     fn remove(&mut self, number: u64) -> Option<Waiter> {
         let waiter = self.by_number.remove(&number)?;
         self.bytes -= waiter.intent.len();
@@ -72,7 +72,7 @@ pub(crate) struct PendingProposals {
     node: u64,
     run: u64,
     next: AtomicU64,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<WaiterTable>,
 }
 
 impl PendingProposals {
@@ -80,10 +80,6 @@ impl PendingProposals {
     #[must_use]
     pub(crate) fn new(node: u64, run: u64) -> PendingProposals {
         PendingProposals { node, run, next: AtomicU64::new(0), waiting: Mutex::default() }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock()
     }
 
     /// Allocates an intent id.
@@ -94,13 +90,13 @@ impl PendingProposals {
     /// Returns the number of pending proposals.
     #[must_use]
     pub(crate) fn count(&self) -> usize {
-        self.lock().by_number.len()
+        self.waiting.lock().by_number.len()
     }
 
     /// Returns the total size of the pending proposals.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> usize {
-        self.lock().bytes
+        self.waiting.lock().bytes
     }
 
     /// Registers an intent and returns the receiver for its result, or `None` if too many are already waiting.
@@ -110,7 +106,7 @@ impl PendingProposals {
         intent: Bytes,
     ) -> Option<oneshot::Receiver<Result<ProposalResult, Unavailable>>> {
         let (sender, receiver) = oneshot::channel();
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         if waiting.by_number.len() >= MAX_WAITING || waiting.bytes + intent.len() > MAX_WAITING_BYTES {
             return None;
         }
@@ -122,7 +118,7 @@ impl PendingProposals {
 
     /// Starts an attempt and returns the intent to propose, or `None` if its caller is no longer waiting.
     pub(crate) fn start_attempt(&self, number: u64) -> Option<Bytes> {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         let waiter = waiting.by_number.get_mut(&number)?;
         waiter.tried = true;
         waiter.open_attempts += 1;
@@ -131,7 +127,7 @@ impl PendingProposals {
 
     /// Records that an attempt definitely did not append these intents to any log.
     pub(crate) fn attempt_failed(&self, numbers: &[u64]) {
-        let mut waiting = self.lock();
+        let mut waiting = self.waiting.lock();
         for number in numbers {
             if let Some(waiter) = waiting.by_number.get_mut(number) {
                 waiter.open_attempts -= 1;
@@ -140,18 +136,18 @@ impl PendingProposals {
     }
 
     /// Rejects an intent that was just taken for an attempt but will not be proposed. If an earlier attempt may still
-    /// succeed, the caller gets [`Unavailable::Unknown`] instead of `why`.
-    pub(crate) fn reject(&self, number: u64, why: Unavailable) {
-        if let Some(waiter) = self.lock().remove(number) {
+    /// succeed, the caller gets [`Unavailable::Unknown`] instead of `reason`.
+    pub(crate) fn reject(&self, number: u64, reason: Unavailable) {
+        if let Some(waiter) = self.waiting.lock().remove(number) {
             // One of the open attempts is the one that is being rejected.
-            let error = if waiter.open_attempts > 1 { Unavailable::Unknown } else { why };
+            let error = if waiter.open_attempts > 1 { Unavailable::Unknown } else { reason };
             ignore(waiter.sender.send(Err(error)));
         }
     }
 
     /// Removes an intent whose caller gave up. Returns the intent's progress, or `None` if it has already completed.
     pub(crate) fn give_up(&self, number: u64) -> Option<ProposalProgress> {
-        let waiter = self.lock().remove(number)?;
+        let waiter = self.waiting.lock().remove(number)?;
         Some(match waiter.open_attempts {
             0 if waiter.tried => ProposalProgress::NotProposed,
             0 => ProposalProgress::Queued,
@@ -169,7 +165,7 @@ impl PendingProposals {
     pub(crate) fn complete(&self, records: Vec<Record>, published: &Arc<FrozenState>) {
         // Take the lock once for all records, and release it before any caller is woken.
         let waiters: Vec<Option<Waiter>> = {
-            let mut waiting = self.lock();
+            let mut waiting = self.waiting.lock();
             records.iter().map(|record| waiting.remove(record.intent.number)).collect()
         };
 
@@ -185,6 +181,7 @@ impl PendingProposals {
     #[must_use]
     pub(crate) fn proposed_numbers(&self) -> Vec<u64> {
         let mut numbers: Vec<u64> = self
+            .waiting
             .lock()
             .by_number
             .iter()
@@ -197,7 +194,7 @@ impl PendingProposals {
 
     /// Drops all pending proposals when the node stops.
     pub(crate) fn clear(&self) {
-        *self.lock() = Waiting::default();
+        *self.waiting.lock() = WaiterTable::default();
     }
 }
 

@@ -17,8 +17,8 @@ pub fn check_rules_version(rules: u32, command: &Command) -> Result<(), Unavaila
 
 /// Returns the error for a feature that requires a newer rules version than the cluster runs.
 #[must_use]
-pub fn needs_upgrade(what: &str) -> Unavailable {
+pub fn needs_upgrade(feature: &str) -> Unavailable {
     Unavailable::NeedsUpgrade(format!(
-        "{what} requires an upgrade of every node, followed by `quartermaster cluster upgrade`"
+        "{feature} requires an upgrade of every node, followed by `quartermaster cluster upgrade`"
     ))
 }

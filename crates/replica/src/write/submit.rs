@@ -40,12 +40,12 @@ impl Drop for WaiterGuard<'_> {
 }
 
 /// A proposed intent whose caller is waiting for its record.
-struct Proposed<'a> {
+struct Proposal<'a> {
     guard: WaiterGuard<'a>,
     receiver: oneshot::Receiver<Result<ProposalResult, Unavailable>>,
     started: Instant,
     /// The number of log bytes that this node had applied when the intent was proposed.
-    applied: u64,
+    applied_bytes: u64,
 }
 
 /// Like [`submit`], but for a client's request: requires a serving node and records the request's origin.
@@ -89,7 +89,7 @@ fn propose<'a>(
     key: Option<&IdempotencyKey>,
     command: &Command,
     when: SubmitWhen,
-) -> Result<Proposed<'a>, Unavailable> {
+) -> Result<Proposal<'a>, Unavailable> {
     check_phase(shared, when)?;
     let rules = shared.published.newest().state.rules;
     check_rules_version(rules, command)?;
@@ -110,17 +110,17 @@ fn propose<'a>(
     }
 
     let started = Instant::now();
-    let applied = shared.counters.log_bytes();
+    let applied_bytes = shared.counters.log_bytes();
     // Register the waiter before queueing the intent: the batcher skips numbers that have no waiter.
     let receiver = shared.waiters.register(id, intent).ok_or(Unavailable::Busy)?;
     let guard = WaiterGuard { shared, id };
     shared.proposals.propose(id.number);
-    Ok(Proposed { guard, receiver, started, applied })
+    Ok(Proposal { guard, receiver, started, applied_bytes })
 }
 
-impl Proposed<'_> {
+impl Proposal<'_> {
     async fn wait(self, deadline: Instant) -> Result<Reply, Unavailable> {
-        let Proposed { guard, mut receiver, started, applied } = self;
+        let Proposal { guard, mut receiver, started, applied_bytes } = self;
         let shared = guard.shared;
 
         let result = match timeout_at(deadline, &mut receiver).await {
@@ -129,7 +129,7 @@ impl Proposed<'_> {
             Ok(Err(_)) => return Err(Unavailable::Unknown),
             Err(_) => match guard.give_up() {
                 Some(ProposalProgress::NotProposed) if shared.busy.get() => return Err(Unavailable::Busy),
-                Some(progress) => return Err(timeout_error(progress, shared.counters.log_bytes() > applied)),
+                Some(progress) => return Err(timeout_error(progress, shared.counters.log_bytes() > applied_bytes)),
                 // The waiter was removed just as the deadline passed, so its result may have arrived after all.
                 None => receiver.try_recv().map_err(|_gone| Unavailable::Unknown)?,
             },
@@ -138,24 +138,18 @@ impl Proposed<'_> {
         drop(guard);
         shared.counters.waited.record(started.elapsed());
         let (seq, intent) = match result? {
+            // The command was applied before, so its outcome is in an earlier record.
             ProposalResult { record: Record { outcome: Outcome::Repeated { seq }, .. }, intent, .. } => (seq, intent),
-            ProposalResult { record, intent, published } => {
+            ProposalResult { record: Record { seq, at, outcome, .. }, intent, published } => {
                 let view = View::new(&published, Duration::ZERO);
-                return Ok(Reply {
-                    seq: record.seq,
-                    at: record.at,
-                    outcome: record.outcome,
-                    repeated: false,
-                    view,
-                    intent,
-                });
+                return Ok(Reply { seq, at, outcome, repeated: false, view, intent });
             }
         };
 
         // Repeats are rare, so boxing keeps the future of every other write small.
-        let first = Box::pin(original_record(shared, seq, deadline)).await?;
+        let original = Box::pin(original_record(shared, seq, deadline)).await?;
         let view = View::new(&shared.published.newest(), Duration::ZERO);
-        Ok(Reply { seq: first.seq, at: first.at, outcome: first.outcome, repeated: true, view, intent })
+        Ok(Reply { seq: original.seq, at: original.at, outcome: original.outcome, repeated: true, view, intent })
     }
 }
 
@@ -181,8 +175,8 @@ fn check_phase(shared: &Shared, when: SubmitWhen) -> Result<(), Unavailable> {
 async fn original_record(shared: &Shared, seq: u64, deadline: Instant) -> Result<Record, Unavailable> {
     let stored = timeout_at(deadline, shared.journal.fetch(seq)).await.map_err(|_elapsed| Unavailable::Unknown)?;
     let stored = stored.map_err(|error| Unavailable::NotServing(error.to_string()))?;
-    let first = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
-    first.ok_or_else(|| {
+    let original = stored.and_then(|stored| Record::decode(&stored.bytes).ok());
+    original.ok_or_else(|| {
         Unavailable::NotServing(format!("record {seq}, the original result of this request, is no longer stored"))
     })
 }

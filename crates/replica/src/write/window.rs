@@ -3,6 +3,9 @@
 //! Each batch costs every node a fixed amount of work, whatever its size. While commit rounds are short, it is cheapest
 //! to run one batch at a time with everything that is queued. Long rounds are mostly spent waiting for the network or
 //! a disk, so batches are then pipelined at even intervals.
+//!
+//! For example, if the last batch took 240 ms to commit, a new one may start every 10 ms. If it took 1 ms or failed,
+//! the next batch waits until none is in flight.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -24,6 +27,12 @@ const MIN_GAP: Duration = Duration::from_millis(1);
 /// that later requests can still fail with a definite outcome.
 const OVERDUE_ROUNDS: u32 = 3;
 
+/// A batch that has been proposed and has no result yet.
+struct BatchInFlight {
+    started: Instant,
+    bytes: usize,
+}
+
 /// The batches in flight. Attempts start in the order in which they are pushed, so their timestamps enter the log in
 /// order.
 #[derive(Default)]
@@ -31,7 +40,8 @@ pub(super) struct Window<'a> {
     /// Each attempt resolves to its number and whether its batch was committed.
     attempts: FuturesUnordered<BoxFuture<'a, (u64, bool)>>,
     /// Start time and size of each attempt in flight, keyed by its number.
-    in_flight: BTreeMap<u64, (Instant, usize)>,
+    in_flight: BTreeMap<u64, BatchInFlight>,
+    /// The number of the latest attempt.
     last: u64,
     /// Duration of the last attempt; zero if it failed.
     round: Duration,
@@ -43,7 +53,7 @@ impl<'a> Window<'a> {
     pub(super) fn push(&mut self, bytes: usize, attempt: impl Future<Output = bool> + Send + 'a) {
         self.last += 1;
         let number = self.last;
-        self.in_flight.insert(number, (Instant::now(), bytes));
+        self.in_flight.insert(number, BatchInFlight { started: Instant::now(), bytes });
         self.attempts.push(attempt.map(move |is_committed| (number, is_committed)).boxed());
     }
 
@@ -53,14 +63,14 @@ impl<'a> Window<'a> {
         loop {
             host::select! {
                 biased;
-                Some(ended) = self.attempts.next() => self.note(ended),
+                Some((number, is_committed)) = self.attempts.next() => self.finish(number, is_committed),
                 value = &mut other => return value,
             }
         }
     }
 
     /// Waits until another batch may start. Batches overlap only if `may_overlap` returns true.
-    pub(super) async fn room(&mut self, may_overlap: impl Fn() -> bool) {
+    pub(super) async fn wait_for_room(&mut self, may_overlap: impl Fn() -> bool) {
         while !self.in_flight.is_empty() {
             let due = self.next_due();
             let is_due = async {
@@ -69,7 +79,7 @@ impl<'a> Window<'a> {
             };
             host::select! {
                 biased;
-                Some(ended) = self.attempts.next() => self.note(ended),
+                Some((number, is_committed)) = self.attempts.next() => self.finish(number, is_committed),
                 Some(()) = is_due => return,
             }
         }
@@ -77,19 +87,21 @@ impl<'a> Window<'a> {
 
     /// Returns the earliest start of the next batch, or `None` if an attempt in flight must finish first.
     fn next_due(&self) -> Option<Instant> {
-        let (oldest, _) = self.in_flight.values().next()?;
-        let (newest, _) = self.in_flight.values().next_back()?;
-        let due = (*newest + (self.round / BATCHES_PER_ROUND).max(MIN_GAP)).max(Instant::now());
+        let oldest = self.in_flight.values().next()?;
+        let newest = self.in_flight.values().next_back()?;
+        let gap = (self.round / BATCHES_PER_ROUND).max(MIN_GAP);
+        let due = (newest.started + gap).max(Instant::now());
 
+        let is_short_round = self.round < 2 * MIN_GAP;
         // On a slow link, more bytes in flight would only queue up.
-        let bytes: usize = self.in_flight.values().map(|(_, bytes)| bytes).sum();
-        let is_long = self.round >= 2 * MIN_GAP;
-        (is_long && bytes < MAX_BATCH_BYTES && due < *oldest + OVERDUE_ROUNDS * self.round).then_some(due)
+        let is_full = self.in_flight.values().map(|batch| batch.bytes).sum::<usize>() >= MAX_BATCH_BYTES;
+        let is_overdue = due >= oldest.started + OVERDUE_ROUNDS * self.round;
+        if is_short_round || is_full || is_overdue { None } else { Some(due) }
     }
 
-    fn note(&mut self, (number, is_committed): (u64, bool)) {
+    fn finish(&mut self, number: u64, is_committed: bool) {
         self.round = match self.in_flight.remove(&number) {
-            Some((began, _)) if is_committed => began.elapsed(),
+            Some(batch) if is_committed => batch.started.elapsed(),
             Some(_) | None => Duration::ZERO,
         };
     }
@@ -106,11 +118,11 @@ mod tests {
         let taking = |ms, is_committed| sleep(Duration::from_millis(ms)).map(move |()| is_committed);
         let mut window = Window::default();
         window.push(bytes, taking(first.0, first.1));
-        window.room(|| true).await;
+        window.wait_for_room(|| true).await;
         let begin = Instant::now();
         let mut starts = Vec::new();
         for _ in 0..4 {
-            window.room(|| may_overlap).await;
+            window.wait_for_room(|| may_overlap).await;
             starts.push(begin.elapsed().as_millis());
             window.push(bytes, taking(later_ms, true));
         }
@@ -132,7 +144,7 @@ mod tests {
         let mut window = Window { round: Duration::from_millis(240), ..Window::default() };
         let fill = async {
             loop {
-                window.room(|| true).await;
+                window.wait_for_room(|| true).await;
                 window.push(1, std::future::pending());
             }
         };

@@ -74,6 +74,7 @@ fn write_part(stream: &mpsc::Sender<Bytes>, part: &Part) -> io::Result<()> {
     Ok(())
 }
 
+/// Reassembles parts from the chunks of the stream.
 struct PartReader {
     stream: mpsc::Receiver<Bytes>,
     buffer: BytesMut,

@@ -114,6 +114,7 @@ fn extend(
     Ok(db.flush()?)
 }
 
+/// Verifies that `rows` continue the hash chains, and writes them to the database.
 fn append(db: &StateDb, chains: &mut Chains, rows: Vec<SentRow>) -> io::Result<()> {
     let mut records = Vec::with_capacity(rows.len());
     for SentRow { seq, is_audit, bytes } in rows {

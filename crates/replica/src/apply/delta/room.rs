@@ -39,6 +39,7 @@ pub(super) fn make_room(shared: &Shared, header: &Header, settings: &Settings) -
     Ok(())
 }
 
+/// Returns the marker that delays further early drops while the last one has not freed the expected space.
 fn pause(shared: &Shared) -> DropPause {
     DropPause(shared.dirs.root.join("dropped-for-snapshot"))
 }
@@ -50,13 +51,16 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     let dropped = retention::dropped(db)?;
     let space = db.space()?;
 
+    // Find the last position that may be dropped. Days that have expired on the sender may always go, and later ones
+    // only if this node may drop days early.
     let expired = if header.dropped_for_room { 0 } else { header.dropped };
     let mut limit = expired;
     if shared.drop_when_full
         && shared.published.newest().state.rules.drops_usage_when_full()
         && !pause(shared).is_active(space.free)
     {
-        limit = limit.max(room::droppable(days, Day(last_day.0 + 1), dropped).last().map_or(0, |(_, end)| *end));
+        let droppable = room::droppable(days, Day(last_day.0 + 1), dropped);
+        limit = limit.max(droppable.last().map_or(0, |(_, end)| *end));
     }
     // The node must be able to restart from its own checkpoint if the transfer fails.
     limit = limit.min(db.newest_checkpoint()?.map_or(0, |checkpoint| checkpoint.seq()));
@@ -68,9 +72,9 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     // A transfer that this one replaces may not have removed its files yet.
     let needed = header.bytes.saturating_sub(bytes_held_by(&shared.dirs.received()));
     let checkpoints = kept_checkpoints::older(db)?;
-    let is_enough = |&(&end, rows): &(&u64, u64)| {
-        let checkpoints: u64 = checkpoints.iter().filter(|kept| kept.seq < end).map(|kept| kept.bytes).sum();
-        check_space(Disk { free_bytes: space.free + rows + checkpoints, total_bytes: space.total }, needed).is_ok()
+    let is_enough = |&(&end, row_bytes): &(&u64, u64)| {
+        let free_bytes = space.free + row_bytes + kept_checkpoints::bytes_before(&checkpoints, end);
+        check_space(Disk { free_bytes, total_bytes: space.total }, needed).is_ok()
     };
     let Some((&upto, freed)) = ends.iter().zip(db.freed_by_dropping(&ends, space)?).find(is_enough) else {
         return Ok(());

@@ -15,7 +15,7 @@ use crate::types::DeltaBase;
 /// Size of the rows that are read and sent at a time.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Writes what a follower at `base` lacks of the snapshot in `dir` to `stream`. This function blocks.
+/// Writes to `stream` the parts of the snapshot in `dir` that a follower at `base` is missing. This function blocks.
 pub(crate) fn send(dir: &Path, base: &DeltaBase, stream: &mpsc::Sender<Bytes>) -> io::Result<()> {
     let db = StateDb::open_read_only(dir)?;
     let position = Position::decode(&db.meta(POSITION_KEY)?.unwrap_or_default()).map_err(io::Error::other)?;
@@ -57,22 +57,23 @@ pub(crate) fn send(dir: &Path, base: &DeltaBase, stream: &mpsc::Sender<Bytes>) -
 }
 
 /// Returns the first checkpoint of each day that the follower has missed, which as-of queries need once the day before
-/// is dropped. Also returns the newest one if the follower wants it. `all` is sorted newest first.
+/// is dropped. Also returns the newest one if the follower wants it. `candidates` is sorted newest first.
 fn choose_checkpoints(
-    mut all: Vec<Checkpoint>,
+    mut candidates: Vec<Checkpoint>,
     base: &DeltaBase,
     position: &Position,
     dropped: u64,
 ) -> Vec<Checkpoint> {
     let usable = dropped.max(base.heads.seq + 1)..=position.seq;
-    all.retain(|checkpoint| usable.contains(&checkpoint.seq()));
+    candidates.retain(|checkpoint| usable.contains(&checkpoint.seq()));
 
     let day_of = |seq: u64| position.days.partition_point(|(_, closed)| *closed <= seq);
     let mut covered_day = day_of(base.heads.seq);
     let mut chosen = Vec::new();
-    while let Some(checkpoint) = all.pop() {
+    while let Some(checkpoint) = candidates.pop() {
         let day = day_of(checkpoint.seq());
-        if day > covered_day || (all.is_empty() && base.wants_checkpoint) {
+        let is_newest = candidates.is_empty();
+        if day > covered_day || (is_newest && base.wants_checkpoint) {
             covered_day = day;
             chosen.push(checkpoint);
         }

@@ -27,7 +27,7 @@ use crate::peers::messages::{VoteRequest, VoteResponse};
 use crate::types::{TypeConfig, undocumented};
 
 /// The error returned once openraft has stopped.
-type Ended = Fatal<TypeConfig>;
+type RaftShutdown = Fatal<TypeConfig>;
 
 /// Drives this node's elections and handles vote requests from peers.
 #[derive(Clone, Copy)]
@@ -75,6 +75,7 @@ fn can_commit(shared: &Shared, within: Duration) -> bool {
     if report::own(shared).disk_hangs().is_some() {
         return false;
     }
+
     let works = |node: u64| {
         let last = shared.peer_reports.get(node);
         node == shared.node || last.is_some_and(|last| last.at.elapsed() < within && last.report.disk_hangs().is_none())
@@ -84,7 +85,8 @@ fn can_commit(shared: &Shared, within: Duration) -> bool {
 }
 
 impl Elections<'_> {
-    async fn run(self) -> Result<(), Ended> {
+    async fn run(self) -> Result<(), RaftShutdown> {
+        // A sole voter has no leader to wait for.
         let node = self.shared.node;
         let is_alone = move |state: &RaftState<TypeConfig>| {
             state.server_state == ServerState::Follower && state.membership_state.effective().voter_ids().eq([node])
@@ -92,6 +94,7 @@ impl Elections<'_> {
         if self.raft.with_raft_state(is_alone).await? {
             self.raft.trigger().elect(false).await?;
         }
+
         let mut leadership = self.shared.leadership.subscribe();
         loop {
             let leads = leadership.borrow_and_update().leader == Some(node);
@@ -109,19 +112,22 @@ impl Elections<'_> {
     /// Sends heartbeats while this node is the leader. A leader without a majority mostly stays silent, because
     /// followers that receive its heartbeats will not vote for another candidate, which could block an election. It
     /// still sends an occasional heartbeat to detect a newer term.
-    async fn send_heartbeats(self) -> Result<(), Ended> {
+    async fn send_heartbeats(self) -> Result<(), RaftShutdown> {
         let Elections { shared, raft, .. } = self;
         let mut ticks = interval(Duration::from_millis(shared.timing.heartbeat_ms));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let elected = Instant::now();
         let mut sent = Instant::now();
+
         loop {
             ticks.tick().await;
             // Read confirmations also count, since they do not wait for the followers' disks.
-            let confirmed = shared.published.age().min(elected.elapsed());
-            let unconfirmed = acknowledged_ago(shared, raft).map_or(confirmed, |ago| ago.min(confirmed));
+            let since_read = shared.published.age().min(elected.elapsed());
+            let since_majority = acknowledged_ago(shared, raft).map_or(since_read, |ago| ago.min(since_read));
             let limit = shared.timing.quorum_loss(self.delays());
-            let has_majority = unconfirmed < limit && (commits::stalled(shared) < limit || can_commit(shared, limit));
+            let has_majority =
+                since_majority < limit && (commits::stalled(shared) < limit || can_commit(shared, limit));
+
             if has_majority || sent.elapsed() >= limit {
                 sent = Instant::now();
                 shared.peers.repeat_heartbeats();
@@ -132,20 +138,21 @@ impl Elections<'_> {
 
     /// Campaigns when this node has not heard from a leader for too long. A pre-vote comes first, so that a node
     /// returning from a partition cannot depose a healthy leader. openraft ignores a learner's campaign.
-    async fn campaign_after_silence(self) -> Result<(), Ended> {
+    async fn campaign_after_silence(self) -> Result<(), RaftShutdown> {
         let timing = self.shared.timing;
-        let mut picked = host::random();
+        let mut random = host::random();
         loop {
             let state = self.state().await?;
-            let left = state.until_campaign(picked);
+            let remaining = state.until_campaign(random);
             let vote = state.vote;
-            if !left.is_zero() {
+            if !remaining.is_zero() {
                 host::select! {
-                    () = sleep(left) => {}
+                    () = sleep(remaining) => {}
                     () = self.shared.peers.wait_until_gone(vote.leader_id.node_id), if state.role == Role::Follower => {}
                 }
                 continue;
             }
+
             if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
                 // openraft's own lease is longer, and also begins anew after a restart.
                 undocumented::end_lease(self.raft, vote).await?;
@@ -153,25 +160,26 @@ impl Elections<'_> {
             if may_elect(self.shared, state.last_log) {
                 self.raft.trigger().elect(true).await?;
             }
-            picked = host::random();
+
+            random = host::random();
             let pause = match state.role {
                 // The other nodes may notice the leader's exit slightly later, so retry soon.
                 Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + state.delays.election(),
-                _ => timing.election_timeout(picked, 0),
+                _ => timing.election_timeout(random, 0),
             };
             sleep(state.delays.round_trip() + pause).await;
         }
     }
 
     /// Handles a pre-vote request: reports whether the candidate would get this node's vote.
-    pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+    pub(crate) async fn pre_vote(self, request: VoteRequest) -> Result<VoteResponse, RaftShutdown> {
         let state = self.state().await?;
         let is_granted = state.would_vote_for(&request) && may_elect(self.shared, request.last_log_id);
         Ok(VoteResponse::new(state.vote, state.last_log, is_granted))
     }
 
     /// Handles a vote request.
-    pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, Ended> {
+    pub(crate) async fn vote(self, request: VoteRequest) -> Result<VoteResponse, RaftShutdown> {
         let VoteRequest { vote, last_log_id, leadership_transfer } = request;
         let state = self.state().await?;
         if !may_elect(self.shared, last_log_id) || (state.has_leader() && !leadership_transfer) {
@@ -187,27 +195,31 @@ impl Elections<'_> {
         Delays::new(self.shared.peers.longest_round_trip(), vote)
     }
 
+    /// Returns the role of a node that has accepted `leader`, which depends on whether that leader's process has
+    /// exited.
     fn following(self, leader: u64) -> Role {
         let Some(since) = self.shared.peers.gone_for(leader) else { return Role::Follower };
         let published = self.shared.published.newest();
-        let before = published.membership.voter_ids().filter(|&node| node != leader && node < self.shared.node);
-        Role::Leaderless { since, rank: u32::try_from(before.count()).unwrap_or(0) }
+        let earlier_voters = published.membership.voter_ids().filter(|&node| node != leader && node < self.shared.node);
+        Role::Leaderless { since, rank: u32::try_from(earlier_voters.count()).unwrap_or(0) }
     }
 
-    async fn state(self) -> Result<ElectionState, Ended> {
+    async fn state(self) -> Result<ElectionState, RaftShutdown> {
         let read = |state: &RaftState<TypeConfig>| {
-            let heard = state.last_leader_contact().or(state.vote_last_modified());
-            (*state.vote_ref(), state.log_ids.last().copied(), heard, state.server_state)
+            let last_contact = state.last_leader_contact().or(state.vote_last_modified());
+            (*state.vote_ref(), state.log_ids.last().copied(), last_contact, state.server_state)
         };
-        let (vote, last_log, heard, server_state) = self.raft.with_raft_state(read).await?;
+        let (vote, last_log, last_contact, server_state) = self.raft.with_raft_state(read).await?;
+
         let role = match server_state {
             ServerState::Leader => Role::Leader { acknowledged_ago: acknowledged_ago(self.shared, self.raft) },
             _ if vote.committed && vote.leader_id.node_id != self.shared.node => self.following(vote.leader_id.node_id),
             _ => Role::Undecided,
         };
+
         // openraft processes no heartbeats while it saves a vote, so that time does not count as silence.
-        let saved = self.log.vote_sync().map_or(Duration::MAX, |sync| sync.ended.elapsed());
-        let silence = heard.map_or(saved, |heard| heard.elapsed().min(saved));
+        let since_vote_sync = self.log.vote_sync().map_or(Duration::MAX, |sync| sync.ended.elapsed());
+        let silence = last_contact.map_or(since_vote_sync, |last_contact| last_contact.elapsed().min(since_vote_sync));
         Ok(ElectionState { role, vote, last_log, silence, timing: self.shared.timing, delays: self.delays() })
     }
 }

@@ -53,6 +53,9 @@ impl ElectionState {
     }
 
     /// Returns the remaining time until this node campaigns. `random` selects the election timeout.
+    ///
+    /// For example, with the default timers on a fast network, a follower campaigns after 450 to 599 ms of silence. If
+    /// the leader's process has exited, the voters instead campaign 10, 30 and 50 ms later, in the order of their ids.
     pub(super) fn until_campaign(&self, random: u64) -> Duration {
         let usual = self.timing.lease() + self.timing.election_timeout(random, 0);
         let wait = match self.role {
@@ -91,7 +94,7 @@ mod tests {
         ElectionState { role, vote, last_log: Some(LAST), silence: ms(silence_ms), timing, delays }
     }
 
-    /// With a round trip of 300 ms, and syncs of 500 ms.
+    /// Like `near`, but with a round trip of 300 ms and syncs of 500 ms.
     fn far(role: Role, silence_ms: u64) -> ElectionState {
         ElectionState { delays: Delays::new(ms(300), ms(1_000)), ..near(role, silence_ms) }
     }

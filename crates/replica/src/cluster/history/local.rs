@@ -11,7 +11,7 @@ use quartermaster_core::domain::rules::Rules;
 
 use crate::log::WeakLog;
 use crate::node::shared::Shared;
-use crate::peers::history::{Applied, History, LocalData, Summary, index};
+use crate::peers::history::{AppliedPosition, History, LocalData, Summary, index};
 use crate::types::TypeConfig;
 use crate::{PageBack, host};
 
@@ -19,6 +19,7 @@ use crate::{PageBack, host};
 pub(super) struct Data {
     pub shared: Weak<Shared>,
     pub log: WeakLog,
+    /// The number that identifies this process.
     pub run: u64,
 }
 
@@ -45,6 +46,8 @@ impl LocalData for Data {
             let applied = applied(&shared);
             let end = self.log.end()?;
             let leads = end.elected == Some(shared.node);
+
+            // Winning an election or installing a snapshot can end a conflict, so each changes the run number.
             let mut run = match end.vote {
                 Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
                 Some(_) | None => self.run,
@@ -92,20 +95,20 @@ pub(super) async fn read_journal<T: Send + 'static>(
     shared: &Arc<Shared>,
     read: impl FnOnce(&Shared) -> T + Send + 'static,
 ) -> Option<T> {
-    let turn = Arc::clone(&shared.history_reads).lock_owned().await;
+    let guard = Arc::clone(&shared.history_reads).lock_owned().await;
     let shared = Arc::clone(shared);
     let task = host::spawn_blocking(move || {
-        let _turn = turn;
+        let _guard = guard;
         read(&shared)
     });
     task.await.ok()
 }
 
 /// Returns the end of what this node has applied, without the audit record.
-pub(super) fn applied(shared: &Shared) -> Applied {
+pub(super) fn applied(shared: &Shared) -> AppliedPosition {
     let published = shared.published.newest();
     let heads = published.state.heads;
-    Applied { log: published.log, seq: heads.seq, digest: heads.digest(), audit: None }
+    AppliedPosition { log: published.log, seq: heads.seq, digest: heads.digest(), audit: None }
 }
 
 fn last_audit_record(shared: &Shared, upto: u64) -> Option<(u64, Hash)> {
@@ -127,7 +130,12 @@ fn has_diverged(shared: &Shared, log: &WeakLog, own: &Summary, theirs: &Summary)
 
 /// Returns whether this node's history, which ends at `own`, passes through `theirs`. Returns `None` if it cannot tell,
 /// because it is behind, has dropped the record, or cannot read it.
-pub(super) fn includes(shared: &Shared, log: &WeakLog, own: &Applied, theirs: &Applied) -> Option<bool> {
+pub(super) fn includes(
+    shared: &Shared,
+    log: &WeakLog,
+    own: &AppliedPosition,
+    theirs: &AppliedPosition,
+) -> Option<bool> {
     if own.contradicts(theirs) {
         return Some(false);
     }
@@ -147,15 +155,17 @@ pub(super) fn includes(shared: &Shared, log: &WeakLog, own: &Applied, theirs: &A
         return Some(record.digest == theirs.digest);
     }
 
+    // The peer's last record was dropped here. Its last audit record can prove a conflict, but not an agreement.
     let (seq, digest) = theirs.audit?;
     let record = shared.journal.get(seq).ok()?;
     if record.is_some_and(|record| record.digest == digest) { None } else { Some(false) }
 }
 
-/// `newest` is the last membership in the log, committed or not.
+/// Describes this node's data for a greeting. `newest` is the last membership in the log, committed or not.
 pub(super) fn history(shared: &Shared, has_entries: bool, newest: &StoredMembershipOf<TypeConfig>) -> History {
     let published = shared.published.newest();
     let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
+
     // After a crash, a node's applied position may be lower than before. However, a final configuration with several
     // voters always follows a committed joint configuration, so it counts as evidence even if it has not been applied
     // yet.

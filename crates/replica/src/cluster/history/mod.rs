@@ -16,7 +16,7 @@ use quartermaster_system::durable;
 use crate::log::LogHandle;
 use crate::node::shared::{Dirs, Raft, Shared};
 use crate::node::start::StartError;
-use crate::peers::history::{Applied, Conflict};
+use crate::peers::history::{AppliedPosition, Conflict};
 use crate::peers::messages::{LogId, Vote};
 use crate::store::{Ballast, REPLACE};
 use crate::types::Phase;
@@ -28,17 +28,18 @@ pub(crate) fn announce(shared: &Arc<Shared>, log: &LogHandle, run: u64) {
 }
 
 /// Returns true if this node's history is known to pass through the given position.
-pub(crate) async fn includes(shared: &Arc<Shared>, log: &LogHandle, theirs: Applied) -> bool {
+pub(crate) async fn includes(shared: &Arc<Shared>, log: &LogHandle, theirs: AppliedPosition) -> bool {
     let own = local::applied(shared);
     let log = log.downgrade();
-    local::read_journal(shared, move |shared| local::includes(shared, &log, &own, &theirs)).await == Some(Some(true))
+    let read = local::read_journal(shared, move |shared| local::includes(shared, &log, &own, &theirs));
+    read.await.flatten() == Some(true)
 }
 
 /// Returns false if this node must not help to elect a candidate, even itself, whose log ends at `last_log`.
 ///
 /// A candidate that lacks an entry which another voter has applied can only win with the vote of a rolled-back disk. A
-/// node cannot rule out that it has such a disk until it has caught up once. It is not stopped, because lacking the entry
-/// proves nothing: even the leader that wrote it may have lost power before its own sync.
+/// node cannot rule out that it has such a disk until it has caught up once. It is not stopped, because lacking the
+/// entry proves nothing: even the leader that wrote it may have lost power before its own sync.
 pub(crate) fn may_elect(shared: &Shared, last_log: Option<LogId>) -> bool {
     if shared.has_served.load(Ordering::Relaxed) {
         return true;
@@ -57,6 +58,8 @@ pub(crate) fn accepts_entries(
     entries: impl IntoIterator<Item = LogId>,
 ) -> bool {
     let Some(applied) = shared.published.newest().log else { return true };
+
+    // Log ids compare by leader first. Within one history, that order agrees with the order of their indexes.
     let contradicts = |entry: LogId| {
         (entry.index <= applied.index && entry > applied) || (entry.index >= applied.index && entry < applied)
     };
@@ -76,6 +79,7 @@ pub(crate) async fn stop_on_conflict(shared: Arc<Shared>, raft: Raft, log: LogHa
     evidence.mark_changed();
     while evidence.changed().await.is_ok() {
         let Some((peer, theirs)) = evidence.borrow_and_update().clone() else { continue };
+
         // The greeting used openraft's metrics, which can lag. Check again with its current state before stopping the
         // node.
         let newest = raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;

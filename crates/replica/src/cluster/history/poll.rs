@@ -40,6 +40,7 @@ pub(crate) async fn compare_with_peers(shared: &Arc<Shared>) -> BTreeMap<u64, Su
     join_all(comparisons).await.into_iter().flatten().collect()
 }
 
+/// Exchanges summaries with one peer, and returns the peer's summary if it sent one.
 async fn compare(shared: &Arc<Shared>, node: u64) -> Option<Summary> {
     let check = shared.peers.history();
     let own = check.summary(node, None).await?;
@@ -96,11 +97,11 @@ async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) 
                     || summary.has_followed(opponent, &own));
             is_opposed.then_some(node)
         });
-        let side: BTreeSet<u64> = join_all(requests).await.into_iter().flatten().collect();
+        let opponents: BTreeSet<u64> = join_all(requests).await.into_iter().flatten().collect();
 
-        let is_majority = |voters: &BTreeSet<u64>| voters.intersection(&side).count() * 2 > voters.len();
+        let is_majority = |voters: &BTreeSet<u64>| voters.intersection(&opponents).count() * 2 > voters.len();
         if membership.membership().get_joint_config().iter().all(is_majority) {
-            return Some(side);
+            return Some(opponents);
         }
     }
     None

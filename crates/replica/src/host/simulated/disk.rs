@@ -19,7 +19,7 @@ use rustix::io::Errno;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::{lock, random, threads};
+use super::{random, threads};
 
 /// A sync time that makes syncs hang until another one is set.
 pub(crate) const HANGS: Duration = Duration::from_secs(86_400);
@@ -39,12 +39,12 @@ struct State {
     free_bytes: Option<u64>,
     has_refused_a_write: bool,
     /// The writes that are not durable yet, oldest first.
-    unsynced: Vec<(PathBuf, Unsynced)>,
+    unsynced: Vec<(PathBuf, UnsyncedWrite)>,
     /// The length of each of RocksDB's logs at its last sync.
     synced_lengths: BTreeMap<PathBuf, u64>,
 }
 
-enum Unsynced {
+enum UnsyncedWrite {
     Overwrite { offset: u64, old: Vec<u8> },
     Append { from: u64, to: u64 },
 }
@@ -57,19 +57,19 @@ impl Disk {
 
     /// Limits the free space. Without any, writes to the write-ahead log fail.
     pub(crate) fn set_free_bytes(&self, bytes: Option<u64>) {
-        lock(&self.state).free_bytes = bytes;
+        self.state.lock().free_bytes = bytes;
     }
 
     pub(crate) fn has_refused_a_write(&self) -> bool {
-        lock(&self.state).has_refused_a_write
+        self.state.lock().has_refused_a_write
     }
 
     pub(super) fn space(&self) -> Space {
-        Space { free: lock(&self.state).free_bytes.unwrap_or(TOTAL_BYTES), total: TOTAL_BYTES }
+        Space { free: self.state.lock().free_bytes.unwrap_or(TOTAL_BYTES), total: TOTAL_BYTES }
     }
 
     pub(super) fn before_write(&self, file: &File, path: &Path, bytes: usize, offset: u64) -> io::Result<()> {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if state.free_bytes == Some(0) {
             state.has_refused_a_write = true;
             return Err(Errno::NOSPC.into());
@@ -77,18 +77,18 @@ impl Disk {
 
         let mut old = vec![0; bytes];
         file.read_exact_at(&mut old, offset)?;
-        state.unsynced.push((path.to_owned(), Unsynced::Overwrite { offset, old }));
+        state.unsynced.push((path.to_owned(), UnsyncedWrite::Overwrite { offset, old }));
         Ok(())
     }
 
     /// Blocks for as long as a sync takes.
     pub(super) fn wait(&self) {
-        let begun = Instant::now();
+        let started = Instant::now();
         let at_least = Duration::from_millis(1 + random() % MAX_FAST_SYNC_MS);
         let mut sync_time = self.sync_time.subscribe();
         threads::delay(async move {
             loop {
-                let end = begun + at_least.max(*sync_time.borrow_and_update());
+                let end = started + at_least.max(*sync_time.borrow_and_update());
                 if timeout_at(end, sync_time.changed()).await.is_err() {
                     return;
                 }
@@ -98,7 +98,7 @@ impl Disk {
 
     pub(super) fn sync(&self, path: &Path) {
         self.wait();
-        lock(&self.state).unsynced.retain(|(file, _)| file != path);
+        self.state.lock().unsynced.retain(|(file, _)| file != path);
     }
 
     pub(super) fn sync_database(&self, dir: &Path) {
@@ -107,8 +107,8 @@ impl Disk {
         let newest = logs.max().expect("RocksDB has a write-ahead log");
 
         let to = fs::metadata(&newest).expect("a file").len();
-        let from = lock(&self.state).synced_lengths.insert(newest.clone(), to).unwrap_or(0);
-        lock(&self.state).unsynced.push((newest.clone(), Unsynced::Append { from, to }));
+        let from = self.state.lock().synced_lengths.insert(newest.clone(), to).unwrap_or(0);
+        self.state.lock().unsynced.push((newest.clone(), UnsyncedWrite::Append { from, to }));
         self.sync(&newest);
     }
 
@@ -116,7 +116,7 @@ impl Disk {
     /// torn. Returns the number of such writes.
     pub(crate) fn cut_power(&self, root: &Path, copy: &Path) -> io::Result<usize> {
         let mut rng = Rng::with_seed(random());
-        let state = lock(&self.state);
+        let state = self.state.lock();
         for (path, write) in state.unsynced.iter().rev() {
             let path = copy.join(path.strip_prefix(root).map_err(io::Error::other)?);
             write.damage(&File::options().read(true).write(true).open(path)?, &mut rng)?;
@@ -125,11 +125,11 @@ impl Disk {
     }
 }
 
-impl Unsynced {
+impl UnsyncedWrite {
     fn damage(&self, file: &File, rng: &mut Rng) -> io::Result<()> {
         match self {
-            Unsynced::Append { from, to } => file.set_len([*from, rng.u64(*from..=*to), *to][rng.usize(..3)]),
-            Unsynced::Overwrite { offset, old } => {
+            UnsyncedWrite::Append { from, to } => file.set_len([*from, rng.u64(*from..=*to), *to][rng.usize(..3)]),
+            UnsyncedWrite::Overwrite { offset, old } => {
                 // Most of a write is padding, where a tear would change nothing.
                 let mut new = vec![0; old.len()];
                 file.read_exact_at(&mut new, *offset)?;

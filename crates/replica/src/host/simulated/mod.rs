@@ -1,8 +1,9 @@
 //! The machine as tests see it. Code that runs in a simulated [`Process`] gets a simulated clock, network and disk. All
 //! other code gets the real ones.
 //!
-//! Only one task or thread of a [`Simulation`] runs at a time, in an order that depends on nothing but the seed. Tokio's
-//! own random numbers cannot be seeded in a stable build, so nothing may depend on them. They decide two things:
+//! Only one task or thread of a [`Simulation`] runs at a time, in an order that depends on nothing but the seed.
+//! Tokio's own random numbers cannot be seeded in a stable build, so nothing may depend on them. They decide two
+//! things:
 //!
 //! - which branch `select!` polls first. Here it is always the first one;
 //! - the order in which a `watch` channel wakes its receivers. Neither the scheduler nor [`FuturesUnordered`] here
@@ -24,8 +25,6 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
-
 pub(crate) use channel::{Receiver, SyncSender, sync_channel};
 pub(crate) use futures::FuturesUnordered;
 use futures_util::future::BoxFuture;
@@ -44,18 +43,13 @@ macro_rules! select {
 }
 pub(crate) use select;
 
-/// Ignores poisoning, because the threads of a killed process end by unwinding.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 pub(crate) fn wall_time() -> Duration {
     Process::current().map_or_else(real::wall_time, |process| process.wall_time())
 }
 
 pub(crate) fn random() -> u64 {
     let Some(process) = Process::current() else { return real::random() };
-    lock(&process.world.rng).u64(..)
+    process.world.rng.lock().u64(..)
 }
 
 pub(crate) fn task<T: Send + 'static>(future: impl Future<Output = T> + Send + 'static) -> BoxFuture<'static, T> {

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
+use super::TcpListener;
 use super::socket::{Pipe, Socket};
-use super::{TcpListener, lock};
 
 /// The delay of a perfect link. It is the resolution of Tokio's timers.
 const MIN_DELAY: Duration = Duration::from_millis(1);
@@ -71,27 +71,27 @@ impl Network {
     /// Opens a port, which stays open until the listener is dropped.
     pub(crate) fn listen(&self, address: SocketAddr) -> TcpListener {
         let (sender, backlog) = mpsc::channel(MAX_BACKLOG);
-        lock(&self.state).listeners.insert(address, sender);
+        self.state.lock().listeners.insert(address, sender);
         TcpListener::Simulated(Mutex::new(backlog))
     }
 
     fn listener(&self, address: SocketAddr) -> Option<mpsc::Sender<Socket>> {
-        lock(&self.state).listeners.get(&address).filter(|listener| !listener.is_closed()).cloned()
+        self.state.lock().listeners.get(&address).filter(|listener| !listener.is_closed()).cloned()
     }
 
     /// Replaces all links.
     pub(crate) fn set_links(&self, links: Links) {
-        lock(&self.state).links = links;
+        self.state.lock().links = links;
         self.update(|direction| self.link(direction).rejects);
     }
 
     /// Silences a machine. Its peers do not even learn that its connections have closed.
     pub(crate) fn power_off(&self, node: u64) {
-        lock(&self.state).without_power.insert(node);
+        self.state.lock().without_power.insert(node);
     }
 
     pub(crate) fn power_on(&self, node: u64) {
-        if lock(&self.state).without_power.remove(&node) {
+        if self.state.lock().without_power.remove(&node) {
             self.reset_connections(&[node]);
         }
     }
@@ -103,16 +103,16 @@ impl Network {
 
     /// Returns the bytes that each node has received since the last call.
     pub(crate) fn take_received(&self) -> BTreeMap<u64, u64> {
-        std::mem::take(&mut lock(&self.state).received)
+        std::mem::take(&mut self.state.lock().received)
     }
 
     /// Resets some connections, and lets all others notice that their links may have changed.
     fn update(&self, is_reset: impl Fn(Direction) -> bool) {
-        lock(&self.state).pipes.retain(|(_, pipe)| pipe.strong_count() > 0);
-        let pipes = lock(&self.state).pipes.clone();
+        self.state.lock().pipes.retain(|(_, pipe)| pipe.strong_count() > 0);
+        let pipes = self.state.lock().pipes.clone();
         for (opened, pipe) in pipes {
             let Some(pipe) = pipe.upgrade() else { continue };
-            let mut pipe = lock(&pipe);
+            let mut pipe = pipe.lock();
             pipe.is_reset |= is_reset(opened);
             pipe.wake();
         }
@@ -120,7 +120,7 @@ impl Network {
     }
 
     pub(super) fn link(&self, direction: Direction) -> Link {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let link = state.links.get(&direction).copied().unwrap_or_default();
         let is_dark = state.without_power.contains(&direction.0) || state.without_power.contains(&direction.1);
         Link { delay: link.delay.max(MIN_DELAY), drops: link.drops || is_dark, ..link }
@@ -128,14 +128,14 @@ impl Network {
 
     /// Queues bytes on a throttled link, and returns when the last of them has passed.
     pub(super) fn occupy(&self, direction: Direction, bytes: usize, bits_per_second: u32) -> Instant {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let until = state.busy.entry(direction).or_insert_with(Instant::now);
         *until = Instant::now().max(*until) + Duration::from_secs(8 * bytes as u64) / bits_per_second;
         *until
     }
 
     pub(super) fn count_received(&self, node: u64, bytes: usize) {
-        *lock(&self.state).received.entry(node).or_default() += bytes as u64;
+        *self.state.lock().received.entry(node).or_default() += bytes as u64;
     }
 
     pub(super) async fn connect(self: &Arc<Self>, from: u64, address: SocketAddr) -> io::Result<Socket> {
@@ -151,7 +151,7 @@ impl Network {
         let listener = self.handshake(from, to, address).await?;
 
         let (client, server) = Socket::pair(self, (from, to));
-        lock(&self.state).pipes.extend(client.pipes().map(|pipe| ((from, to), pipe)));
+        self.state.lock().pipes.extend(client.pipes().map(|pipe| ((from, to), pipe)));
         listener.try_send(server).map_err(|_full| io::Error::from(ErrorKind::TimedOut))?;
         Ok(client)
     }

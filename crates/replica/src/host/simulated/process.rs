@@ -34,9 +34,9 @@ pub(crate) struct Process {
 }
 
 /// Restores the previous process when it is dropped.
-pub(super) struct Entered(Option<Arc<Process>>);
+pub(super) struct ProcessGuard(Option<Arc<Process>>);
 
-impl Drop for Entered {
+impl Drop for ProcessGuard {
     fn drop(&mut self) {
         CURRENT.set(self.0.take());
     }
@@ -58,8 +58,8 @@ impl Process {
         CURRENT.with_borrow(Option::clone)
     }
 
-    pub(super) fn enter(self: &Arc<Self>) -> Entered {
-        Entered(CURRENT.replace(Some(Arc::clone(self))))
+    pub(super) fn enter(self: &Arc<Self>) -> ProcessGuard {
+        ProcessGuard(CURRENT.replace(Some(Arc::clone(self))))
     }
 
     /// Runs a future as part of this process, which then owns the tasks and connections that the future starts.
@@ -91,8 +91,8 @@ impl Process {
             + self.world.started.elapsed()
     }
 
-    /// Hands a task to the simulation's scheduler, and returns a stand-in for Tokio's, so that its handles keep working.
-    /// The stand-in resolves to the task's output, and cancels the task when it is dropped.
+    /// Hands a task to the simulation's scheduler, and returns a stand-in for Tokio's, so that its handles keep
+    /// working. The stand-in resolves to the task's output, and cancels the task when it is dropped.
     pub(super) fn adopt<T: Send + 'static>(
         self: &Arc<Self>,
         mut future: BoxFuture<'static, T>,

@@ -22,8 +22,8 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
+use super::Process;
 use super::network::Network;
-use super::{Process, lock};
 
 /// The speed of the simulated CPU. Without this limit, tasks that keep waking each other would stop the clock.
 const MAX_POLLS_PER_MS: u32 = 1_000;
@@ -39,16 +39,16 @@ pub(super) struct World {
     /// The time that all wall clocks have skipped together.
     pub skipped_ms: AtomicU64,
     pub network: Arc<Network>,
-    spawned: Mutex<Vec<Spawned>>,
+    spawned: Mutex<Vec<NewTask>>,
     wakeups: Arc<Wakeups>,
 }
 
-type Spawned = (Arc<Process>, BoxFuture<'static, ()>);
+type NewTask = (Arc<Process>, BoxFuture<'static, ()>);
 
 impl World {
     pub(super) fn spawn(&self, process: Arc<Process>, future: BoxFuture<'static, ()>) {
         if !process.has_ended() {
-            lock(&self.spawned).push((process, future));
+            self.spawned.lock().push((process, future));
             self.wakeups.scheduler.wake();
         }
     }
@@ -70,7 +70,7 @@ struct TaskWaker {
 impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
         if !self.is_queued.swap(true, Relaxed) {
-            lock(&self.wakeups.tasks).push(self.task);
+            self.wakeups.tasks.lock().push(self.task);
             self.wakeups.scheduler.wake();
         }
     }
@@ -197,7 +197,7 @@ impl Simulation {
     }
 
     fn add_spawned(&self) {
-        let spawned = mem::take(&mut *lock(&self.world.spawned));
+        let spawned = mem::take(&mut *self.world.spawned.lock());
         for (process, future) in spawned {
             self.spawn(&process, future);
         }
@@ -228,11 +228,11 @@ impl Simulation {
 
     fn next_task(&self, context: &Context<'_>) -> Poll<usize> {
         self.add_spawned();
-        let mut woken = lock(&self.world.wakeups.tasks);
+        let mut woken = self.world.wakeups.tasks.lock();
         if woken.len() > 1 {
             // Replace the order of the wakeups, which differs from run to run, with one from the seed.
             woken.sort_unstable();
-            lock(&self.world.rng).shuffle(woken.as_mut_slice());
+            self.world.rng.lock().shuffle(woken.as_mut_slice());
         }
 
         let mut ready = self.ready.borrow_mut();

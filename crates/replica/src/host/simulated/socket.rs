@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use tokio::io::ReadBuf;
 use tokio::time::{Instant, Sleep, sleep_until};
 
-use super::lock;
 use super::network::{Direction, Network};
 
 /// Maximum size of a packet. The connections on a throttled link take turns with one packet each.
@@ -87,7 +86,7 @@ impl Socket {
     }
 
     pub(super) fn receive(&self, waker: &Waker, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let mut guard = lock(&self.incoming);
+        let mut guard = self.incoming.lock();
         let pipe = &mut *guard;
         if pipe.is_reset {
             return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
@@ -125,7 +124,7 @@ impl Socket {
     }
 
     pub(super) fn send(&self, waker: &Waker, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let mut guard = lock(&self.outgoing);
+        let mut guard = self.outgoing.lock();
         let pipe = &mut *guard;
         let is_known = |time: Instant| time <= Instant::now() && !self.network.link((self.peer, self.local)).drops;
         if pipe.is_reset || pipe.abandoned.is_some_and(is_known) {
@@ -155,7 +154,7 @@ impl Socket {
 
     /// Ends the outgoing stream.
     pub(super) fn finish(&self) {
-        let mut pipe = lock(&self.outgoing);
+        let mut pipe = self.outgoing.lock();
         pipe.packets.push_back(Packet { bytes: Bytes::new(), arrival: self.arrival(), is_throttled: false });
         pipe.wake();
     }
@@ -164,7 +163,7 @@ impl Socket {
 impl Drop for Socket {
     fn drop(&mut self) {
         self.finish();
-        let mut pipe = lock(&self.incoming);
+        let mut pipe = self.incoming.lock();
         pipe.abandoned = Some(self.arrival());
         pipe.wake();
     }

@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 
 use super::socket::Socket;
-use super::{Process, lock, network};
+use super::{Process, network};
 
 pub(crate) enum TcpListener {
     Real(tokio::net::TcpListener),
@@ -29,7 +29,7 @@ impl TcpListener {
                 listener.accept().await.map(|(stream, from)| (TcpStream::Real(stream), from))
             }
             TcpListener::Simulated(backlog) => {
-                let socket = poll_fn(|context| lock(backlog).poll_recv(context)).await;
+                let socket = poll_fn(|context| backlog.lock().poll_recv(context)).await;
                 let socket = socket.expect("only one process has the node's address");
                 let from = network::address(socket.peer);
                 Ok((TcpStream::Simulated(socket), from))

@@ -16,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::{Process, lock, random};
+use super::{Process, random};
 use crate::host::{self, real};
 use crate::ignore;
 
@@ -155,7 +155,7 @@ pub(crate) fn spawn_thread(name: &str, body: impl FnOnce() + Send + 'static) -> 
     let thread = Arc::new(Mutex::new(Lockstep::new(Arc::clone(&process), body)));
     let handle = Thread::Simulated(Arc::downgrade(&thread));
 
-    let task = poll_fn(move |context| lock(&thread).resume(context.waker(), false).map(|_| ()));
+    let task = poll_fn(move |context| thread.lock().resume(context.waker(), false).map(|_| ()));
     process.world.spawn(Arc::clone(&process), Box::pin(task));
     Ok(handle)
 }
@@ -173,7 +173,7 @@ impl Thread {
             Thread::Real(thread) => thread.join(),
             Thread::Simulated(thread) => {
                 let Some(thread) = thread.upgrade() else { return Ok(()) };
-                let has_ended = lock(&thread).resume(Waker::noop(), true).is_ready();
+                let has_ended = thread.lock().resume(Waker::noop(), true).is_ready();
                 assert!(has_ended, "a thread was joined before it was told to end");
                 Ok(())
             }

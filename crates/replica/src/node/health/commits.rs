@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use openraft::async_runtime::WatchReceiver as _;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ignore;
@@ -28,18 +28,29 @@ const PROBE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Measured commit times are capped at this value, because a longer one indicates a stall.
 const MAX_ROUND: Duration = Duration::from_secs(1);
 
+/// A wait for the next log entry to be committed and applied.
+#[derive(Clone, Copy)]
+struct Wait {
+    /// The last index that had been applied when the wait began.
+    applied: u64,
+    since: Instant,
+}
+
+/// Tracks whether commits arrive when they are expected.
 #[derive(Default)]
 pub(crate) struct Commits {
-    /// While an entry is pending: the last applied index, and the time at which this node began waiting for the next
-    /// entry.
-    waiting: Mutex<Option<(u64, Instant)>>,
+    /// Set while this node expects an entry.
+    waiting: Mutex<Option<Wait>>,
     /// The time at which this leader's next batch would commit if it took as long as the last one.
     next_due: Mutex<Option<Instant>>,
 }
 
 impl Commits {
-    fn lock(&self) -> MutexGuard<'_, Option<(u64, Instant)>> {
-        self.waiting.lock()
+    /// Records whether this node expects the entry after `applied`. A wait for the same entry keeps its start time.
+    fn set_waiting(&self, applied: u64, expects_entry: bool) {
+        let mut waiting = self.waiting.lock();
+        let ongoing = waiting.filter(|wait| wait.applied == applied);
+        *waiting = expects_entry.then(|| ongoing.unwrap_or(Wait { applied, since: Instant::now() }));
     }
 
     /// Records that one of this leader's batches was committed, and how long that took.
@@ -56,35 +67,35 @@ impl Commits {
 /// Returns how long this node has been waiting for a commit.
 #[must_use]
 pub(crate) fn stalled(shared: &Shared) -> Duration {
-    let waiting = *shared.commits.lock();
-    let waiting = waiting.filter(|(applied, _)| !shared.published.has_applied(applied + 1));
-    waiting.map_or(Duration::ZERO, |(_, since)| since.elapsed())
+    let waiting = *shared.commits.waiting.lock();
+    match waiting {
+        Some(wait) if !shared.published.has_applied(wait.applied + 1) => wait.since.elapsed(),
+        Some(_) | None => Duration::ZERO,
+    }
 }
 
 /// Tracks this node's progress and, on the leader, probes with blank entries. Runs until the task is aborted.
 pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
     let applied = shared.published.applied();
     let mut index = *applied.borrow();
-    let mut moved = Instant::now();
+    let mut last_progress = Instant::now();
     loop {
         sleep(POLL_INTERVAL).await;
-        let now = *applied.borrow();
-        if now != index {
-            index = now;
-            moved = Instant::now();
+        let latest = *applied.borrow();
+        if latest != index {
+            index = latest;
+            last_progress = Instant::now();
         }
         let is_pending = log.last().is_some_and(|last| last.index > index);
-        let is_idle = moved.elapsed() >= PROBE_INTERVAL;
+        let is_idle = last_progress.elapsed() >= PROBE_INTERVAL;
+
         // A leader running 0.2 or earlier does not probe, and does not report whether it takes writes.
         let leader = shared.leadership.borrow().leader;
         let probes = |leader| leader == shared.node || shared.peer_reports.current(leader).takes_writes.is_some();
-        let is_due = is_pending || (is_idle && leader.is_some_and(probes));
-        {
-            let mut waiting = shared.commits.lock();
-            let before = waiting.filter(|(before, _)| *before == index);
-            *waiting = is_due.then(|| before.unwrap_or((index, Instant::now())));
-        }
+        shared.commits.set_waiting(index, is_pending || (is_idle && leader.is_some_and(probes)));
+
         if is_idle && is_pending {
+            // The commit may depend on a follower that is waiting for a snapshot.
             shared.peers.retry_snapshots();
         }
         if is_idle && !is_pending && shared.leads() {

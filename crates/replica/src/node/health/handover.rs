@@ -21,14 +21,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// Watches the leader's health until the task is aborted.
 pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
     let mut pause = FIRST_PAUSE;
-    let mut quiet = Duration::ZERO;
+    let mut since_transfer = Duration::ZERO;
     loop {
         sleep(POLL_INTERVAL).await;
-        quiet += POLL_INTERVAL;
+        since_transfer += POLL_INTERVAL;
         let Some((successor, reason)) = plan(&shared, &raft).await else { continue };
         tracing::warn!(successor, "{reason}; transferring leadership");
         ignore(timeout(FIRST_PAUSE, successor::transfer(&shared, &raft, successor)).await);
-        pause = if std::mem::take(&mut quiet) >= MAX_PAUSE { FIRST_PAUSE } else { pause };
+
+        if since_transfer >= MAX_PAUSE {
+            pause = FIRST_PAUSE;
+        }
+        since_transfer = Duration::ZERO;
         sleep(pause).await;
         pause = (pause * 2).min(MAX_PAUSE);
     }
@@ -37,13 +41,22 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft) {
 /// Returns the reason why this node should not be the leader, if any.
 fn fault(shared: &Shared) -> Option<&'static str> {
     let own = report::own(shared);
-    let hangs = own.disk_hangs().map(|_| "this node's disk is unresponsive");
-    hangs.or((!own.damaged_files.is_empty()).then_some("this node has damaged files"))
+    if own.disk_hangs().is_some() {
+        Some("this node's disk is unresponsive")
+    } else if !own.damaged_files.is_empty() {
+        Some("this node has damaged files")
+    } else {
+        None
+    }
 }
 
 /// Returns the voter that should replace this node as the leader, and the reason.
 async fn plan(shared: &Shared, raft: &Raft) -> Option<(u64, &'static str)> {
-    let reason = shared.leads().then(|| fault(shared))??;
+    if !shared.leads() {
+        return None;
+    }
+
+    let reason = fault(shared)?;
     let successor = successor::find(shared, raft, Reason::Faulty).await?;
 
     // The disk may have recovered in the meantime.

@@ -28,7 +28,11 @@ type Addresses = BTreeMap<String, Vec<IpAddr>>;
 /// Seeds the resolver with the addresses that were saved in `dir`. This function blocks.
 pub fn recall_addresses(dir: &Path) {
     match read(dir) {
-        Ok(saved) => saved.iter().for_each(|(host, addresses)| resolver().remember(host, addresses)),
+        Ok(saved) => {
+            for (host, addresses) in &saved {
+                resolver().remember(host, addresses);
+            }
+        }
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => tracing::warn!(%error, "ignoring {FILE}"),
     }
@@ -67,23 +71,18 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     loop {
         sleep(POLL_INTERVAL).await;
         let hosts = hosts(&shared);
-        let is_due = refreshed.elapsed() >= REFRESH_INTERVAL;
-        if is_due {
+        if refreshed.elapsed() >= REFRESH_INTERVAL {
             refreshed = Instant::now();
-            hosts.iter().for_each(|host| resolver().refresh(host));
+            for host in &hosts {
+                resolver().refresh(host);
+            }
         }
+
         let problems = problems(&shared);
         log_changes(&logged, &problems, &hosts);
         logged = problems;
 
-        let known = |host: String| {
-            let mut addresses = resolver().known(&host);
-            // Sort, so that a name server that rotates its results does not cause a write.
-            let confirmed = resolver().confirmed(&host);
-            addresses.sort_unstable_by_key(|address| (Some(*address) != confirmed, *address));
-            (!addresses.is_empty()).then_some((host, addresses))
-        };
-        let known: Addresses = hosts.into_iter().filter_map(known).collect();
+        let known = resolved_addresses(hosts);
         // Until it has caught up, a node may not know all members.
         if known != saved && shared.phase.borrow().serves() {
             let dir = shared.dirs.root.clone();
@@ -100,6 +99,21 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     }
 }
 
+/// Returns the addresses that the resolver has for these hosts.
+fn resolved_addresses(hosts: BTreeSet<String>) -> Addresses {
+    let mut resolved = Addresses::new();
+    for host in hosts {
+        let mut addresses = resolver().known(&host);
+        // Sort, so that a name server that rotates its results does not cause a write.
+        let confirmed = resolver().confirmed(&host);
+        addresses.sort_unstable_by_key(|address| (Some(*address) != confirmed, *address));
+        if !addresses.is_empty() {
+            resolved.insert(host, addresses);
+        }
+    }
+    resolved
+}
+
 fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet<String>) {
     for LookupProblem { host, error, has_address } in now.iter().filter(|problem| !before.contains(problem)) {
         let effect = if *has_address { "using its last known address" } else { "the peer is unreachable" };
@@ -109,6 +123,7 @@ fn log_changes(before: &[LookupProblem], now: &[LookupProblem], hosts: &BTreeSet
             "the lookup of a peer's host name is failing or slow: {effect}; check the name servers"
         );
     }
+
     for LookupProblem { host, .. } in before {
         if hosts.contains(host) && now.iter().all(|problem| problem.host != *host) {
             tracing::info!(host, "a peer's host name resolves again");

@@ -18,9 +18,9 @@ const REFUSED_CHECKS: u32 = 3;
 
 /// A flag that is set while this node is busy.
 #[derive(Default)]
-pub(crate) struct Busy(AtomicBool);
+pub(crate) struct BusyFlag(AtomicBool);
 
-impl Busy {
+impl BusyFlag {
     pub(crate) fn get(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -29,20 +29,20 @@ impl Busy {
 /// Keeps [`Shared::busy`] up to date until the task is aborted. It does not rely on client writes, because a node that
 /// is not ready receives none.
 pub(crate) async fn watch(shared: Arc<Shared>) {
-    let mut refused = 0_u32;
+    let mut stuck_checks = 0_u32;
     let mut committed = 0;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let before = std::mem::replace(&mut committed, shared.counters.committed.load(Ordering::Relaxed));
-        let is_stuck = committed == before && would_be_refused(&shared).await;
-        refused = if is_stuck { refused.saturating_add(1) } else { 0 };
-        let is_busy = refused >= REFUSED_CHECKS;
-        match (shared.busy.0.swap(is_busy, Ordering::Relaxed), is_busy) {
-            (false, true) => {
-                tracing::warn!("this node is busy: the leader or the local disk cannot keep up with writes")
-            }
-            (true, false) => tracing::warn!("this node is no longer busy"),
-            (false, false) | (true, true) => {}
+        let committed_before = std::mem::replace(&mut committed, shared.counters.committed.load(Ordering::Relaxed));
+        let is_stuck = committed == committed_before && would_be_refused(&shared).await;
+        stuck_checks = if is_stuck { stuck_checks.saturating_add(1) } else { 0 };
+
+        let is_busy = stuck_checks >= REFUSED_CHECKS;
+        let was_busy = shared.busy.0.swap(is_busy, Ordering::Relaxed);
+        if is_busy && !was_busy {
+            tracing::warn!("this node is busy: the leader or the local disk cannot keep up with writes");
+        } else if was_busy && !is_busy {
+            tracing::warn!("this node is no longer busy");
         }
     }
 }
@@ -51,6 +51,7 @@ async fn would_be_refused(shared: &Shared) -> bool {
     if shared.journal.tail_bytes() > MAX_TAIL_BYTES {
         return true;
     }
+
     let leader = shared.leadership.borrow().leader;
     let Some(leader) = leader.filter(|&leader| leader != shared.node) else { return false };
     // In every release, an empty batch needs a slot in the leader's queue but creates no log entry.

@@ -1,4 +1,5 @@
-//! What a node tells a peer about its cluster's founding and membership since message set 4.
+//! A node's description of its cluster's founding and membership. Peers exchange it whenever they connect (since
+//! version 4 of the message set), to detect a disk that was emptied, rolled back, or belongs to another cluster.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +28,9 @@ pub(crate) struct History {
 }
 
 impl History {
-    /// Returns the conflict if `node`, whose history this is, has lost data that `earlier` proves it had.
+    /// Returns the conflict if `node`, whose history this is, has lost data that a peer's history, `earlier`, proves it
+    /// had. For example, a node whose log ends with it as the only voter at index 19 was rolled back if a peer knows of
+    /// a membership change at index 20.
     ///
     /// `earlier` must have been taken before `self`. Otherwise a node whose history advanced in between would look as
     /// if it had lost something.
@@ -35,13 +38,15 @@ impl History {
         if !self.has_log && earlier.is_strict && earlier.voters.contains(&node) {
             return Some(Conflict::Emptied);
         }
+
         // A membership change cannot be committed without the only voter, so that voter's log must contain every
         // change.
         let missed_change = self.only_voter_at.is_some_and(|index| earlier.membership > Some(index));
         missed_change.then(|| self.other_bootstrap(earlier).unwrap_or(Conflict::RolledBack))
     }
 
+    /// Returns a conflict if both bootstrap marks are known and differ.
     pub(super) fn other_bootstrap(&self, other: &History) -> Option<Conflict> {
-        self.bootstrap.zip(other.bootstrap).filter(|(one, other)| one != other).map(|_| Conflict::OtherBootstrap)
+        (self.bootstrap? != other.bootstrap?).then_some(Conflict::OtherBootstrap)
     }
 }

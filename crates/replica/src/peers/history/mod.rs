@@ -1,13 +1,14 @@
 //! Checks that two nodes share the same history, and keeps Raft messages from those that do not.
 //!
-//! Raft assumes that a node never loses what it has stored, and that log entries with the same id have the same content.
-//! A copied or rolled-back disk breaks both assumptions. Peers therefore exchange a [`History`] and a [`Summary`] in the
-//! greeting (the peer handshake), and a new summary every second. A conflict has one of two consequences:
+//! Raft assumes that a node never loses what it has stored, and that log entries with the same id have the same
+//! content. A copied or rolled-back disk breaks both assumptions. Peers therefore exchange a [`History`] and a
+//! [`Summary`] in the greeting (the peer handshake), and a new summary every second. A conflict has one of two
+//! consequences:
 //!
 //! - If it is clear which node has lost data, that node stops, and the connection is closed.
 //! - If the nodes have applied different entries, either may be wrong. They exchange no more Raft messages, but keep
-//!   comparing, so that `cluster::history` can find out which side has a majority. Each comparison replaces the previous
-//!   verdict, because a snapshot can remove a difference in entries that hold no writes.
+//!   comparing, so that `cluster::history` can find out which side has a majority. Each comparison replaces the
+//!   previous verdict, because a snapshot can remove a difference in entries that hold no writes.
 
 mod founding;
 mod summary;
@@ -18,18 +19,16 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 pub(crate) use founding::History;
 use openraft::base::BoxFuture;
+use parking_lot::Mutex;
 pub(crate) use summary::index;
-pub use summary::{Applied, Summary};
+pub use summary::{AppliedPosition, Summary};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::client::lock;
 use super::framing::{Link, LinkError};
-use super::messages::{Acknowledged, LogId, WIRE_FORMAT};
+use super::messages::{Acknowledgement, LogId, WIRE_FORMAT};
 
 /// The oldest message set that contains [`History`].
 const HISTORY_MESSAGES: u8 = 4;
@@ -109,9 +108,10 @@ enum Scope {
 pub(super) struct Greeting {
     pub node: u64,
     pub peer: u64,
+    /// This node's history from before the peer described its own.
     pub before: History,
     /// The last entry that the peer has acknowledged to this node.
-    pub acknowledged: Option<Acknowledged>,
+    pub acknowledged: Option<Acknowledgement>,
 }
 
 /// Compares this node's history with those of its peers, and remembers the results.
@@ -145,7 +145,7 @@ impl HistoryCheck {
 
     /// Returns the rejected peers. A member is listed until it is accepted, even if it has stopped in the meantime.
     pub(crate) fn rejected(&self, is_member: impl Fn(u64) -> bool) -> BTreeMap<u64, Conflict> {
-        let mut verdicts = lock(&self.verdicts);
+        let mut verdicts = self.verdicts.lock();
         verdicts.retain(|&node, verdict| match verdict.scope {
             Scope::Suspension => verdict.at.elapsed() < REPORT_SUSPENDED_FOR,
             Scope::Connection | Scope::Comparison => is_member(node) || verdict.at.elapsed() < REPORT_STRANGER_FOR,
@@ -155,7 +155,7 @@ impl HistoryCheck {
 
     /// Fails if this node must not exchange Raft messages, reads or writes with `peer`.
     pub(crate) fn allows_raft(&self, peer: u64) -> Result<(), LinkError> {
-        let Some(verdict) = lock(&self.verdicts).get(&peer).copied() else { return Ok(()) };
+        let Some(verdict) = self.verdicts.lock().get(&peer).copied() else { return Ok(()) };
         match verdict.scope {
             Scope::Connection => Ok(()),
             Scope::Suspension if verdict.at.elapsed() >= SUSPEND_FOR => Ok(()),
@@ -165,22 +165,23 @@ impl HistoryCheck {
 
     /// Returns true if a comparison of summaries has shown that `peer` has another history.
     pub(crate) fn has_diverged(&self, peer: u64) -> bool {
-        lock(&self.verdicts).get(&peer).is_some_and(|verdict| verdict.scope == Scope::Comparison)
+        self.verdicts.lock().get(&peer).is_some_and(|verdict| verdict.scope == Scope::Comparison)
     }
 
     /// Returns the last entry that `peer` has applied, unless the peer has gone silent or has another history.
     pub(crate) fn applied_by(&self, peer: u64) -> Option<LogId> {
-        let (entry, at) = lock(&self.applied).get(&peer).copied()?;
+        let (entry, at) = self.applied.lock().get(&peer).copied()?;
         if at.elapsed() < REMEMBER_APPLIED_FOR && !self.has_diverged(peer) { entry } else { None }
     }
 
     fn remember_applied(&self, peer: u64, entry: Option<LogId>) {
-        let mut applied = lock(&self.applied);
+        let mut applied = self.applied.lock();
         applied.retain(|_, (_, at)| at.elapsed() < REMEMBER_APPLIED_FOR);
         applied.insert(peer, (entry, Instant::now()));
     }
 
-    /// Reports a conflict to these runs of the peers from now on, because some of them cannot see it themselves.
+    /// Records the majority that has outvoted this node, with the [`Summary::run`] of each of its nodes. Every later
+    /// summary reports the conflict to them, because some of them cannot see it themselves.
     pub(crate) fn mark_outvoted(&self, runs: BTreeMap<u64, u64>) {
         self.outvoted_by.get_or_init(|| runs);
     }
@@ -197,7 +198,7 @@ impl HistoryCheck {
     }
 
     /// Returns this node's summary for `peer`.
-    pub(crate) async fn summary(&self, peer: u64, acknowledged: Option<Acknowledged>) -> Option<Summary> {
+    pub(crate) async fn summary(&self, peer: u64, acknowledged: Option<Acknowledgement>) -> Option<Summary> {
         let own = self.data.get()?.summarize(None).await?;
         Some(Summary { acknowledged, diverged_from: self.opposing_run(peer), ..own })
     }
@@ -213,7 +214,7 @@ impl HistoryCheck {
         if own.conflicts_with(theirs) {
             self.record(peer, Conflict::Diverged, Scope::Comparison);
         } else if !self.has_diverged(peer) {
-            lock(&self.verdicts).remove(&peer);
+            self.verdicts.lock().remove(&peer);
         }
         Some(own)
     }
@@ -222,14 +223,14 @@ impl HistoryCheck {
     /// difference, so only a response can show that there is none.
     pub(crate) async fn finish_comparison(&self, peer: u64, theirs: &Summary) -> Option<Summary> {
         let own = self.compare(peer, theirs).await?;
-        if !own.conflicts_with(theirs) && lock(&self.verdicts).remove(&peer).is_some() {
+        if !own.conflicts_with(theirs) && self.verdicts.lock().remove(&peer).is_some() {
             tracing::warn!("accepted node {peer} again: its history no longer differs from this node's");
         }
         Some(own)
     }
 
     /// Stops this node if its log lacks an entry that it had acknowledged to `peer` before `own` was taken.
-    pub(crate) fn check_own_log(&self, peer: u64, own: &Summary, entry: &Acknowledged) -> Result<(), LinkError> {
+    pub(crate) fn check_own_log(&self, peer: u64, own: &Summary, entry: &Acknowledgement) -> Result<(), LinkError> {
         if !own.has_lost(entry) {
             return Ok(());
         }
@@ -296,7 +297,9 @@ impl HistoryCheck {
 
     /// Checks that both nodes still have what they acknowledged to each other.
     fn check_logs(&self, greeting: &Greeting, own: Option<&Summary>, theirs: &Summary) -> Result<(), LinkError> {
-        if let Some((own, entry)) = own.zip(theirs.acknowledged.as_ref()) {
+        if let Some(own) = own
+            && let Some(entry) = &theirs.acknowledged
+        {
             self.check_own_log(greeting.peer, own, entry)?;
         }
         if greeting.acknowledged.as_ref().is_some_and(|entry| theirs.has_lost(entry)) {
@@ -305,6 +308,7 @@ impl HistoryCheck {
         Ok(())
     }
 
+    /// Accepts a peer that is too old to send a summary, unless the cluster's rules version forbids that.
     fn check_old_version(&self, peer: u64, messages: u8) -> Result<(), LinkError> {
         if messages < HISTORY_MESSAGES && self.own().is_strict {
             return self.reject(peer, Conflict::Unmarked);
@@ -314,11 +318,12 @@ impl HistoryCheck {
         }
 
         // This greeting says nothing about the reason for a suspension.
-        lock(&self.verdicts).retain(|&node, verdict| node != peer || verdict.scope == Scope::Suspension);
+        self.verdicts.lock().retain(|&node, verdict| node != peer || verdict.scope == Scope::Suspension);
         Ok(())
     }
 
-    /// Compares the histories, which must be given in the order in which they were taken.
+    /// Compares the peer's history with this node's from `before` and `after` it was taken. Only an earlier history can
+    /// prove that a later one has lost data.
     fn check_founding(&self, node: u64, peer: u64, [before, theirs, after]: [&History; 3]) -> Result<(), LinkError> {
         if let Some(conflict) = after.has_lost(node, theirs) {
             self.evidence.send_replace(Some((peer, theirs.clone())));
@@ -337,7 +342,7 @@ impl HistoryCheck {
     }
 
     fn record(&self, peer: u64, conflict: Conflict, scope: Scope) {
-        let mut verdicts = lock(&self.verdicts);
+        let mut verdicts = self.verdicts.lock();
         if verdicts.len() >= MAX_REJECTED && !verdicts.contains_key(&peer) {
             return;
         }

@@ -1,16 +1,17 @@
-//! What a node tells a peer about its log and journal since message set 5. These types are sent to peers, so their
-//! fields cannot change.
+//! A node's description of its log and journal. Peers exchange it (since version 5 of the message set) to detect a
+//! rolled-back disk, or that they have applied different entries. These types are sent to peers, so their fields cannot
+//! change.
 
 use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
 
-use crate::peers::messages::{Acknowledged, LogId, Vote};
+use crate::peers::messages::{Acknowledgement, LogId, Vote};
 use crate::peers::rollback_guard::log_went_back;
 use crate::types::encoding;
 
 /// The end of what a node has applied.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
+pub struct AppliedPosition {
     /// The last applied log entry.
     #[serde(with = "encoding")]
     pub log: Option<LogId>,
@@ -22,15 +23,15 @@ pub struct Applied {
     pub audit: Option<(u64, Hash)>,
 }
 
-impl Applied {
+impl AppliedPosition {
     /// Returns true if no single history passes through both positions. Within one history, the log id and the record
-    /// number never fall as the log index rises.
-    pub(crate) fn contradicts(&self, other: &Applied) -> bool {
+    /// number never fall as the log index rises. For example, record 5 at index 10 contradicts record 4 at index 12.
+    pub(crate) fn contradicts(&self, other: &AppliedPosition) -> bool {
         if self.seq == other.seq && self.digest != other.digest {
             return true;
         }
 
-        let falls = |earlier: &Applied, later: &Applied| {
+        let falls = |earlier: &AppliedPosition, later: &AppliedPosition| {
             index(earlier.log) <= index(later.log) && (earlier.log > later.log || earlier.seq > later.seq)
         };
         falls(self, other) || falls(other, self)
@@ -48,7 +49,7 @@ pub struct Summary {
     /// A random number that identifies the sender's process, its last snapshot and, while it leads, its term. Each of
     /// these can end a conflict, and version 0.5 keeps its verdict until this number changes.
     pub run: u64,
-    pub applied: Applied,
+    pub applied: AppliedPosition,
     /// The sender's vote, which was read after `applied`.
     #[serde(with = "encoding")]
     pub vote: Option<Vote>,
@@ -60,7 +61,7 @@ pub struct Summary {
     /// True if the sender's process has caught up with a leader that a majority confirmed.
     pub has_served: bool,
     /// The last entry that the receiver acknowledged while the sender was its leader.
-    pub acknowledged: Option<Acknowledged>,
+    pub acknowledged: Option<Acknowledgement>,
     /// The receiver's `run`, if the sender has found that their histories differ. Often only one side can tell.
     pub diverged_from: Option<u64>,
 }
@@ -72,7 +73,7 @@ impl Summary {
     }
 
     /// Returns true if the node lacks an entry that it had acknowledged before this summary was taken.
-    pub(crate) fn has_lost(&self, acknowledged: &Acknowledged) -> bool {
+    pub(crate) fn has_lost(&self, acknowledged: &Acknowledgement) -> bool {
         // A majority has already continued with this data, and a single returning peer must not stop that majority.
         // The loss then shows as diverged histories. There is no such majority if the node still follows the leader
         // that it acknowledged the entry to, as after a machine is reverted along with its memory.
@@ -85,18 +86,19 @@ impl Summary {
         log_went_back(self.vote.as_ref(), last.as_ref(), acknowledged)
     }
 
-    /// Returns true if this node follows the same leader as `opponent`, and lacks what a third node has `applied`.
+    /// Returns true if this node follows the same leader as `opponent`, and lacks what a third node has `applied`. That
+    /// third node is the caller, which conflicts with `opponent` and is counting the voters on each side.
     ///
     /// The opponent may have applied nothing of its own yet. Nodes on both sides of the conflict then include its
     /// position, so that alone does not show which side they are on.
-    pub(crate) fn sides_with(&self, opponent: &Summary, applied: &Applied) -> bool {
+    pub(crate) fn sides_with(&self, opponent: &Summary, applied: &AppliedPosition) -> bool {
         let end = index(self.last_log);
         self.vote == opponent.vote && end <= index(opponent.last_log) && end < index(applied.log)
     }
 
     /// Returns true if this node has applied entries of the leader `opponent`, who is past what a third node has
     /// `applied`. This node then shares any conflict between those two, even if it has purged the entries that show it.
-    pub(crate) fn has_followed(&self, opponent: &Summary, applied: &Applied) -> bool {
+    pub(crate) fn has_followed(&self, opponent: &Summary, applied: &AppliedPosition) -> bool {
         let author = |summary: &Summary| summary.applied.log.map(|log| log.leader_id);
         opponent.leads && author(self) == author(opponent) && index(opponent.applied.log) >= index(applied.log)
     }
@@ -111,8 +113,13 @@ impl Summary {
 mod tests {
     use super::*;
 
-    fn applied(term: u64, index: u64, seq: u64, digest: u8) -> Applied {
-        Applied { log: Some(LogId::new(Vote::new(term, 1).leader_id, index)), seq, digest: [digest; 32], audit: None }
+    fn applied(term: u64, index: u64, seq: u64, digest: u8) -> AppliedPosition {
+        AppliedPosition {
+            log: Some(LogId::new(Vote::new(term, 1).leader_id, index)),
+            seq,
+            digest: [digest; 32],
+            audit: None,
+        }
     }
 
     #[test]
@@ -120,7 +127,7 @@ mod tests {
         let own = applied(2, 10, 5, 1);
         for (case, other, expected) in [
             ("equal", own, false),
-            ("empty", Applied::default(), false),
+            ("empty", AppliedPosition::default(), false),
             ("more blank entries", applied(3, 12, 5, 1), false),
             ("more records", applied(2, 12, 7, 2), false),
             ("another digest", applied(2, 12, 5, 2), true),

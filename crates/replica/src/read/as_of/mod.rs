@@ -14,13 +14,13 @@ pub(crate) use archive::Archive;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_system::zone::zone_or_utc;
-use rebuild::Rebuilt;
+use rebuild::RebuiltStates;
 use timeline::Timeline;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::apply::journal::Unreadable;
+use crate::apply::journal::JournalError;
 use crate::apply::state::AppliedState;
 use crate::cluster::calendar::next_calendar;
 use crate::{Replica, Unavailable, View, host};
@@ -103,13 +103,13 @@ pub enum AsOfError {
 }
 
 impl AsOfError {
-    fn failed(why: impl std::fmt::Display) -> AsOfError {
-        AsOfError::Unavailable(Unavailable::NotServing(format!("cannot read the earlier state: {why}")))
+    fn failed(cause: impl std::fmt::Display) -> AsOfError {
+        AsOfError::Unavailable(Unavailable::NotServing(format!("cannot read the earlier state: {cause}")))
     }
 }
 
-impl From<Unreadable> for AsOfError {
-    fn from(error: Unreadable) -> AsOfError {
+impl From<JournalError> for AsOfError {
+    fn from(error: JournalError) -> AsOfError {
         AsOfError::failed(error)
     }
 }
@@ -122,8 +122,8 @@ pub(crate) struct AsOf(Arc<Mutex<Cache>>);
 #[derive(Default)]
 pub(crate) struct Cache {
     timeline: Timeline,
-    rebuilt: Rebuilt,
-    used: Option<Instant>,
+    rebuilt: RebuiltStates,
+    last_used: Option<Instant>,
     /// The states that were handed out to readers.
     lent: Vec<(When, Weak<State>)>,
 }
@@ -135,11 +135,12 @@ impl AsOf {
         while cache.other_moments_held(query.when) >= MAX_HELD_STATES {
             sleep(POLL).await;
         }
+
         let abandoned = CancellationToken::new();
         let _on_drop = abandoned.clone().drop_guard();
         let work = move || {
             let answer = cache.answer(&*archive, query, &abandoned);
-            cache.used = Some(Instant::now());
+            cache.last_used = Some(Instant::now());
             answer
         };
         host::spawn_blocking(work).await.map_err(AsOfError::failed)?
@@ -148,20 +149,26 @@ impl AsOf {
     /// Frees the rebuilt states if they have not been used recently. This can block if they are large.
     pub(crate) fn free_unused(&self) {
         if let Ok(mut cache) = self.0.try_lock()
-            && cache.used.is_some_and(|used| used.elapsed() >= KEPT_FOR)
+            && cache.last_used.is_some_and(|used| used.elapsed() >= KEPT_FOR)
         {
-            cache.rebuilt = Rebuilt::default();
+            cache.rebuilt = RebuiltStates::default();
         }
     }
 }
 
 impl Cache {
+    /// Returns the number of past states that readers still hold, apart from the one that a query for `when` would
+    /// share.
     pub(crate) fn other_moments_held(&mut self, when: When) -> usize {
         self.lent.retain(|(_, state)| state.strong_count() > 0);
-        let runs = self.lent.chunk_by(|one, next| one.0 == next.0).count();
-        runs - usize::from(self.lent.last().is_some_and(|(last, _)| *last == when))
+
+        // Consecutive queries for the same moment share their memory, so they count as one state.
+        let held = self.lent.chunk_by(|(earlier, _), (later, _)| earlier == later).count();
+        let shares_last = self.lent.last().is_some_and(|(last, _)| *last == when);
+        held - usize::from(shares_last)
     }
 
+    /// Rebuilds the state that `query` asks for. This function blocks.
     pub(crate) fn answer(
         &mut self,
         archive: &impl Archive,
@@ -171,6 +178,7 @@ impl Cache {
         let point = self.timeline.find(archive, query)?;
         let rebuilt = self.rebuilt.up_to(archive, point.seq, query.scope, abandoned)?;
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
+
         if let When::Time(at) = query.when {
             // Days that ended and licenses that expired during an outage have no record yet, so advance the time here.
             let zone = zone_or_utc(&ledger.state.settings.zone);
@@ -181,6 +189,7 @@ impl Cache {
                 usage.read_counters(&applied.record, state);
             });
         }
+
         let state = Arc::new(State { now: point.time, ..ledger.state });
         self.lent.push((query.when, Arc::downgrade(&state)));
         Ok(View { state, usage: Arc::new(usage), age: Duration::ZERO })

@@ -11,7 +11,7 @@ const RECORDS_AT_A_TIME: u64 = 2_048;
 
 /// The most recently rebuilt state for each scope.
 #[derive(Default)]
-pub(super) struct Rebuilt {
+pub(super) struct RebuiltStates {
     everything: Option<AppliedState>,
     without_usage: Option<AppliedState>,
 }
@@ -20,7 +20,7 @@ const fn seq_of(state: &AppliedState) -> u64 {
     state.ledger.state.heads.seq
 }
 
-impl Rebuilt {
+impl RebuiltStates {
     /// Returns the state right after a record. If the work is cancelled, its progress is kept.
     pub(super) fn up_to(
         &mut self,
@@ -29,9 +29,11 @@ impl Rebuilt {
         scope: Scope,
         abandoned: &CancellationToken,
     ) -> Result<&AppliedState, AsOfError> {
+        // A complete state at the right position also serves a reader that needs less.
         let has_everything = self.everything.as_ref().is_some_and(|state| seq_of(state) == seq);
         let slot =
             if scope == Scope::Everything || has_everything { &mut self.everything } else { &mut self.without_usage };
+
         // Take the state out of the cache, so that an error cannot leave a half-applied record there.
         let mut state = nearest(archive, slot.take(), seq, scope)?;
         while seq_of(&state) < seq && !abandoned.is_cancelled() {
@@ -42,6 +44,7 @@ impl Rebuilt {
             }
             state.replay(&records, scope).map_err(AsOfError::failed)?;
         }
+
         let state = slot.insert(state);
         if seq_of(state) == seq { Ok(state) } else { Err(AsOfError::Unavailable(Unavailable::Busy)) }
     }
@@ -50,17 +53,25 @@ impl Rebuilt {
 /// Returns the newest state from which `seq` can be replayed: the cached one, a checkpoint, or the empty state.
 fn nearest(
     archive: &impl Archive,
-    last: Option<AppliedState>,
+    cached: Option<AppliedState>,
     seq: u64,
     scope: Scope,
 ) -> Result<AppliedState, AsOfError> {
-    let usable = archive.dropped()?..=seq;
+    // A state from before the dropped records cannot be replayed.
+    let dropped = archive.dropped()?;
     let mut checkpoints = archive.checkpoints()?;
-    checkpoints.retain(|at| usable.contains(at));
-    let newest = checkpoints.first().unwrap_or(usable.start());
-    // Free an unusable cached state before loading another, to limit peak memory.
-    last.filter(|last| (*newest..=seq).contains(&seq_of(last)))
-        .or_else(|| checkpoints.iter().find_map(|at| archive.load(*at, scope)))
-        .or_else(|| usable.contains(&0).then(AppliedState::default))
-        .ok_or_else(|| AsOfError::failed(format_args!("no checkpoint up to record {seq} is readable")))
+    checkpoints.retain(|position| (dropped..=seq).contains(position));
+
+    // The filter frees an unusable cached state before another one is loaded, which limits peak memory.
+    let newest_checkpoint = checkpoints.first().copied().unwrap_or(dropped);
+    if let Some(state) = cached.filter(|state| (newest_checkpoint..=seq).contains(&seq_of(state))) {
+        return Ok(state);
+    }
+    if let Some(state) = checkpoints.iter().find_map(|position| archive.load(*position, scope)) {
+        return Ok(state);
+    }
+    if dropped == 0 {
+        return Ok(AppliedState::default());
+    }
+    Err(AsOfError::failed(format_args!("no checkpoint up to record {seq} is readable")))
 }

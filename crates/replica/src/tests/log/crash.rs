@@ -9,16 +9,16 @@ use proptest::test_runner::Config;
 use super::fixture::{Disk, entry, id, ids, purged, vote};
 use crate::log::{LogId, LogStore};
 
-/// How many histories are tried. Each of their steps opens a copy of the log.
+/// Number of histories to try. Each of their steps opens a copy of the log.
 const CASES: u32 = 12;
 
 #[derive(Debug, Clone)]
 enum Step {
-    /// Appends so many entries of so many bytes. Some do not fit into a WAL record.
+    /// Appends this many entries of this size. Some do not fit into a WAL record.
     Append(u64, usize),
-    /// Truncates so many of the last entries.
+    /// Truncates this many of the last entries.
     Truncate(u64),
-    /// Purges so many of the first entries.
+    /// Purges this many of the first entries.
     Purge(usize),
     Vote,
     Reopen,
@@ -34,7 +34,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// What the log must hold.
+/// The expected contents of the log.
 #[derive(Default)]
 struct Expected {
     entries: Vec<LogId>,

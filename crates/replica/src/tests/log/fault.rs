@@ -8,12 +8,12 @@ use super::fixture::{Disk, append, append_each, entry, id, ids, ids_of, vote};
 use crate::log::{LogOptions, LogStore};
 use crate::store::{LogDb, Shape, StoreError, Wal};
 
-/// A closed log that acknowledged a vote and entries 0 to 9, each with its own sync. The WAL holds them all.
+/// Returns a closed log that acknowledged a vote and entries 0 to 9, each with its own sync. All are in the WAL.
 async fn written() -> Disk {
     up_to(9).await
 }
 
-/// A closed log that acknowledged so many entries that the oldest are in the database.
+/// Returns a closed log that acknowledged so many entries that the oldest are in the database.
 async fn saved() -> Disk {
     up_to(59).await
 }

@@ -22,7 +22,7 @@ pub(super) struct Disk {
 pub(super) type Flushed = openraft::alias::OneshotReceiverOf<TypeConfig, io::Result<()>>;
 
 impl Disk {
-    /// A new, empty log.
+    /// Creates an empty log.
     pub(super) fn new() -> Self {
         let disk = Self { dir: TempDir::new().expect("a temporary directory") };
         LogDb::create(&disk.log()).and_then(|db| db.sync()).expect("an empty directory takes a log");
@@ -52,13 +52,13 @@ impl Disk {
         self.open(LogOptions { cache_bytes, ..LogOptions::default() }).expect("the log opens")
     }
 
-    /// The error with which the log does not open.
+    /// Returns the error that prevents the log from opening.
     pub(super) fn refusal(&self) -> StoreError {
         self.open(LogOptions::default()).expect_err("the log must not open")
     }
 
-    /// What a crash of the process would leave now. The WAL is copied first: what it releases later is in the database
-    /// by then.
+    /// Returns the files that a crash of the process would leave now. The WAL is copied first, because anything that it
+    /// releases later is in the database by then.
     pub(super) fn copy(&self) -> Self {
         loop {
             let copy = Self { dir: TempDir::new().expect("a temporary directory") };
@@ -77,7 +77,7 @@ impl Disk {
         fs::copy(other.wal(), self.wal()).expect("the WAL is copied");
     }
 
-    /// The log's files with this ending, in order.
+    /// Returns the log's files with this ending, in order.
     pub(super) fn files(&self, ending: &str) -> Vec<PathBuf> {
         let files = fs::read_dir(self.log()).expect("the log's directory").map(|file| file.expect("a file").path());
         let mut files: Vec<_> = files.filter(|file| file.extension().is_some_and(|kind| kind == ending)).collect();
@@ -85,7 +85,7 @@ impl Disk {
         files
     }
 
-    /// The newest file of RocksDB's own write-ahead log.
+    /// Returns the newest file of RocksDB's own write-ahead log.
     pub(super) fn rocksdb_wal(&self) -> PathBuf {
         self.files("log").pop().expect("a file of the RocksDB WAL")
     }
@@ -112,7 +112,7 @@ fn copy_dir(from: &Path, to: &Path) -> io::Result<bool> {
     Ok(manifest(from)? == manifest(to)?)
 }
 
-/// The manifest, which names the tables of a database.
+/// Returns the manifest, which names the tables of a database.
 fn manifest(dir: &Path) -> io::Result<Vec<u8>> {
     fs::read(dir.join(fs::read_to_string(dir.join("CURRENT"))?.trim_end()))
 }
@@ -125,7 +125,7 @@ pub(super) fn vote(term: u64) -> Vote {
     Vote::new(term, 1)
 }
 
-/// An entry that carries its own index and so many bytes.
+/// Returns an entry that carries its own index and the given number of bytes.
 pub(super) fn entry(term: u64, index: u64, bytes: usize) -> Entry {
     let mut payload = index.to_be_bytes().to_vec();
     payload.resize(bytes.max(payload.len()), b'.');
@@ -163,7 +163,7 @@ pub(super) async fn append_unsynced(
     flushed
 }
 
-/// The log ids that a reader finds.
+/// Returns the log ids that a reader finds.
 pub(super) async fn ids(store: &mut LogStore) -> Vec<LogId> {
     let entries = store.get_log_reader().await.try_get_log_entries(..).await.expect("the log reads");
     entries.into_iter().map(|entry| entry.log_id()).collect()

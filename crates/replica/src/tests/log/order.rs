@@ -66,7 +66,7 @@ async fn a_truncation_neither_overtakes_appends_nor_is_overtaken() {
     let mut store = disk.store();
     append(&mut store, 1, 0..=9).await;
     for round in 2..40 {
-        // Not waited for: the truncation comes while they are being synced.
+        // The append is not awaited, so that the truncation arrives while the entries are being synced.
         let first = append_unsynced(&mut store, round, 10..=20).await;
         store.truncate_after(Some(id(1, 9))).await.expect("a truncation");
         let second = append_unsynced(&mut store, round + 100, 10..=12).await;

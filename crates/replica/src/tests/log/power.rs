@@ -42,7 +42,7 @@ async fn a_vote_is_not_synced_again_when_its_candidate_has_won() {
     assert_eq!((syncs(), store.shared.view().vote), (before, Some(Vote::new_committed(2, 1))));
     append(&mut store, 2, 0..=3).await;
     assert_eq!(disk.copy().store().shared.view().vote, Some(vote(2)));
-    // A leader that this node has not voted for is a new promise.
+    // Accepting a leader that this node has not voted for must be durable too.
     store.save_vote(&Vote::new_committed(2, 3)).await.expect("a vote is saved");
     assert_eq!(disk.copy().store().shared.view().vote, Some(Vote::new_committed(2, 3)));
 }
@@ -136,7 +136,7 @@ async fn purged_entries_leave_the_disk_when_the_purge_is_durable() {
     let syncs = || handle.stats().log_syncs.load(Relaxed);
     let before = syncs();
     store.purge(id(1, saved + 2)).await.expect("a purge");
-    // Appended after the purge, so acknowledged only when the purge is durable.
+    // This append follows the purge, so it is only acknowledged once the purge is durable.
     append(&mut store, 1, 60..=60).await;
     assert!(syncs() > before, "the purge was made durable");
     assert_eq!(store.shared.db.entry(5).expect("reads"), None);
@@ -154,7 +154,7 @@ async fn a_purge_is_durable_before_the_wal_releases_the_purged_entries() {
     let disk = Disk::new();
     let mut store = disk.store();
     append_each(&mut store, 1, 0..=9).await;
-    // As if the job of the purge still waited.
+    // Simulate a purge whose job is still queued.
     store.shared.view_mut().purge(id(1, 4));
     store.blocking_append([entry(1, 10, 50_000)]).await.expect("an entry is appended");
     assert_eq!(ids(&mut disk.copy().store()).await, ids_of(1, 5..=10));

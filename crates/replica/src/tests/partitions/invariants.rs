@@ -14,7 +14,6 @@ use crate::Status;
 use crate::apply::journal::{POSITION_KEY, Position};
 use crate::cluster::successor::Transfer;
 use crate::host::disk::HANGS;
-use crate::peers::client::lock;
 use crate::store::StateDb;
 use crate::tests::fixture::Node;
 
@@ -77,7 +76,7 @@ fn check_failure(testbed: &Testbed, node: &Node) -> Result<(), String> {
 /// no time to notice may still defeat the successor, and then only the time limits apply.
 fn check_transfers(testbed: &Testbed, node: &Node) -> Result<(), String> {
     let Ok(shared) = node.cluster.shared() else { return Ok(()) };
-    let transfers = std::mem::take(&mut *lock(&shared.transfers));
+    let transfers = std::mem::take(&mut *shared.transfers.lock());
     let conditions = testbed.conditions.borrow();
     let works = |id: u64| !testbed.machine(id).is_down && conditions.sync_time(id) != HANGS;
 

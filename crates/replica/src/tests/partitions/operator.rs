@@ -9,7 +9,7 @@ use super::machine::Ending;
 use super::testbed::{POLL_INTERVAL, Testbed};
 use crate::host::network;
 use crate::peers::Security;
-use crate::peers::messages::{MembersCall, PeerReply, Rejected};
+use crate::peers::messages::{MembersCall, PeerReply, Rejection};
 use crate::tests::fixture::{Node, first_command, wait_until};
 
 /// How long one node is asked before the next one.
@@ -78,7 +78,7 @@ pub(super) async fn come_back(testbed: &Testbed, id: u64) {
             Ok(PeerReply::Joined { .. }) => panic!("node {id} has lost its disk, and was taken back"),
             Ok(PeerReply::Refused(_)) => Some(()),
             // A node that was removed does not even get a connection.
-            Err(error) if error.to_string().ends_with(&Rejected::NoMember.to_string()) => Some(()),
+            Err(error) if error.to_string().ends_with(&Rejection::NoMember.to_string()) => Some(()),
             Ok(_) | Err(_) => None,
         }
     })

@@ -17,12 +17,11 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::host;
-use crate::peers::client::lock;
 use crate::peers::messages::{
     AppendRequest, AppendResult, LeaderId, LogId, PeerCall, PeerReply, Purpose, SnapshotMeta, SnapshotResponse,
     TransferRequest, TransferResponse, Vote, VoteRequest, VoteResponse,
 };
-use crate::peers::{Local, Peers, RequestHandler, Security, ServeOptions, Stopped, Timeouts, serve};
+use crate::peers::{HandlerError, LocalNode, Peers, RequestHandler, Security, ServeOptions, Timeouts, serve};
 use crate::types::{Member, PeerStatus, SnapshotFiles};
 
 /// The leader that doubles follow.
@@ -52,13 +51,13 @@ impl Keys {
         Self(ClusterCa::create(cluster).expect("an authority"))
     }
 
-    /// Node `node`, over TLS.
-    pub(super) fn tls(&self, node: u64) -> Local {
+    /// Returns the identity of a node that uses TLS.
+    pub(super) fn tls(&self, node: u64) -> LocalNode {
         self.tls_as(node, node)
     }
 
-    /// A node that claims to be `node` but shows the certificate of `certified`.
-    pub(super) fn tls_as(&self, node: u64, certified: u64) -> Local {
+    /// Returns the identity of a node that claims to be `node` but presents the certificate of `certified`.
+    pub(super) fn tls_as(&self, node: u64, certified: u64) -> LocalNode {
         let identity = NodeIdentity {
             ca: self.0.certificate().to_owned(),
             node: self.0.issue_node(certified).expect("a certificate"),
@@ -67,13 +66,13 @@ impl Keys {
         let server = peer_server(&identity).expect("usable").into();
         let client = peer_client(&identity).expect("usable").into();
         let cluster = self.0.cluster().to_owned();
-        Local { node, cluster: cluster.clone(), security: Security::Tls { server, client, authority: cluster } }
+        LocalNode { node, cluster: cluster.clone(), security: Security::Tls { server, client, authority: cluster } }
     }
 }
 
-/// Node `node`, without TLS.
-pub(super) fn plain(node: u64) -> Local {
-    Local { node, cluster: CLUSTER.to_owned(), security: Security::PlainLoopback }
+/// Returns the identity of a node that does not use TLS.
+pub(super) fn plain(node: u64) -> LocalNode {
+    LocalNode { node, cluster: CLUSTER.to_owned(), security: Security::PlainLoopback }
 }
 
 /// The test double of a node.
@@ -81,9 +80,9 @@ pub(super) fn plain(node: u64) -> Local {
 pub(super) struct Double {
     /// The last entry of its log.
     pub log: Arc<Mutex<Option<LogId>>>,
-    /// How many append streams it was given.
+    /// The number of append streams that it has received.
     pub streams: AtomicUsize,
-    /// How many requests came in them.
+    /// The number of requests in those streams.
     pub requests: Arc<AtomicUsize>,
     /// The purpose for which it accepts no connections; `None` when it accepts all.
     forbidden: Mutex<Option<Purpose>>,
@@ -97,12 +96,12 @@ pub(super) struct Double {
 
 impl Double {
     pub(super) fn forbid(&self, purpose: Option<Purpose>) {
-        *lock(&self.forbidden) = purpose;
+        *self.forbidden.lock() = purpose;
     }
 }
 
 fn append_one(log: &Mutex<Option<LogId>>, request: &AppendRequest) -> AppendResult {
-    let mut log = lock(log);
+    let mut log = log.lock();
     if let Some(previous) = request.prev_log_id.filter(|&previous| Some(previous) > *log) {
         return Err(AppendError::Conflict { log_id: previous, hint: None });
     }
@@ -113,7 +112,7 @@ fn append_one(log: &Mutex<Option<LogId>>, request: &AppendRequest) -> AppendResu
 
 impl RequestHandler for Double {
     fn may_connect(&self, _node: u64, purpose: Purpose) -> bool {
-        *lock(&self.forbidden) != Some(purpose)
+        *self.forbidden.lock() != Some(purpose)
     }
 
     fn followed_leader(&self) -> Option<LeaderId> {
@@ -124,7 +123,7 @@ impl RequestHandler for Double {
         &self,
         _from: u64,
         requests: BoxStream<'static, AppendRequest>,
-    ) -> BoxStream<'static, Result<AppendResult, Stopped>> {
+    ) -> BoxStream<'static, Result<AppendResult, HandlerError>> {
         self.streams.fetch_add(1, Ordering::Relaxed);
         let log = Arc::clone(&self.log);
         let count = Arc::clone(&self.requests);
@@ -142,15 +141,15 @@ impl RequestHandler for Double {
         }))
     }
 
-    async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+    async fn vote(&self, request: VoteRequest) -> Result<VoteResponse, HandlerError> {
         Ok(VoteResponse::new(request.vote, None, true))
     }
 
-    async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, Stopped> {
+    async fn pre_vote(&self, request: VoteRequest) -> Result<VoteResponse, HandlerError> {
         Ok(VoteResponse::new(request.vote, None, false))
     }
 
-    async fn transfer_leader(&self, _request: TransferRequest) -> Result<TransferResponse, Stopped> {
+    async fn transfer_leader(&self, _request: TransferRequest) -> Result<TransferResponse, HandlerError> {
         Ok(Ok(()))
     }
 
@@ -159,7 +158,7 @@ impl RequestHandler for Double {
         vote: Vote,
         _meta: SnapshotMeta,
         files: SnapshotFiles,
-    ) -> Result<SnapshotResponse, Stopped> {
+    ) -> Result<SnapshotResponse, HandlerError> {
         let mut found: Vec<_> = std::fs::read_dir(&files.dir)
             .expect("the directory")
             .map(|entry| entry.expect("an entry"))
@@ -168,7 +167,7 @@ impl RequestHandler for Double {
             })
             .collect();
         found.sort();
-        *lock(&self.installed) = found;
+        *self.installed.lock() = found;
         std::fs::remove_dir_all(&files.dir).expect("removed");
         Ok(SnapshotResponse::new(vote))
     }
@@ -202,21 +201,21 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) async fn start(local: Local) -> Self {
+    pub(super) async fn start(local: LocalNode) -> Self {
         Self::start_at(local, ([127, 0, 0, 1], 0).into()).await
     }
 
-    pub(super) async fn start_at(local: Local, address: SocketAddr) -> Self {
+    pub(super) async fn start_at(local: LocalNode, address: SocketAddr) -> Self {
         Self::begin(local, address, Timeouts::default()).await
     }
 
-    /// An endpoint with short timeouts.
-    pub(super) async fn impatient(local: Local) -> Self {
+    /// Starts an endpoint with short timeouts.
+    pub(super) async fn impatient(local: LocalNode) -> Self {
         let patience = Timeouts { greeting: Duration::from_millis(50), snapshot: Duration::from_millis(50) };
         Self::begin(local, ([127, 0, 0, 1], 0).into(), patience).await
     }
 
-    async fn begin(local: Local, address: SocketAddr, patience: Timeouts) -> Self {
+    async fn begin(local: LocalNode, address: SocketAddr, patience: Timeouts) -> Self {
         let listener = TcpListener::bind(address).await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let double = Arc::new(Double::default());
@@ -235,8 +234,8 @@ impl Endpoint {
         Self { double, address, node, snapshots, peers, stop, serving }
     }
 
-    /// The client of the node `local`, which knows this endpoint.
-    pub(super) fn caller(&self, local: Local) -> Peers {
+    /// Returns a client for the node `local` that knows this endpoint.
+    pub(super) fn caller(&self, local: LocalNode) -> Peers {
         let peers = Peers::new(local);
         peers.set_members(&[(self.node, member(self.address))].into());
         peers

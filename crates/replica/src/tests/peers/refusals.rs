@@ -10,19 +10,19 @@ use tokio::net::TcpStream;
 use super::double::{CLUSTER, Endpoint, Keys, plain, soon};
 use crate::peers::framing::{Link, LinkError, MAX_FRAME_BYTES, MAX_GREETING_BYTES};
 use crate::peers::messages::{
-    Append, Appended, GREETING_FORMAT, Hello, MAGIC, PeerCall, PeerReply, Purpose, Request, Response, SnapshotAnswer,
-    SnapshotPart, WIRE_FORMAT, Welcome,
+    Append, AppendResponse, GREETING_FORMAT, Hello, MAGIC, PeerCall, PeerReply, Purpose, Request, Response,
+    SnapshotAnswer, SnapshotPart, WIRE_FORMAT, Welcome,
 };
-use crate::peers::{CallFailed, Local};
+use crate::peers::{CallError, LocalNode};
 
-/// Why a call is refused.
-async fn refused(endpoint: &Endpoint, local: Local) -> String {
+/// Returns the reason why a call is rejected.
+async fn refused(endpoint: &Endpoint, local: LocalNode) -> String {
     let failed = endpoint.caller(local).call(endpoint.node, PeerCall::Status, soon()).await.expect_err("refused");
-    assert!(matches!(failed, CallFailed::Unreachable { .. }), "{failed}");
+    assert!(matches!(failed, CallError::Unreachable { .. }), "{failed}");
     failed.to_string()
 }
 
-async fn still_serves(endpoint: &Endpoint, local: Local) {
+async fn still_serves(endpoint: &Endpoint, local: LocalNode) {
     let reply = endpoint.caller(local).call(endpoint.node, PeerCall::Status, soon()).await;
     assert!(matches!(reply, Ok(PeerReply::Status(_))), "{reply:?}");
 }
@@ -30,7 +30,7 @@ async fn still_serves(endpoint: &Endpoint, local: Local) {
 #[tokio::test]
 async fn a_node_of_another_cluster_is_turned_away() {
     let two = Endpoint::start(plain(2)).await;
-    let other = Local { cluster: "0198-other".to_owned(), ..plain(1) };
+    let other = LocalNode { cluster: "0198-other".to_owned(), ..plain(1) };
     assert!(refused(&two, other).await.contains("another cluster"));
     still_serves(&two, plain(1)).await;
     two.stop().await;
@@ -199,7 +199,7 @@ async fn stopping_closes_open_connections() {
     let mut link = greeted(&two, Purpose::Append).await;
     let stopped = tokio::time::timeout(Duration::from_secs(20), two.stop()).await;
     stopped.expect("a connection that stands does not hold it up");
-    assert!(matches!(link.reader.expect::<Appended>().await, Err(LinkError::Closed | LinkError::Io(_))));
+    assert!(matches!(link.reader.expect::<AppendResponse>().await, Err(LinkError::Closed | LinkError::Io(_))));
 }
 
 proptest! {
@@ -208,7 +208,7 @@ proptest! {
         let framed = [&[WIRE_FORMAT], bytes.as_slice()].concat();
         // Decoding may succeed or fail, but must not panic, and must not allocate what a hostile length claims.
         drop(codec::decode::<Append>(WIRE_FORMAT, &framed));
-        drop(codec::decode::<Appended>(WIRE_FORMAT, &framed));
+        drop(codec::decode::<AppendResponse>(WIRE_FORMAT, &framed));
         drop(codec::decode::<Request>(WIRE_FORMAT, &framed));
         drop(codec::decode::<Response>(WIRE_FORMAT, &framed));
         drop(codec::decode::<SnapshotPart>(WIRE_FORMAT, &framed));

@@ -8,7 +8,6 @@ use tokio::net::TcpStream;
 
 use super::double::{CLUSTER, Endpoint, Keys, member, plain};
 use super::streams::log_id;
-use crate::peers::client::lock;
 use crate::peers::framing::Link;
 use crate::peers::messages::{
     FileHead, GREETING_FORMAT, Hello, MAGIC, Purpose, SnapshotAnswer, SnapshotMeta, SnapshotPart, Vote, WIRE_FORMAT,
@@ -55,7 +54,7 @@ async fn a_snapshot_of_several_files_arrives_as_it_was_sent() {
         .await
         .expect("installed");
     assert_eq!(response.vote, vote());
-    assert!(*lock(&two.double.installed) == files(), "every byte of every file");
+    assert!(*two.double.installed.lock() == files(), "every byte of every file");
     assert_eq!(one.acknowledged(2).map(|known| known.last), Some(log_id(40)));
     two.stop().await;
 }
@@ -72,7 +71,7 @@ async fn sender(endpoint: &Endpoint) -> Link {
     link
 }
 
-/// The receiver's answer to `parts`.
+/// Returns the receiver's response to `parts`.
 async fn receiver_answer(endpoint: &Endpoint, parts: Vec<SnapshotPart>) -> SnapshotAnswer {
     let mut link = sender(endpoint).await;
     for part in parts {
@@ -120,10 +119,10 @@ async fn a_snapshot_that_differs_from_its_header_is_rejected_and_removed() {
         wait_until(&format!("its files are removed: {what}"), || is_empty(&two.snapshots.path().join("snapshots")))
             .await;
     }
-    assert!(lock(&two.double.installed).is_empty());
+    assert!(two.double.installed.lock().is_empty());
     let whole = receiver_answer(&two, vec![begin(&["a"], 4), chunk(b"ab"), chunk(b"cd"), end(b"abcd")]).await;
     assert!(matches!(whole, SnapshotAnswer::Installed(_)), "{whole:?}");
-    assert_eq!(*lock(&two.double.installed), [("a".to_owned(), b"abcd".to_vec())]);
+    assert_eq!(*two.double.installed.lock(), [("a".to_owned(), b"abcd".to_vec())]);
     two.stop().await;
 }
 
@@ -165,7 +164,7 @@ async fn a_new_snapshot_replaces_one_whose_sender_is_cut_off() {
         answer = cut_off.reader.expect().await.expect("an answer");
     }
     assert_eq!(answer, SnapshotAnswer::Refused("a newer snapshot transfer has started".to_owned()));
-    assert_eq!(*lock(&two.double.installed), [("b".to_owned(), b"ok".to_vec())]);
+    assert_eq!(*two.double.installed.lock(), [("b".to_owned(), b"ok".to_vec())]);
     two.stop().await;
 }
 

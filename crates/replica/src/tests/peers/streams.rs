@@ -16,7 +16,6 @@ use tokio::time::{sleep, timeout_at};
 
 use super::double::{Endpoint, Keys, member, plain, soon};
 use crate::peers::Peers;
-use crate::peers::client::lock;
 use crate::peers::messages::{AppendRequest, AppendResult, LeaderId, LogId, PeerCall, RpcError, Vote};
 use crate::peers::raft_network::Network;
 use crate::tests::fixture::wait_until;
@@ -30,7 +29,7 @@ pub(super) fn log_id(index: u64) -> LogId {
     LogId::new(LeaderId { term: 1, node_id: 1 }, index)
 }
 
-/// Entries after `previous` up to `last`.
+/// Returns a request with the entries after `previous` up to `last`.
 fn request(previous: Option<u64>, last: Option<u64>) -> AppendRequest {
     let first = previous.map_or(0, |previous| previous + 1);
     let entries = last
@@ -123,7 +122,7 @@ async fn a_session_that_is_given_up_leaves_nothing_behind() {
     for index in 0..50_u64 {
         let requests = stream::iter(vec![request(index.checked_sub(1), Some(index))]).chain(stream::pending());
         let mut answers = network.stream_append(Box::pin(requests), option()).await.expect("a session");
-        // Polled once: the request may have been sent, the answer has not arrived.
+        // After one poll, the request may have been sent, but the response has not arrived.
         assert!(futures_util::FutureExt::now_or_never(answers.next()).is_none_or(|answer| answer.is_some()));
         drop(answers);
         let answer = session(&mut network, vec![request(index.checked_sub(1), Some(index))]).await;
@@ -143,7 +142,7 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() 
     assert_eq!(session(&mut entries, vec![request(None, Some(10))]).await, [Ok(Ok(Some(log_id(10))))]);
     assert_eq!(session(&mut heartbeats, vec![request(Some(10), None)]).await, [Ok(Ok(Some(log_id(10))))]);
 
-    *lock(&two.double.log) = Some(log_id(4));
+    *two.double.log.lock() = Some(log_id(4));
     let caught = session(&mut heartbeats, vec![request(Some(10), None)]).await;
     assert!(matches!(caught[..], [Err(RPCError::Unreachable(_))]), "{caught:?}");
     assert_eq!(one.history().rejected(|_| true), [(2, crate::peers::Conflict::LostEntries)].into());
@@ -153,14 +152,14 @@ async fn a_peer_whose_log_went_back_is_refused_until_it_has_its_entries_again() 
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "its vote is not asked for: {vote:?}");
     assert!(one.call(2, PeerCall::Propose { intents: Vec::new() }, soon()).await.is_err());
 
-    *lock(&two.double.log) = Some(log_id(10));
+    *two.double.log.lock() = Some(log_id(10));
     wait_until("the suspension ends", || one.history().allows_raft(2).is_ok()).await;
     assert_eq!(session(&mut entries, vec![request(Some(10), Some(11))]).await, [Ok(Ok(Some(log_id(11))))]);
     two.stop().await;
 }
 
-/// The address of a link to `endpoint` for one connection. It carries `rate` bytes a second there, and the answers back
-/// while `answers` is true.
+/// Returns the address of a proxy for one connection to `endpoint`. It forwards `rate` bytes a second, and passes
+/// responses back while `answers` is true.
 async fn slow_link(endpoint: &Endpoint, rate: usize, mut answers: watch::Receiver<bool>) -> Member {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let near = listener.local_addr().expect("an address");

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use crate::store::state_db::FAMILIES;
 use crate::store::{Retention, Row, StateDb, StoreError};
 
-/// Bytes that cannot be compressed.
+/// Returns bytes that cannot be compressed.
 fn content(seq: u64, bytes: usize) -> Vec<u8> {
     let mut content = vec![0; bytes];
     blake3::Hasher::new().update(&seq.to_be_bytes()).finalize_xof().fill(&mut content);
@@ -37,7 +37,7 @@ fn compact(db: &StateDb) {
     while db.compact().unwrap() {}
 }
 
-/// The positions of all rows, each of which must have its bytes.
+/// Returns the positions of all rows, and checks their contents.
 fn seqs(db: &StateDb, bytes: usize) -> Vec<u64> {
     let rows = db.range(0, usize::MAX, usize::MAX).unwrap();
     assert!(rows.iter().all(|row| row.bytes == content(row.seq, bytes)));
@@ -49,7 +49,7 @@ fn tables(dir: &Path) -> Vec<PathBuf> {
     files.filter(|file| file.extension().is_some_and(|kind| kind == "sst")).collect()
 }
 
-/// The table that holds a row, and where the row is in it.
+/// Returns the table that holds a row, and the row's offset in it.
 fn find(dir: &Path, seq: u64) -> (PathBuf, usize) {
     let row = content(seq, 32);
     let at = |table: PathBuf| memchr::memmem::find(&fs::read(&table).ok()?, &row).map(|at| (table, at));
@@ -134,7 +134,7 @@ fn a_damaged_table_is_reported_and_left_alone_while_the_others_are_merged() {
     for seq in [40, 41] {
         let (_dir, db) = made();
         flushes(&db, 1..=50, 100, || {});
-        // Read before, so that RocksDB has the good bytes in its cache.
+        // Read the rows first, so that RocksDB has the intact bytes in its cache.
         assert_eq!(seqs(&db, 100).len(), 100);
         let (table, at) = find(db.dir(), seq);
         flip(&table, at);
@@ -199,7 +199,7 @@ fn a_scrub_finds_a_shortened_table_and_flushes_nothing_and_leaves_nothing() {
     flushes(&db, 1..=5, 100, || {});
     db.append([Row { seq: 11, retention: Retention::Audit, follows: None, parts: [&content(11, 100), b""] }], &[])
         .unwrap();
-    // As after a crash during a scrub.
+    // Simulate a crash during a scrub.
     for left in ["state.check", "state.check.tmp"] {
         fs::create_dir(dir.path().join(left)).unwrap();
         fs::write(dir.path().join(left).join("CURRENT"), "").unwrap();

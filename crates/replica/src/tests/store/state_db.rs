@@ -21,7 +21,7 @@ fn files(db: &StateDb) -> BTreeSet<PathBuf> {
     fs::read_dir(db.dir()).expect("a directory").map(|file| file.expect("a file").path()).collect()
 }
 
-/// A copy of the files at one moment; `None` if some were created or deleted meanwhile.
+/// Copies the files as of one moment. Returns `None` if some were created or deleted during the copy.
 fn copied(db: &StateDb) -> Option<TempDir> {
     let dir = temporary();
     let copy = dir.path().join("state");
@@ -50,9 +50,9 @@ fn a_database_from_before_the_first_release_is_refused() {
     }
 }
 
-/// What a crash of the process leaves: the files, but nothing that was only in memory.
+/// Returns what a crash of the process would leave: the files, but nothing that was only in memory.
 fn crash(db: &StateDb) -> (TempDir, StateDb) {
-    // RocksDB may create or delete files during the copy, which would then mix two moments
+    // RocksDB may create or delete files during the copy, which would then mix two moments.
     let dir = loop {
         if let Some(dir) = copied(db) {
             break dir;
@@ -260,7 +260,7 @@ fn read_after(change: impl FnOnce(&mut Vec<u8>)) -> Result<Vec<Vec<u8>>, StoreEr
 
 #[test]
 fn a_corrupt_or_truncated_checkpoint_is_an_error() {
-    /// Where the first chunk begins: its length, its checksum, its bytes.
+    /// The offset of the first chunk, which consists of a length, a checksum and the bytes.
     const FIRST: usize = 8;
     assert_eq!(read_after(|_| {}).map(|chunks| chunks.len()), Ok(3));
     let damages: [fn(&mut Vec<u8>); 8] = [

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::store::{Shape, StoreError, Wal};
 
-/// A page, which is what a short record takes.
+/// The size of a page. A short record takes one page.
 const PAGE: usize = 4096;
 /// Length of the header before a payload.
 const HEAD: usize = 20;

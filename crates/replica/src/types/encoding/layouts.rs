@@ -14,13 +14,13 @@ use crate::types::{Batch, Member, TypeConfig};
 /// Declares the layout of a struct with public fields, listed in encoding order. If openraft adds, removes or retypes
 /// a field, this fails to compile.
 macro_rules! layout {
-    ($name:ident for $theirs:ty { $($field:ident: $layout:ty),* }) => {
+    ($name:ident for $raft_type:ty { $($field:ident: $layout:ty),* }) => {
         #[derive(Serialize, Deserialize)]
         pub(crate) struct $name {
             $($field: $layout),*
         }
 
-        impl Encodable for $theirs {
+        impl Encodable for $raft_type {
             type Layout = $name;
 
             fn to_layout(&self) -> $name {
@@ -35,14 +35,14 @@ macro_rules! layout {
 }
 
 // The types are spelled out: through openraft's aliases, the compiler cannot tell them apart.
-type TheirLeaderId = openraft::vote::leader_id_adv::LeaderId<u64, u64>;
-type TheirMembership = openraft::Membership<u64, Member>;
-type TheirPayload = EntryPayload<Batch, TheirMembership>;
+type RaftLeaderId = openraft::vote::leader_id_adv::LeaderId<u64, u64>;
+type RaftMembership = openraft::Membership<u64, Member>;
+type RaftPayload = EntryPayload<Batch, RaftMembership>;
 
-layout!(LeaderId for TheirLeaderId { term: u64, node_id: u64 });
-layout!(LogId for openraft::LogId<TheirLeaderId> { leader_id: LeaderId, index: u64 });
-layout!(Vote for openraft::Vote<TheirLeaderId> { leader_id: LeaderId, committed: bool });
-layout!(Entry for openraft::Entry<TheirLeaderId, TheirPayload> { log_id: LogId, payload: Payload });
+layout!(LeaderId for RaftLeaderId { term: u64, node_id: u64 });
+layout!(LogId for openraft::LogId<RaftLeaderId> { leader_id: LeaderId, index: u64 });
+layout!(Vote for openraft::Vote<RaftLeaderId> { leader_id: LeaderId, committed: bool });
+layout!(Entry for openraft::Entry<RaftLeaderId, RaftPayload> { log_id: LogId, payload: Payload });
 layout!(AppendRequest for raft::AppendEntriesRequest<TypeConfig> {
     vote: Vote,
     prev_log_id: Option<LogId>,
@@ -59,7 +59,7 @@ pub(crate) enum Payload {
     Membership(Membership),
 }
 
-impl Encodable for TheirPayload {
+impl Encodable for RaftPayload {
     type Layout = Payload;
 
     fn to_layout(&self) -> Payload {
@@ -86,7 +86,7 @@ pub(crate) struct Membership {
     nodes: BTreeMap<u64, Member>,
 }
 
-impl Encodable for TheirMembership {
+impl Encodable for RaftMembership {
     type Layout = Membership;
 
     fn to_layout(&self) -> Membership {
@@ -108,7 +108,7 @@ pub(crate) struct StoredMembership {
     membership: Membership,
 }
 
-impl Encodable for openraft::StoredMembership<TheirLeaderId, TheirMembership> {
+impl Encodable for openraft::StoredMembership<RaftLeaderId, RaftMembership> {
     type Layout = StoredMembership;
 
     fn to_layout(&self) -> StoredMembership {
@@ -128,7 +128,7 @@ pub(crate) struct SnapshotMeta {
     reserved: String,
 }
 
-impl Encodable for openraft::SnapshotMeta<TheirLeaderId, TheirMembership> {
+impl Encodable for openraft::SnapshotMeta<RaftLeaderId, RaftMembership> {
     type Layout = SnapshotMeta;
 
     fn to_layout(&self) -> SnapshotMeta {

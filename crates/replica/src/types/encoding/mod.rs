@@ -34,18 +34,18 @@ pub(crate) fn decode<T: Encodable>(format: u8, bytes: &[u8]) -> Result<T, Malfor
     T::from_layout(codec::decode(format, bytes)?)
 }
 
-/// For `#[serde(with)]`.
-pub(crate) fn serialize<T: Encodable, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
-    value.to_layout().serialize(to)
+/// Serializes a field that is marked `#[serde(with = "encoding")]`.
+pub(crate) fn serialize<T: Encodable, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    value.to_layout().serialize(serializer)
 }
 
-/// For `#[serde(with)]`.
-pub(crate) fn deserialize<'de, T: Encodable, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-    T::from_layout(T::Layout::deserialize(from)?).map_err(D::Error::custom)
+/// Deserializes a field that is marked `#[serde(with = "encoding")]`.
+pub(crate) fn deserialize<'de, T: Encodable, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+    T::from_layout(T::Layout::deserialize(deserializer)?).map_err(D::Error::custom)
 }
 
 /// Implements [`Encodable`] for types that are their own layout.
-macro_rules! as_they_are {
+macro_rules! identity_layouts {
     ($($plain:ty),*) => {$(
         impl Encodable for $plain {
             type Layout = Self;
@@ -61,7 +61,7 @@ macro_rules! as_they_are {
     )*};
 }
 
-as_they_are!((), bool, u64, String);
+identity_layouts!((), bool, u64, String);
 
 impl<T: Encodable> Encodable for Option<T> {
     type Layout = Option<T::Layout>;

@@ -2,6 +2,9 @@
 //!
 //! Time only goes backward at records where an administrator set it, so binary search works between two such records. A
 //! time that occurred twice resolves to its last occurrence, because the clock was wrong the first time.
+//!
+//! For example, records 1 to 3 have the times 10, 20 and 90, record 4 sets the time back to 30, and record 5 has the
+//! time 40. A query for the time 35 searches records 4 and 5, and finds 4. A query for 25 searches 1 to 3, and finds 2.
 
 mod runs;
 
@@ -11,7 +14,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::time::Moment;
 
 use super::{Archive, AsOfError, Point, Query, When};
-use crate::apply::journal::Unreadable;
+use crate::apply::journal::JournalError;
 use crate::{Page, PageBack};
 
 /// Number of audit records read at a time.
@@ -35,12 +38,15 @@ impl Timeline {
             When::Record(seq) => return Ok(point(&record(archive, seq)?)),
             When::Time(time) => time,
         };
+
         if query.times_set > self.times_set {
             *self = Timeline::search(archive, query, kept_from.seq)?;
         }
+
+        // Search the newest run of ordered timestamps that begins at or before `time`.
         let mut last = query.last;
-        let beginnings = self.set_at.iter().filter(|set| set.seq > kept_from.seq).chain([&kept_from]);
-        for first in beginnings.filter(|first| first.seq <= query.last) {
+        let run_starts = self.set_at.iter().filter(|set| set.seq > kept_from.seq).chain([&kept_from]);
+        for first in run_starts.filter(|first| first.seq <= query.last) {
             if first.time <= time {
                 let seq = newest_at(archive, time, first.seq, last)?;
                 check_not_lost(&record(archive, seq)?, time)?;
@@ -51,14 +57,17 @@ impl Timeline {
         Err(AsOfError::Forgotten { kept_from })
     }
 
-    fn search(archive: &impl Archive, query: Query, earliest: u64) -> Result<Timeline, Unreadable> {
+    /// Reads the audit records backward until it has found all that set the time, or has reached `earliest`.
+    fn search(archive: &impl Archive, query: Query, earliest: u64) -> Result<Timeline, JournalError> {
         let mut set_at = Vec::new();
         let mut before = query.last + 1;
         while before > earliest && set_at.len() < query.times_set as usize {
             let page = archive.records_back(PageBack { before, limit: RECORDS_AT_A_TIME, audit_only: true })?;
             before = page.last().map_or(0, |oldest| oldest.seq);
             for stored in &page {
-                set_at.extend(time_set(&decode(stored)?).map(|time| Point { seq: stored.seq, time }));
+                if let Some(time) = time_set(&decode(stored)?) {
+                    set_at.push(Point { seq: stored.seq, time });
+                }
             }
         }
         Ok(Timeline { times_set: query.times_set, set_at })
@@ -68,11 +77,13 @@ impl Timeline {
 /// Returns the earliest record whose state can be rebuilt, either from the empty state or from a checkpoint that
 /// follows the dropped records.
 fn earliest(archive: &impl Archive) -> Result<u64, AsOfError> {
-    match archive.dropped()? {
-        0 => Ok(1),
-        dropped => (archive.checkpoints()?.into_iter().rfind(|seq| *seq >= dropped))
-            .ok_or_else(|| AsOfError::failed("no checkpoint found")),
+    let dropped = archive.dropped()?;
+    if dropped == 0 {
+        return Ok(1);
     }
+
+    let oldest_usable = archive.checkpoints()?.into_iter().rfind(|seq| *seq >= dropped);
+    oldest_usable.ok_or_else(|| AsOfError::failed("no checkpoint found"))
 }
 
 /// Returns the last record in `first..=last` with a timestamp at or before `time`. The timestamp of `first` must be at
@@ -113,10 +124,12 @@ fn time_set(record: &Record) -> Option<Moment> {
 
 fn record(archive: &impl Archive, seq: u64) -> Result<Record, AsOfError> {
     let page = archive.records(Page { after: seq - 1, limit: 1 })?;
-    let stored = page.first().filter(|stored| stored.seq == seq);
-    Ok(decode(stored.ok_or_else(|| AsOfError::failed(format_args!("record {seq} is missing")))?)?)
+    let Some(stored) = page.first().filter(|stored| stored.seq == seq) else {
+        return Err(AsOfError::failed(format_args!("record {seq} is missing")));
+    };
+    Ok(decode(stored)?)
 }
 
-fn decode(stored: &Stored) -> Result<Record, Unreadable> {
-    Record::decode(&stored.bytes).map_err(|_malformed| Unreadable::Row(stored.seq))
+fn decode(stored: &Stored) -> Result<Record, JournalError> {
+    Record::decode(&stored.bytes).map_err(|_malformed| JournalError::Row(stored.seq))
 }
