@@ -90,12 +90,12 @@ impl ServerCommand for Backup {
             }
             BackupCommand::Verify { file } => {
                 let authority = context.client.ca_text()?;
-                let is_signed = authority.is_some();
-                let Verified { head, loaded } = verify(&file, &file, authority).await?;
+                let checks_signature = authority.is_some();
+                let VerifiedBackup { head, loaded } = verify(&file, &file, authority).await?;
                 loaded.map_err(|error| invalid(&file, error))?;
 
                 context.out.one(&head_json(&head), &HEAD)?;
-                context.out.say(if is_signed {
+                context.out.say(if checks_signature {
                     "the backup is intact, can be loaded, and was signed by a node with a certificate from this CA"
                 } else {
                     "the backup is intact and can be loaded; add --ca FILE to verify its signature"
@@ -110,16 +110,18 @@ impl Save {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let file = &self.file;
         let mut part = Part::create(file, 0o600)?;
-        let (client, authority) = (context.client.connect()?, context.client.ca_text()?);
+        let client = context.client.connect()?;
+        let authority = context.client.ca_text()?;
         // Each node's stale state is different, and the operator has chosen this one.
         let client = if self.stale { client.without_discovery() } else { client };
+
         let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
         let download = client.download(request.waiting(TIMEOUT)).await?;
         let expected = download.number("quartermaster-backup-bytes");
         part.check_room_for_backup(expected.unwrap_or(0))?;
         let bytes = part.fill(expected, download).await?;
 
-        let Verified { head, loaded } = verify(&part.path, file, authority).await?;
+        let VerifiedBackup { head, loaded } = verify(&part.path, file, authority).await?;
         part.keep()?;
         if let Err(error) = &loaded {
             print::say(&print::plain(&format!(
@@ -129,12 +131,12 @@ impl Save {
         }
 
         let saved = SavedBackup { node: head.node, began: head.time.clone(), seq: head.seq, bytes };
-        match client.record_backup(&saved).await {
-            Ok(()) => {}
-            Err(error) => context
+        if let Err(error) = client.record_backup(&saved).await {
+            context
                 .out
-                .say(&format!("warning: the backup was saved, but could not be recorded in the cluster: {error}")),
+                .say(&format!("warning: the backup was saved, but could not be recorded in the cluster: {error}"));
         }
+
         let output = json!({ "file": file, "bytes": bytes, "verified": loaded.is_ok(), "backup": head_json(&head) });
         context.out.either(&output, || {
             let size = print::cell(output.pointer("/bytes"), Kind::Bytes);
@@ -154,13 +156,14 @@ fn head_json(head: &Head) -> Value {
 pub(super) const NOT_EXACT: &str = "the archive was modified, but the files in it are intact and can be restored";
 
 pub(super) fn invalid(file: &Path, error: BackupError) -> Failure {
-    let (file, why) = (file.display(), print::plain(&error.to_string()));
+    let file = file.display();
+    let cause = print::plain(&error.to_string());
     match error {
-        BackupError::Write(_) => Failure::usage(format!("cannot unpack {file}: {why}")),
-        BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {why}")),
-        BackupError::Newer { .. } => Failure::refused(format!("{file}: {why}"))
+        BackupError::Write(_) => Failure::usage(format!("cannot unpack {file}: {cause}")),
+        BackupError::Read(_) | BackupError::Changed(_) => Failure::refused(format!("{file}: {cause}")),
+        BackupError::Newer { .. } => Failure::refused(format!("{file}: {cause}"))
             .hint("the backup's checksums are correct; upgrade quartermaster on this host to verify or restore it"),
-        BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {why}")).hint(
+        BackupError::OtherAuthority(_) => Failure::refused(format!("{file}: {cause}")).hint(
             "--ca must contain the cluster's CA at the time of the backup: if the CA was replaced, use ca.pem from the \
                  old operator directory; behind a proxy, append the cluster's ca.pem to the proxy's CA file",
         ),
@@ -175,8 +178,8 @@ struct WorkDir {
 }
 
 impl WorkDir {
-    fn create(within: &Path, file: &Path) -> io::Result<WorkDir> {
-        let path = within.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
+    fn create(parent: &Path, file: &Path) -> io::Result<WorkDir> {
+        let path = parent.join(format!(".{}.check", file.file_name().unwrap_or_default().to_string_lossy()));
         if path.is_dir() {
             lock(fs::File::open(&path)?).and_then(|_locked| fs::remove_dir_all(&path))?;
         }
@@ -194,7 +197,7 @@ impl Drop for WorkDir {
 }
 
 /// A backup whose checksums and signature are correct.
-struct Verified {
+struct VerifiedBackup {
     head: Head,
     /// An error if the backup is too new for this build to load.
     loaded: Result<(), BackupError>,
@@ -202,11 +205,12 @@ struct Verified {
 
 /// Verifies a backup by unpacking and loading it; errors refer to it as `name`. It is unpacked next to `file`, where it
 /// is most likely to fit, or in the system's temporary directory if that fails.
-async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<Verified, Failure> {
-    let (file, name) = (file.to_owned(), name.to_owned());
+async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<VerifiedBackup, Failure> {
+    let file = file.to_owned();
+    let name = name.to_owned();
     blocking(move || {
-        let check = |within: &Path, opened| {
-            let work = WorkDir::create(within, &file).map_err(BackupError::Write)?;
+        let check = |parent: &Path, opened| {
+            let work = WorkDir::create(parent, &file).map_err(BackupError::Write)?;
             let dir = work.path.join("state");
             let contents = unpack(opened, &dir, authority.as_deref(), Keep::ReserveAndCheckpoint)?;
             let loaded = match load(&dir, &contents.head) {
@@ -218,8 +222,9 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<V
             if !contents.is_exact {
                 return Err(BackupError::Changed(NOT_EXACT.to_owned()));
             }
-            Ok(Verified { head: contents.head, loaded })
+            Ok(VerifiedBackup { head: contents.head, loaded })
         };
+
         let checked = match check(files::parent(&file), files::open(&file)?) {
             Err(BackupError::Write(_)) => check(&std::env::temp_dir(), files::open(&file)?),
             checked => checked,
@@ -237,8 +242,8 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<V
 /// Loads an unpacked backup to verify it, with a progress bar.
 pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
     let bar = print::bar(u64::MAX, "loading");
-    let loaded = backup::check(dir, head, |done, all| {
-        bar.set_length(all);
+    let loaded = backup::check(dir, head, |done, total| {
+        bar.set_length(total);
         bar.set_position(done);
     });
     bar.finish_and_clear();
@@ -250,31 +255,31 @@ pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>, keep: K
     let disk = fs::File::open(files::parent(to)).map_err(BackupError::Write)?;
     let bar = print::bar(u64::MAX, "unpacking");
     let is_stopped = Cell::new(false);
-    let mut room = Ok(());
+    let mut space_check = Ok(());
     let mut written = 0;
 
     // The file may be a pipe, so its size is only known once unpacking has begun.
-    let input = BufReader::new(Stoppable { file, is_stopped: &is_stopped });
-    let contents = backup::unpack(input, to, authority, |done, all| {
-        if room.is_ok() && is_check_due(written, done - written) {
-            room = keep.check(&disk, all - done);
-            is_stopped.set(room.is_err());
+    let input = BufReader::new(StoppableFile { file, is_stopped: &is_stopped });
+    let contents = backup::unpack(input, to, authority, |done, total| {
+        if space_check.is_ok() && is_check_due(written, done - written) {
+            space_check = keep.check(&disk, total - done);
+            is_stopped.set(space_check.is_err());
         }
         written = done;
-        bar.set_length(all);
+        bar.set_length(total);
         bar.set_position(done);
     });
     bar.finish_and_clear();
-    room.map_err(BackupError::Write).and(contents)
+    space_check.map_err(BackupError::Write).and(contents)
 }
 
-/// A file that can be made to end early.
-struct Stoppable<'a> {
+/// A file that can be made to end early. This is how the progress callback, which cannot fail, stops the unpacking.
+struct StoppableFile<'a> {
     file: fs::File,
     is_stopped: &'a Cell<bool>,
 }
 
-impl Read for Stoppable<'_> {
+impl Read for StoppableFile<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.is_stopped.get() { Ok(0) } else { self.file.read(buffer) }
     }

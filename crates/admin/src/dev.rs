@@ -25,10 +25,11 @@ const CLAIMS: &str = "label = 'Sample license'\nquota = '100GB'\nseats = [{ type
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs the node in a new directory, which is deleted when the node stops.
-pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
-    let within = within.unwrap_or_else(std::env::temp_dir);
-    let dir = tempfile::Builder::new().prefix("quartermaster-dev-").tempdir_in(&within);
-    let dir = dir.map_err(|error| files::cannot_write(&within, &error))?;
+pub(super) fn serve(mut settings: Settings, parent: Option<PathBuf>, manual: Manual) -> Result<(), Failure> {
+    let parent = parent.unwrap_or_else(std::env::temp_dir);
+    let dir = tempfile::Builder::new().prefix("quartermaster-dev-").tempdir_in(&parent);
+    let dir = dir.map_err(|error| files::cannot_write(&parent, &error))?;
+
     // No browser trusts a new CA, so loopback is served without TLS. The peer port is unused, so any port will do.
     let is_local =
         settings.listen.iter().chain(settings.extra_listen.iter().flatten()).all(|one| one.ip().is_loopback());
@@ -36,7 +37,8 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
     settings.peer_listen.get_or_insert((Ipv4Addr::LOCALHOST, 0).into());
     settings.log.get_or_insert_with(|| "warn,openraft=error".to_owned());
     let config = NodeConfig { manual, ..settings.decide(dir.path().join("node")).map_err(failure)? };
-    let host = Some(config.listen.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST.into());
+
+    let host = if config.listen.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { config.listen.ip() };
     let scheme = if config.plain_http { "http" } else { "https" };
     let url = format!("{scheme}://{}", SocketAddr::new(host, config.listen.port()));
     let cluster = NewCluster {
@@ -48,11 +50,15 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
         node: Member { name: "n1".to_owned(), peer: "127.0.0.1:8090".to_owned(), api: url.clone() },
         hosts: setup::certificate_hosts(Vec::new(), &url).map_err(failure)?,
     };
+
     let password = uuid::Uuid::new_v4().simple().to_string();
     setup::dirs::create_empty(&config.data_dir).map_err(failure)?;
-    cluster
-        .write(&setup::new_authority().map_err(failure)?, setup::hash_password(&password).map_err(failure)?)
-        .map_err(failure)?;
+    let authority = setup::new_authority().map_err(failure)?;
+    let password_hash = setup::hash_password(&password).map_err(failure)?;
+    cluster.write(&authority, password_hash).map_err(failure)?;
+    drop(authority);
+
+    // The node occupies this thread until it stops, so another one installs the license.
     let home = dir.path().to_owned();
     let has_tls = !config.plain_http;
     std::thread::spawn(move || {
@@ -70,6 +76,7 @@ pub(super) fn serve(mut settings: Settings, within: Option<PathBuf>, manual: Man
              proofs and reports)\n"
         ));
     });
+
     node::run(config).map_err(failure)
 }
 
@@ -83,9 +90,11 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
     })?;
     // Wait until the node is ready, because an earlier request would be logged as an error.
     client.send(Request::root(["readyz"])).await?;
+
     let key = SigningKey::generate(Algorithm::Ed25519)?;
     files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;
     client.trust_key(&NewKey { public_key: key.public()?.to_pem(), label: "Sample issuer".to_owned() }).await?;
+
     let claims = ClaimsFile::parse(CLAIMS).map_err(|problem| Failure::failed(problem.to_string()))?;
     let license = quartermaster_core::signing::sign(Format::Native, &key, claims, now())?;
     client.send(Request::install_license(license)).await?;

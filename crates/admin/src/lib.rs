@@ -58,10 +58,10 @@ impl Server for FullServer {
 
     fn verify_journal(
         data_dir: &Path,
-        asked: Option<u64>,
+        requested_seq: Option<u64>,
         progress: impl FnMut(u64, u64),
     ) -> Result<VerifiedJournal, Failure> {
-        let verified = node::verify(data_dir, asked, progress).map_err(|error| {
+        let verified = node::verify(data_dir, requested_seq, progress).map_err(|error| {
             Failure::refused(format!("{}: {}", data_dir.display(), print::plain(&error.to_string())))
         })?;
         Ok(VerifiedJournal {
@@ -69,7 +69,7 @@ impl Server for FullServer {
             digest: verified.digest,
             records: verified.records,
             dropped: verified.dropped,
-            asked: verified.asked.map(|(audit, digest)| Found { audit, digest }),
+            requested_hashes: verified.asked.map(|(audit, digest)| Found { audit, digest }),
         })
     }
 }

@@ -14,17 +14,18 @@ pub(super) fn give_to_owner_of(data_dir: &Path, path: &Path) -> Result<(), Failu
         if path.ends_with(LOST_AND_FOUND) {
             return Ok(());
         }
-        let about = fs::symlink_metadata(path)?;
-        if (about.uid(), about.gid()) != owner {
+        let metadata = fs::symlink_metadata(path)?;
+        if (metadata.uid(), metadata.gid()) != owner {
             lchown(path, Some(owner.0), Some(owner.1))?;
         }
-        if about.is_dir() {
+        if metadata.is_dir() {
             for entry in fs::read_dir(path)? {
                 give(&entry?.path(), owner)?;
             }
         }
         Ok(())
     }
+
     let given = fs::metadata(data_dir).and_then(|dir| give(path, (dir.uid(), dir.gid())));
     given.map_err(|error| {
         Failure::failed(format!("cannot change the owner of {}: {error}", path.display()))

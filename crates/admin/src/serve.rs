@@ -47,16 +47,19 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(self, manual: Manual) -> Result<(), Failure> {
-        self.config.as_deref().into_iter().for_each(durable::sync_foreign);
+        if let Some(path) = &self.config {
+            durable::sync_foreign(path);
+        }
         warnings::empty_file(self.config.as_deref());
-        let file = self.config.as_deref().map(Settings::read).transpose();
+        let file_settings = self.config.as_deref().map(Settings::read).transpose().map_err(failure)?;
+        let settings = self.settings.over(file_settings.unwrap_or_default());
+
         let data_dir = match self.data_dir {
             Some(data_dir) if !self.dev => data_dir,
-            within => {
-                return dev::serve(self.settings.over(file.map_err(failure)?.unwrap_or_default()), within, manual);
-            }
+            // With --dev, --data-dir only says where to create the temporary directory.
+            parent => return dev::serve(settings, parent, manual),
         };
-        let settings = self.settings.over(file.map_err(failure)?.unwrap_or_default());
+
         // If the file's existence cannot be checked, assume that it exists, so that reading it reports the real error.
         let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
         if !self.form.is_wanted() && prepared.is_none() {
@@ -65,6 +68,7 @@ impl Serve {
                 _ => failure(error),
             })?;
         }
+
         setup::remove_stale_marker(&data_dir).map_err(failure)?;
         // The data may just have been copied from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);

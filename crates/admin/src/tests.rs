@@ -203,7 +203,7 @@ fn client_errors_map_to_exit_codes() {
         (refused(422), Exit::Refused),
         (refused(429), Exit::NotAllowed),
         (refused(500), Exit::Failed),
-        // a proxy's own page
+        // This response is a proxy's own page, and not an error of the API.
         (
             ClientError::Refused { node: String::new(), status: 404, error: Box::default(), retry_after: None },
             Exit::Failed,
@@ -232,7 +232,9 @@ fn commands_of(page: &str) -> Vec<Vec<String>> {
         block.lines().filter_map(move |line| line.trim().strip_prefix(start))
     });
     let words = |line: &str| {
-        let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+        let mut words = Vec::new();
+        let mut word = String::new();
+        let mut quote = None;
         for letter in line.chars().chain([' ']) {
             match (letter, quote) {
                 (_, Some(open)) if letter == open => quote = None,

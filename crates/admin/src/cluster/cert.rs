@@ -59,42 +59,50 @@ impl ServerCommand for Cert {
             let issued = IssuedHosts::load(&self.operator_dir, &authority).map_err(failure)?;
             authority.successor()?.write(dir)?;
             issued.write(dir).map_err(failure)?;
-            return ca_written(context, dir, "both CAs");
+            return print_ca_file(context, dir, "both CAs");
         }
+
         if self.forget_old_ca {
             authority.forget_old(&self.operator_dir)?;
             context
                 .out
                 .say("create a backup now, and keep the old ca.pem: you need it to verify older backups and reports");
-            return ca_written(context, &self.operator_dir, "only the new CA");
+            return print_ca_file(context, &self.operator_dir, "only the new CA");
         }
-        let (node, file, dir) = match (&self.data_dir, self.node, &self.out_dir) {
+
+        let (node, node_file, dir) = match (&self.data_dir, self.node, &self.out_dir) {
             (Some(data_dir), _, _) => {
-                let file = NodeFile::read(data_dir).map_err(failure)?;
-                if !is_authority_of(&authority, data_dir, &file) {
+                let node_file = NodeFile::read(data_dir).map_err(failure)?;
+                if !is_authority_of(&authority, data_dir, &node_file) {
                     return Err(Failure::usage("the node and the CA belong to different clusters"));
                 }
-                (file.node, Some(file), data_dir.join("identity"))
+                (node_file.node, Some(node_file), data_dir.join("identity"))
             }
             (None, Some(node), Some(dir)) => (node, None, dir.clone()),
             _ => return Err(Failure::usage("--node requires --out-dir")),
         };
-        let own = NodeRef { id: Some(node), name: file.as_ref().map(|file| file.name.as_str()) };
-        let mut earlier = IssuedHosts::load(&self.operator_dir, &authority).map_err(failure)?.of(own);
-        earlier.extend(hosts_in(&dir, &authority, node).unwrap_or_default());
-        let mut required = self.hosts;
-        required.extend(file.as_ref().map(|file| api_host(&file.api)).transpose().map_err(failure)?);
-        if earlier.is_empty() && required.is_empty() {
+
+        // The new certificate keeps the names of the previous ones, because clients may still use them.
+        let node_ref = NodeRef { id: Some(node), name: node_file.as_ref().map(|node_file| node_file.name.as_str()) };
+        let mut earlier_hosts = IssuedHosts::load(&self.operator_dir, &authority).map_err(failure)?.of(node_ref);
+        earlier_hosts.extend(hosts_in(&dir, &authority, node).unwrap_or_default());
+        let mut required_hosts = self.hosts;
+        if let Some(node_file) = &node_file {
+            required_hosts.push(api_host(&node_file.api).map_err(failure)?);
+        }
+        if earlier_hosts.is_empty() && required_hosts.is_empty() {
             return Err(Failure::usage(format!("no host names are recorded for node {node}"))
                 .hint("pass --host for each name that clients use"));
         }
-        if earlier.is_empty() {
+        if earlier_hosts.is_empty() {
             hosts::warn_of_unknown(&node.to_string());
         }
-        let hosts = hosts::choose(required, earlier, &self.removed_hosts)?;
+        let hosts = hosts::choose(required_hosts, earlier_hosts, &self.removed_hosts)?;
+
         let identity = certify(&authority, node, &hosts).map_err(failure)?;
         identity.write(&dir)?;
-        hosts::record(&self.operator_dir, &authority, own, &hosts);
+        hosts::record(&self.operator_dir, &authority, node_ref, &hosts);
+
         let expires = quartermaster_system::identity::expires(&identity.api.certificate)?;
         let output = json!({ "node": node, "dir": dir, "hosts": hosts, "expires_timestamp_seconds": expires });
         const FIELDS: [Field; 3] =
@@ -109,11 +117,14 @@ impl ServerCommand for Cert {
 /// the command replaces it.
 fn hosts_in(dir: &Path, authority: &ClusterCa, node: u64) -> Option<Vec<String>> {
     let old = NodeIdentity::load(dir).ok()?;
-    old.name().ok().filter(|name| name.node == node && authority.is_of(&name.cluster))?;
+    let name = old.name().ok()?;
+    if name.node != node || !authority.is_of(&name.cluster) {
+        return None;
+    }
     quartermaster_system::identity::hosts(&old.api.certificate).ok()
 }
 
-fn ca_written(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failure> {
+fn print_ca_file(context: &Context, dir: &Path, trusted: &str) -> Result<(), Failure> {
     let file = dir.join("ca.pem");
     const FIELDS: [Field; 1] = [("CA for clients and nodes", "/ca_file", Kind::Plain)];
     context.out.one(&json!({ "ca_file": file }), &FIELDS)?;

@@ -15,11 +15,13 @@ use crate::{Failure, print};
 pub(super) fn choose(required: Vec<String>, earlier: Vec<String>, removed: &[String]) -> Result<Vec<String>, Failure> {
     let removed: BTreeSet<String> = removed.iter().map(|host| canonical(host)).collect();
     let is_removed = |host: &String| removed.contains(&canonical(host));
+
     let mut hosts = with_loopback(required);
     if let Some(host) = hosts.iter().find(|host| is_removed(host)) {
         return Err(Failure::usage(format!("cannot remove {host} from the certificate"))
             .hint("a certificate always has the node's own host, the loopback names and every --host"));
     }
+
     hosts.extend(earlier.into_iter().filter(|host| !is_removed(host)));
     Ok(with_loopback(hosts))
 }
@@ -30,9 +32,9 @@ fn canonical(host: &str) -> String {
 
 /// Returns the names that all of the `served` certificates have, such as a load balancer's, except the members' own.
 pub(super) fn shared(served: &BTreeMap<u64, Vec<String>>, members: &[Member]) -> Vec<String> {
-    let own = with_loopback(members.iter().filter_map(|member| host_of(&member.api).ok()).collect());
+    let member_hosts = with_loopback(members.iter().filter_map(|member| host_of(&member.api).ok()).collect());
     let mut hosts = served.values().next().cloned().unwrap_or_default();
-    hosts.retain(|host| !own.contains(host) && served.values().all(|other| other.contains(host)));
+    hosts.retain(|host| !member_hosts.contains(host) && served.values().all(|other| other.contains(host)));
     hosts
 }
 

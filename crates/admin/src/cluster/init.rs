@@ -72,15 +72,18 @@ impl ServerCommand for Init {
             node: Member { name: self.node_name, peer: self.peer, api: self.api },
         };
         cluster.check().map_err(failure)?;
+
         let password =
             prompt::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
         let password = hash_password(password.expose()).map_err(failure)?;
+
         let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
         let dir = EmptyDir::create_with_undo(&self.data_dir, remove_ca).map_err(failure)?;
         if ClusterCa::is_in(&self.operator_dir) {
             return Err(Failure::usage(format!("{} already contains a CA", self.operator_dir.display()))
                 .hint("to replace a node that lost its disk, run `quartermaster cluster prepare --replace HOST`; for a separate cluster, choose a new directory"));
         }
+
         let authority = new_authority().map_err(failure)?;
         let file = dir.fill(NodeFile::INIT_BEGUN, &authority.key_hash(), failure, || {
             cluster.write(&authority, password).map_err(failure)
@@ -103,6 +106,7 @@ impl ServerCommand for Init {
             ("Administrator", "/admin", Kind::Plain),
         ];
         context.out.one(&output, &FIELDS)?;
+
         context.out.say(&format!("keep {} in a safe place, not on the nodes", self.operator_dir.display()));
         let data_dir = &self.data_dir;
         context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers: false }.next_step());

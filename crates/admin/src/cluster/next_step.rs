@@ -31,8 +31,22 @@ pub(super) struct NewNode<'a> {
     pub(super) plain_peers: bool,
 }
 
-/// A setting of `serve`: an address, or a switch.
-struct Setting(&'static str, Option<SocketAddr>);
+/// A setting of `serve`.
+struct Setting {
+    key: &'static str,
+    /// The address to listen on, or `None` for a switch that is turned on.
+    address: Option<SocketAddr>,
+}
+
+impl Setting {
+    fn listener(key: &'static str, address: SocketAddr) -> Setting {
+        Setting { key, address: Some(address) }
+    }
+
+    fn switch(key: &'static str) -> Setting {
+        Setting { key, address: None }
+    }
+}
 
 impl NewNode<'_> {
     /// Returns instructions for starting the node so that it is reachable at its addresses.
@@ -53,11 +67,12 @@ impl NewNode<'_> {
     pub(super) fn serve_command(self, prepared: Option<&Path>) -> String {
         let is_default =
             |key, address: SocketAddr| address.ip() == Ipv4Addr::LOCALHOST && PORTS.contains(&(key, address.port()));
+
         let mut command = format!("quartermaster serve --data-dir {}", quoted(&self.data_dir.to_string_lossy()));
         if let Some(file) = prepared {
             command += &format!(" --prepared {}", quoted(&file.to_string_lossy()));
         }
-        for Setting(key, address) in self.settings() {
+        for Setting { key, address } in self.settings() {
             if address.is_none_or(|address| !is_default(key, address)) {
                 command += &format!(" --{}", key.replace('_', "-"));
                 command += &address.map(|address| format!(" {address}")).unwrap_or_default();
@@ -66,51 +81,61 @@ impl NewNode<'_> {
         command
     }
 
+    /// Returns instructions for the packaged service, including the settings that its configuration lacks.
     fn start_service(self, is_root: bool) -> String {
         let settings = self.settings();
-        let is_plain = settings.iter().any(|Setting(_, address)| address.is_none());
+        let is_plain = settings.iter().any(|setting| setting.address.is_none());
+
         // The packaged configuration listens on all IPv4 addresses, which is not allowed without TLS.
-        let is_set = |Setting(key, address): &&Setting| {
-            address.is_some_and(|address| {
-                let suits = address.ip() == Ipv4Addr::UNSPECIFIED || address.is_ipv4() && !is_plain;
-                suits && PORTS.contains(&(*key, address.port()))
-            })
+        let is_packaged = |setting: &Setting| {
+            let Some(address) = setting.address else { return false };
+            let ip_suits = address.ip() == Ipv4Addr::UNSPECIFIED || (address.is_ipv4() && !is_plain);
+            ip_suits && PORTS.contains(&(setting.key, address.port()))
         };
-        let missing: Vec<String> = settings.iter().filter(|setting| !is_set(setting)).map(Setting::to_string).collect();
-        let first = if missing.is_empty() {
+        let missing: Vec<String> =
+            settings.iter().filter(|setting| !is_packaged(setting)).map(Setting::to_string).collect();
+
+        let first_step = if missing.is_empty() {
             "now".to_owned()
         } else {
             format!("set {} in {SERVICE_CONFIG}, then", missing.join(", "))
         };
-        let own = if is_root { format!("chown -R quartermaster: {SERVICE_DATA} && ") } else { String::new() };
-        format!("{first}: {own}systemctl enable --now quartermaster")
+        let chown = if is_root { format!("chown -R quartermaster: {SERVICE_DATA} && ") } else { String::new() };
+        format!("{first_step}: {chown}systemctl enable --now quartermaster")
     }
 
+    /// Returns the settings that make the node reachable at its addresses.
     fn settings(self) -> Vec<Setting> {
         let (peer_host, peer_port) = self.peer.rsplit_once(':').unwrap_or((self.peer, ""));
         let plain_http = self.api.trim_start().starts_with("http:");
         let api_host = host_of(self.api).unwrap_or_default();
         let api = listen(&api_host, port_of(self.api).unwrap_or(API_PORT), plain_http);
         let peer = listen(peer_host, peer_port.parse().unwrap_or(PEER_PORT), self.plain_peers);
-        let mut settings = vec![Setting("listen", Some(api)), Setting("peer_listen", Some(peer))];
+        let mut settings = vec![Setting::listener("listen", api), Setting::listener("peer_listen", peer)];
+
         // Other addresses on loopback suggest several nodes on one machine, so each needs its own for metrics too.
         let metrics_ip = if api.is_ipv4() { api.ip() } else { Ipv4Addr::LOCALHOST.into() };
         let is_default = metrics_ip == Ipv4Addr::LOCALHOST && (api.port(), peer.port()) == (API_PORT, PEER_PORT);
         if api.ip().is_loopback() && peer.ip().is_loopback() && !is_default {
             let port = api.port().max(peer.port()).saturating_add(1);
-            settings.push(Setting("metrics_listen", Some((metrics_ip, port).into())));
+            settings.push(Setting::listener("metrics_listen", (metrics_ip, port).into()));
         }
-        settings.extend(plain_http.then_some(Setting("plain_http", None)));
-        settings.extend(self.plain_peers.then_some(Setting("plain_peers", None)));
+
+        if plain_http {
+            settings.push(Setting::switch("plain_http"));
+        }
+        if self.plain_peers {
+            settings.push(Setting::switch("plain_peers"));
+        }
         settings
     }
 }
 
 impl fmt::Display for Setting {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Setting(key, Some(address)) => write!(out, "{key} = \"{address}\""),
-            Setting(key, None) => write!(out, "{key} = true"),
+        match self.address {
+            Some(address) => write!(out, "{} = \"{address}\"", self.key),
+            None => write!(out, "{} = true", self.key),
         }
     }
 }

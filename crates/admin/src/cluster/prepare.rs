@@ -87,7 +87,8 @@ pub(crate) struct Prepare {
 
 /// What the file for a node of an existing cluster will contain.
 struct Plan<'a> {
-    own: TicketMember,
+    /// The node's name and addresses. The id is provisional, because the cluster assigns the real one.
+    node: TicketMember,
     /// The member that has the node's name.
     member: Option<&'a Member>,
     /// The names for the API certificate.
@@ -118,13 +119,17 @@ impl Prepare {
     fn members(&self) -> Result<Vec<TicketMember>, Failure> {
         let mut names = BTreeSet::new();
         let mut members = Vec::new();
-        for (host, id) in
-            self.nodes.iter().flat_map(|hosts| hosts.split(',')).map(|host| host.trim().to_lowercase()).zip(1..)
-        {
+        let hosts = self.nodes.iter().flat_map(|hosts| hosts.split(','));
+        for (host, id) in hosts.zip(1..) {
+            let host = host.trim().to_lowercase();
             let api = format!("https://{host}:{}", self.api_port.unwrap_or(DEFAULT_API_PORT));
             let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
             let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
-            let name = host.split('.').next().filter(|_| !is_address).unwrap_or(&host).to_owned();
+            let name = match host.split_once('.') {
+                Some((first_label, _)) if !is_address => first_label.to_owned(),
+                _ => host.clone(),
+            };
+
             if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
                 return Err(Failure::usage(format!("`{host}` is not a host name or IPv4 address"))
                     .hint("omit the scheme and the port"));
@@ -132,19 +137,24 @@ impl Prepare {
             if !names.insert(name.clone()) {
                 return Err(Failure::usage(format!("two nodes would be named {name}")));
             }
+
             let peer = format!("{host}:{}", self.peer_port.unwrap_or(DEFAULT_PEER_PORT));
             members.push(TicketMember { id, name, peer, api });
         }
         Ok(members)
     }
 
+    /// Creates a CA and the files of a new cluster. Returns a table row for each file.
     fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
         check_name("--name", &self.name).map_err(failure)?;
         check_zone(&self.zone).map_err(failure)?;
-        let given =
+
+        let given_password =
             self.admin_password_file.as_deref().map(|file| prompt::read_secret(file, "password")).transpose()?;
-        let password =
-            given.as_ref().map_or_else(|| random_hex(16), |given| Ok(given.expose().to_owned())).map_err(failure)?;
+        let password = match &given_password {
+            Some(password) => password.expose().to_owned(),
+            None => random_hex(16).map_err(failure)?,
+        };
         let mut bootstrap = Some(Bootstrap {
             name: self.name.clone(),
             zone: self.zone.clone(),
@@ -152,33 +162,45 @@ impl Prepare {
             password: Secret::new(hash_password(&password).map_err(failure)?.to_string()),
             until: (wall_clock() + VALID).timestamp(),
         });
+
         let cluster = uuid::Uuid::new_v4().to_string();
         let secret = Secret::new(random_hex(SECRET_BYTES).map_err(failure)?);
         let authority = ClusterCa::create(&cluster)?;
+
+        // The first node takes `bootstrap` and creates the cluster. The others join it.
         let mut rows = Vec::new();
         let mut certified = Vec::new();
-        for own in members {
-            let hosts = self.certified_hosts(own, Vec::new())?;
-            let identity = certify(&authority, own.id, &hosts).map_err(failure)?;
-            let (cluster, secret, members) = (cluster.clone(), secret.clone(), members.to_vec());
-            let ticket = Ticket { cluster, node: own.id, secret, members, identity };
+        for node in members {
+            let hosts = self.certified_hosts(node, Vec::new())?;
+            let identity = certify(&authority, node.id, &hosts).map_err(failure)?;
+            let ticket = Ticket {
+                cluster: cluster.clone(),
+                node: node.id,
+                secret: secret.clone(),
+                members: members.to_vec(),
+                identity,
+            };
             let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
             rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
-            certified.push((NodeRef::new(own.id, &own.name), hosts));
+            certified.push((NodeRef::new(node.id, &node.name), hosts));
         }
+
         let password_file =
             self.admin_password_file.clone().unwrap_or_else(|| self.operator_dir.join("admin.password"));
-        if given.is_none() {
+        if given_password.is_none() {
             dirs::create(&self.operator_dir).map_err(failure)?;
             files::write_whole(&password_file, format!("{password}\n").as_bytes())?;
         }
+
         // The CA is written last, because once it exists the next run assumes that the cluster does too.
         authority.write(&self.operator_dir)?;
         for (node, hosts) in certified {
             hosts::record(&self.operator_dir, &authority, node, &hosts);
         }
+
         let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
-        let (operator, password) = (self.operator_dir.display(), password_file.display());
+        let operator = self.operator_dir.display();
+        let password = password_file.display();
         context.out.say(&format!(
             "keep {operator} in a safe place, not on the nodes; start all nodes within a week, then:\n  \
              quartermaster login --addr {} --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
@@ -187,10 +209,13 @@ impl Prepare {
         Ok(rows)
     }
 
+    /// Writes a file with new certificates for each member, and one with a ticket for each new or replaced node.
+    /// Returns a table row for each file.
     async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
+
         // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
         let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
@@ -212,34 +237,41 @@ impl Prepare {
         }
 
         let mut rows = Vec::new();
-        for Plan { own, member, hosts } in plans {
+        for Plan { node, member, hosts } in plans {
             let (mut ticket, purpose) = match member {
                 Some(member) if !self.replace => {
-                    let (cluster, secret) = (cluster.cluster_id.clone(), Secret::new(String::new()));
-                    let identity = certify(&authority, member.id, &hosts).map_err(failure)?;
-                    (
-                        Ticket { cluster, node: member.id, secret, members: Vec::new(), identity },
-                        "renew its certificates",
-                    )
+                    let ticket = Ticket {
+                        cluster: cluster.cluster_id.clone(),
+                        node: member.id,
+                        secret: Secret::new(String::new()),
+                        members: Vec::new(),
+                        identity: certify(&authority, member.id, &hosts).map_err(failure)?,
+                    };
+                    (ticket, "renew its certificates")
                 }
                 lost => {
                     if let Some(lost) = lost {
                         client.remove_member(lost.id).await?;
                         context.out.say(&format!("removed node {} ({})", lost.id, lost.name));
                     }
-                    (ticket::request(&client, &authority, VALID, &hosts).await?.0, "join")
+                    let (ticket, _expires) = ticket::request(&client, &authority, VALID, &hosts).await?;
+                    (ticket, "join")
                 }
             };
-            ticket.members.retain(|other| other.name != own.name);
-            hosts::record(&self.operator_dir, &authority, NodeRef::new(ticket.node, &own.name), &hosts);
-            ticket.members.push(TicketMember { id: ticket.node, ..own });
-            let (node, is_new) = (ticket.node, !ticket.secret.reveal().is_empty());
+
+            ticket.members.retain(|other| other.name != node.name);
+            hosts::record(&self.operator_dir, &authority, NodeRef::new(ticket.node, &node.name), &hosts);
+            ticket.members.push(TicketMember { id: ticket.node, ..node });
+
+            let node_id = ticket.node;
+            let is_new = !ticket.secret.reveal().is_empty();
             match self.write(Prepared { ticket, bootstrap: None }, purpose, &hosts) {
                 Ok(row) => rows.push(row),
-                Err(failure) if is_new => return Err(revoke_ticket(&client, node, failure).await),
+                Err(failure) if is_new => return Err(revoke_ticket(&client, node_id, failure).await),
                 Err(failure) => return Err(failure),
             }
         }
+
         if let Some(founder) = cluster.members.iter().find(|member| self.can_create_alone(member)) {
             let host = api_host(&founder.api).map_err(failure)?;
             context.out.say(&format!(
@@ -274,28 +306,28 @@ impl Prepare {
         if self.replace {
             wanted = replace::resolve(cluster, wanted, self.api_port, self.peer_port)?;
         }
-        let is_replaced = |member: &Member| self.replace && wanted.iter().any(|own| own.name == member.name);
+        let is_replaced = |member: &Member| self.replace && wanted.iter().any(|node| node.name == member.name);
         let staying: Vec<&Member> = cluster.members.iter().filter(|member| !is_replaced(member)).collect();
 
         let urls = cluster.members.iter().map(|member| member.api.clone()).chain(client.nodes()).collect();
         let served = served_hosts(authority, &urls).await.map_err(failure)?;
 
         let mut plans = Vec::new();
-        for own in wanted {
-            let member = cluster.members.iter().find(|member| member.name == own.name);
+        for node in wanted {
+            let member = cluster.members.iter().find(|member| member.name == node.name);
             if let Some(member) = member {
-                warn_of_new_addresses(member, &own);
+                warn_of_new_addresses(member, &node);
             }
 
-            let earlier = self.earlier_hosts(authority, &own.name, &cluster.members, &served)?;
-            let hosts = self.certified_hosts(&own, earlier)?;
+            let earlier = self.earlier_hosts(authority, &node.name, &cluster.members, &served)?;
+            let hosts = self.certified_hosts(&node, earlier)?;
 
             // A renewal is exempt, because that is how the nodes come to trust a new CA.
-            let trial = certify(authority, own.id, &hosts).map_err(failure)?;
+            let trial = certify(authority, node.id, &hosts).map_err(failure)?;
             if self.replace || member.is_none() {
                 ticket::check_trust(&trial, staying.iter().copied())?;
             }
-            plans.push(Plan { own, member, hosts });
+            plans.push(Plan { node, member, hosts });
         }
         Ok(plans)
     }
@@ -327,6 +359,7 @@ impl Prepare {
             .and_then(|old| quartermaster_system::identity::hosts(&old.ticket.identity.api.certificate).ok());
         let in_use = id.and_then(|id| served.get(&id).cloned());
         let mut earlier = [recorded, in_file.unwrap_or_default(), in_use.unwrap_or_default()].concat();
+
         if earlier.is_empty() {
             earlier = hosts::shared(served, members);
             if let Some(member) = member {
@@ -337,23 +370,23 @@ impl Prepare {
         Ok(earlier)
     }
 
-    fn certified_hosts(&self, own: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
-        hosts::choose(
-            [vec![api_host(&own.api).map_err(failure)?], self.hosts.clone()].concat(),
-            earlier,
-            &self.removed_hosts,
-        )
+    fn certified_hosts(&self, node: &TicketMember, earlier: Vec<String>) -> Result<Vec<String>, Failure> {
+        let mut required = vec![api_host(&node.api).map_err(failure)?];
+        required.extend_from_slice(&self.hosts);
+        hosts::choose(required, earlier, &self.removed_hosts)
     }
 
     fn file(&self, name: &str) -> PathBuf {
         self.out_dir.join(format!("{name}.node"))
     }
 
+    /// Writes a node's file, and returns its table row.
     fn write(&self, prepared: Prepared, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
-        let (own, file) = (prepared.own().clone(), self.file(&prepared.own().name));
+        let node = prepared.own().clone();
+        let file = self.file(&node.name);
         prepared.write(&file)?;
         Ok(
-            json!({ "node": own.id, "name": own.name, "api": own.api, "file": file, "purpose": purpose, "hosts": hosts }),
+            json!({ "node": node.id, "name": node.name, "api": node.api, "file": file, "purpose": purpose, "hosts": hosts }),
         )
     }
 }

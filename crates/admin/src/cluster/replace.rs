@@ -22,8 +22,8 @@ pub(super) fn resolve(
     peer_port: Option<u16>,
 ) -> Result<Vec<TicketMember>, Failure> {
     let mut resolved = Vec::new();
-    for own in wanted {
-        let mut node = find(cluster, own)?;
+    for requested in wanted {
+        let mut node = find(cluster, requested)?;
         if let Some(port) = api_port.filter(|port| port_of(&node.api) != Ok(*port)) {
             node.api = format!("https://{}", with_port(&host_of(&node.api)?, port));
         }
@@ -36,23 +36,24 @@ pub(super) fn resolve(
 }
 
 /// Returns the member or former member that the operator has named.
-fn find(cluster: &Cluster, own: TicketMember) -> Result<TicketMember, Failure> {
-    let host = peer_host(&own.peer);
+fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Failure> {
+    let host = peer_host(&requested.peer);
     let is_host = |other: &str| other.eq_ignore_ascii_case(host);
 
     // Only `cluster prepare` shortens a host name to a node name, so other nodes can have the whole of it.
-    let is_named = |node: &TicketMember| node.name == own.name || is_host(&node.name);
+    let is_named = |node: &TicketMember| node.name == requested.name || is_host(&node.name);
     let Some(old) = known_nodes(cluster).find(is_named) else {
         if !lists_former_members(cluster) {
             print::say(&format!(
                 "warning: {} is not a member, and this cluster's version cannot tell whether it was one; check the name",
-                own.name
+                requested.name
             ));
-            return Ok(own);
+            return Ok(requested);
         }
 
         let names: Vec<&str> = cluster.members.iter().map(|member| member.name.as_str()).collect();
-        let message = format!("no node named {} has been a member; the members are {}", own.name, names.join(", "));
+        let message =
+            format!("no node named {} has been a member; the members are {}", requested.name, names.join(", "));
         return Err(Failure::usage(message).hint(format!(
             "check the name; to replace a node with another host, run `quartermaster cluster remove NODE`, and then \
              `quartermaster cluster prepare {host}`"

@@ -9,6 +9,7 @@ use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_replica::StartError;
 use quartermaster_replica::offline::{load_survivor, write_first_command};
+use quartermaster_replica::types::Member;
 use quartermaster_server::config::NodeFile;
 use quartermaster_server::node;
 use quartermaster_server::setup::is_authority_of;
@@ -64,34 +65,32 @@ impl ServerCommand for Rescue {
         if !is_authority_of(&authority, &self.data_dir, &file) {
             return Err(Failure::usage("the node and the CA belong to different clusters"));
         }
+
         let failed = |error: StartError| Failure::failed(error.to_string());
-        let (dir, runtime) = (self.data_dir.clone(), Handle::current());
+        let dir = self.data_dir.clone();
+        let runtime = Handle::current();
         let survivor = blocking(move || runtime.block_on(load_survivor(&dir)).map_err(failed)).await;
         // Opening the log creates files. If root runs this, they must go back to the node's user even after a failure.
         give_to_owner_of(&self.data_dir, &self.data_dir)?;
         let survivor = survivor?;
         let state = survivor.state;
+
         if state.cluster_id != file.cluster {
             return Err(Failure::usage(
                 "this node was restored and has not started yet: start it instead of rescuing it",
             ));
         }
+
         // `cluster update` changes the membership but not node.toml, so the membership has the current addresses.
         if let Some((_, own)) = survivor.members.iter().find(|(id, _)| *id == file.node) {
-            (file.peer, file.api) = (own.peer.clone(), own.api.clone());
+            file.peer.clone_from(&own.peer);
+            file.api.clone_from(&own.api);
         }
-        let others = survivor.members.into_iter().filter(|(id, member)| {
-            *id != file.node && !self.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string())
-        });
-        quartermaster_replica::recall_addresses(&self.data_dir);
-        if let Some(alive) = node::answering(others.map(|(_, member)| member)).await.first() {
-            let (name, peer) = (&alive.name, &alive.peer);
-            return Err(Failure::refused(format!("node {name} is still responding at {peer}")).hint(format!(
-                "if a majority of the nodes can run, start them instead. Otherwise stop {name} permanently. If another \
-                 program uses that address, add --gone {name}"
-            )));
-        }
-        let (seq, time) = (state.heads.seq, state.now);
+
+        refuse_if_others_respond(&self, file.node, survivor.members).await?;
+
+        let seq = state.heads.seq;
+        let time = state.now;
         context.out.say(&format!(
             "{} has records up to {seq}, the last of which was written at {time}. Later writes may be lost, even if \
              they were acknowledged. If another disk also survived, rescue the one with more records",
@@ -103,7 +102,7 @@ impl ServerCommand for Rescue {
         context.client.confirm(&question, self.yes)?;
 
         let cluster = uuid::Uuid::new_v4().to_string();
-        let first = RestoreCluster {
+        let first_command = RestoreCluster {
             from: state.cluster_id.clone(),
             seq,
             cluster_id: cluster.as_str().into(),
@@ -116,12 +115,14 @@ impl ServerCommand for Rescue {
             end_tokens: self.end_tokens,
             now: Moment(0),
         };
-        write_first_command(&self.data_dir, &first).map_err(failed)?;
+        write_first_command(&self.data_dir, &first_command).map_err(failed)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
+
         // This write commits the rescue: from now on the node belongs to the new cluster.
         let file = NodeFile { cluster, ..file };
         file.replace(&self.data_dir).map_err(failure)?;
         give_to_owner_of(&self.data_dir, &self.data_dir)?;
+
         let output = json!({
             "cluster_id": file.cluster, "restored_from": state.cluster_id, "seq": seq, "time": time.to_string(),
             "node": file.node, "peer": file.peer, "api": file.api,
@@ -130,4 +131,24 @@ impl ServerCommand for Rescue {
         context.out.say("now start this node again; then add new nodes with `quartermaster cluster prepare HOST…` and empty data directories");
         Ok(())
     }
+}
+
+/// Fails if another member still responds, because the old and the new cluster must never run side by side.
+async fn refuse_if_others_respond(
+    options: &Rescue,
+    survivor_id: u64,
+    members: impl IntoIterator<Item = (u64, Member)>,
+) -> Result<(), Failure> {
+    let others = members.into_iter().filter(|(id, member)| {
+        let is_gone = options.gone.iter().any(|gone| *gone == member.name || *gone == id.to_string());
+        *id != survivor_id && !is_gone
+    });
+
+    quartermaster_replica::recall_addresses(&options.data_dir);
+    let responding = node::answering(others.map(|(_, member)| member)).await;
+    let Some(Member { name, peer, .. }) = responding.first() else { return Ok(()) };
+    Err(Failure::refused(format!("node {name} is still responding at {peer}")).hint(format!(
+        "if a majority of the nodes can run, start them instead. Otherwise stop {name} permanently. If another \
+         program uses that address, add --gone {name}"
+    )))
 }

@@ -54,6 +54,7 @@ impl ServerCommand for ResetAdmin {
             (None, Some(out)) => out.clone(),
             (None, None) => return Err(Failure::usage("either --data-dir or --out is required")),
         };
+
         let password = prompt::new_secret(self.new_password_file.as_deref(), "password", "--new-password-file FILE")?;
         let password = Secret::new(hash_password(password.expose()).map_err(failure)?.to_string());
         let request = AdminReset::sign(&authority, self.admin.clone(), password)?;
@@ -63,10 +64,12 @@ impl ServerCommand for ResetAdmin {
                 Failure::refused("the node no longer trusts this CA: use the latest operator directory")
             })?;
         }
+
         request.write(&path)?;
         if let Some(data_dir) = &self.data_dir {
             give_to_owner_of(data_dir, &path)?;
         }
+
         let output = json!({ "cluster_id": authority.cluster(), "admin": self.admin, "request_file": path });
         const FIELDS: [Field; 3] = [
             ("Cluster", "/cluster_id", Kind::Plain),
@@ -74,6 +77,7 @@ impl ServerCommand for ResetAdmin {
             ("Request", "/request_file", Kind::Plain),
         ];
         context.out.one(&output, &FIELDS)?;
+
         let admin = &self.admin;
         context.out.say(&match self.data_dir {
             Some(_) => format!("now restart that node; then {admin} can sign in with the new password"),

@@ -81,20 +81,25 @@ impl ServerCommand for Restore {
         let authority = ClusterCa::load(&self.operator_dir)?;
         // A backup from before the CA was replaced is verified with the old CA, given with --ca.
         let trusted = authority.certificate().to_owned() + &context.client.ca_text()?.unwrap_or_default();
-        let (end_tokens, data_dir) = (self.end_tokens, self.data_dir.clone());
-        let (peer, api) = (self.peer.clone(), self.api.clone());
+
+        let end_tokens = self.end_tokens;
+        let data_dir = self.data_dir.clone();
+        let peer = self.peer.clone();
+        let api = self.api.clone();
         let output = blocking(move || {
             let file = files::open(&self.file)?;
             let dir = EmptyDir::create(&self.data_dir).map_err(failure)?;
             dir.fill(NodeFile::RESTORE_BEGUN, "", failure, || self.restore(file, authority, &trusted, &hosts))
         })
         .await?;
+
         context.out.one(&output, &FIELDS)?;
         let node = NewNode { data_dir: &data_dir, peer: &peer, api: &api, plain_peers: false };
         context.out.say(&format!(
             "{}\nthen add the other nodes with `quartermaster cluster prepare HOST…` and empty data directories",
             node.next_step()
         ));
+
         for old in output["answering"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             context.out.say(&format!(
                 "node {old} of the old cluster is still responding: stop it, unless this restore is a test"
@@ -117,6 +122,8 @@ impl ServerCommand for Restore {
 }
 
 impl Restore {
+    /// Fills the empty data directory from the backup, which must be signed under one of the `trusted` CAs. Returns the
+    /// command's JSON output.
     fn restore(self, file: File, mut authority: ClusterCa, trusted: &str, hosts: &[String]) -> Result<Value, Failure> {
         let dir = &self.data_dir;
         let invalid = |error| backup::invalid(&self.file, error);
@@ -132,8 +139,11 @@ impl Restore {
         if !is_exact {
             print::say(&format!("warning: {}: {}", self.file.display(), backup::NOT_EXACT));
         }
-        let (cluster, id) = (uuid::Uuid::new_v4().to_string(), state.nodes.next);
-        let first = RestoreCluster {
+
+        // The new log starts with a command that gives the restored state its new cluster id and its only member.
+        let cluster = uuid::Uuid::new_v4().to_string();
+        let id = state.nodes.next;
+        let first_command = RestoreCluster {
             from: state.cluster_id.clone(),
             seq: head.seq,
             cluster_id: cluster.as_str().into(),
@@ -146,18 +156,23 @@ impl Restore {
             end_tokens: self.end_tokens,
             now: Moment(0),
         };
+
         let failed = |error: StartError| Failure::failed(error.to_string());
         Handle::current().block_on(make_log(dir, id)).map_err(failed)?;
-        write_first_command(dir, &first).map_err(failed)?;
-        let members = state.nodes.by_id.iter().filter(|(_, known)| known.removed.is_none());
-        let members = members.map(|(_, known)| Member {
-            name: known.address.name.to_string(),
-            peer: known.address.peer.to_string(),
-            api: known.address.api.to_string(),
+        write_first_command(dir, &first_command).map_err(failed)?;
+
+        // Old nodes that still respond only cause a warning, because the restore may be a test.
+        let members = state.nodes.by_id.iter().filter(|(_, old)| old.removed.is_none());
+        let members = members.map(|(_, old)| Member {
+            name: old.address.name.to_string(),
+            peer: old.address.peer.to_string(),
+            api: old.address.api.to_string(),
         });
         let answering = Handle::current().block_on(node::answering(members));
         let answering: Vec<String> = answering.into_iter().map(|old| format!("{} at {}", old.name, old.peer)).collect();
-        let namesakes = state.nodes.by_id.iter().filter(|(_, known)| *known.address.name == *self.node_name);
+
+        // The certificate keeps the host names of the latest node that had the same name.
+        let namesakes = state.nodes.by_id.iter().filter(|(_, old)| *old.address.name == *self.node_name);
         let former = NodeRef { id: namesakes.map(|(id, _)| *id).max(), name: Some(&self.node_name) };
         let earlier = IssuedHosts::load(&self.operator_dir, &authority).map_err(failure)?.of(former);
         if earlier.is_empty() {
@@ -167,7 +182,8 @@ impl Restore {
         let identity = certify(&authority, id, &hosts).map_err(failure)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
         hosts::record(&self.operator_dir, &authority, NodeRef::new(id, &self.node_name), &hosts);
-        let file = write_node(dir, &identity, &cluster, id, &first.address).map_err(failure)?;
+        let file = write_node(dir, &identity, &cluster, id, &first_command.address).map_err(failure)?;
+
         Ok(json!({
             "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
             "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": id,

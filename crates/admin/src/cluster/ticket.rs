@@ -53,6 +53,7 @@ impl ServerCommand for TicketArgs {
         let hosts = with_loopback(self.hosts);
         new_credential::check_writable(&self.out)?;
         let client = context.client.connect()?;
+
         let (ticket, expires) = request(&client, &authority, self.ttl, &hosts).await?;
         let output = json!({ "node": ticket.node, "expires": expires, "ticket_file": self.out, "hosts": hosts });
         const FIELDS: [Field; 4] = [
@@ -61,11 +62,13 @@ impl ServerCommand for TicketArgs {
             ("Ticket", "/ticket_file", Kind::Plain),
             ("Hosts", "/hosts", Kind::Plain),
         ];
+
         let written = ticket.write(&self.out).map_err(Failure::from);
         let shown = written.and_then(|()| new_credential::keep_if_shown(&self.out, context.out.one(&output, &FIELDS)));
         if let Err(failure) = shown {
             return Err(new_credential::revoke_ticket(&client, ticket.node, failure).await);
         }
+
         hosts::record(&self.operator_dir, &authority, NodeRef { id: Some(ticket.node), name: None }, &hosts);
         context.out.say(&format!("on the new node: quartermaster cluster join --ticket {} …", self.out.display()));
         Ok(())
@@ -107,6 +110,7 @@ impl ServerCommand for Join {
         check_name("--node-name", &self.node_name).map_err(failure)?;
         check_peer(&self.peer).map_err(failure)?;
         api_host(&self.api).map_err(failure)?;
+
         let ticket = Ticket::read(&self.ticket)?;
         // The ticket must survive a power failure, because an interrupted join needs it again.
         quartermaster_system::durable::sync_foreign(&self.ticket);
@@ -116,6 +120,7 @@ impl ServerCommand for Join {
             peer: self.peer.as_str().into(),
             api: self.api.as_str().into(),
         };
+
         let progress = print::spinner(format!("asking the cluster to add node {}", ticket.node));
         let joined = node::join(&ticket, &address, self.plain_peers, Instant::now() + context.client.timeout()).await;
         progress.finish_and_clear();
@@ -123,9 +128,11 @@ impl ServerCommand for Join {
             let hint = "check that a member is reachable from here and that the ticket is still valid: quartermaster cluster status";
             Failure::failed(error.to_string()).hint(hint)
         })?;
+
         let file = dir.fill(NodeFile::JOIN_BEGUN, "", failure, || {
             write_joined(&self.data_dir, &ticket, &address).map_err(failure)
         })?;
+
         let output = json!({ "node": file.node, "cluster_id": file.cluster, "data_dir": self.data_dir });
         const FIELDS: [Field; 3] = [
             ("Node", "/node", Kind::Plain),
@@ -133,8 +140,9 @@ impl ServerCommand for Join {
             ("Data", "/data_dir", Kind::Plain),
         ];
         context.out.one(&output, &FIELDS)?;
-        let (data_dir, plain_peers) = (&self.data_dir, self.plain_peers);
-        context.out.say(&NewNode { data_dir, peer: &file.peer, api: &file.api, plain_peers }.next_step());
+        let new_node =
+            NewNode { data_dir: &self.data_dir, peer: &file.peer, api: &file.api, plain_peers: self.plain_peers };
+        context.out.say(&new_node.next_step());
         context.out.say(&format!("then make it a voter: quartermaster cluster promote {}", file.node));
         Ok(())
     }
