@@ -23,28 +23,28 @@ pub(super) type Passwords = BTreeMap<String, Secret>;
 
 impl Goal<'_> {
     /// Returns true if the object exists after the plan has run.
-    fn keeps<T>(self, kind: Kind, (wanted, found): (&Objects<T>, &Objects<T>), name: &str) -> bool {
-        get(wanted, name).is_some() || (get(found, name).is_some() && !self.prune.contains(&kind))
+    fn keeps<T>(self, kind: Kind, wanted: &Objects<T>, current: &Objects<T>, name: &str) -> bool {
+        get(wanted, name).is_some() || (get(current, name).is_some() && !self.prune.contains(&kind))
     }
 
     pub(super) fn keeps_user(self, name: &str) -> bool {
-        name == self.found.caller
-            || self.found.people.contains_key(name)
-            || self.keeps(Kind::Users, (&self.wanted.users, &self.found.config.users), name)
+        name == self.current.caller
+            || self.current.people.contains_key(name)
+            || self.keeps(Kind::Users, &self.wanted.users, &self.current.config.users, name)
     }
 
     pub(super) fn keeps_group(self, name: &str) -> bool {
-        self.keeps(Kind::UserGroups, (&self.wanted.user_groups, &self.found.config.user_groups), name)
+        self.keeps(Kind::UserGroups, &self.wanted.user_groups, &self.current.config.user_groups, name)
     }
 
     /// Makes the request that creates an object fail if somebody else has created it since it was read.
-    fn put(self, is_new: bool, request: Request) -> Request {
-        if is_new && !self.found.etags.is_empty() { request.if_absent() } else { request }
+    fn guard_creation(self, is_new: bool, request: Request) -> Request {
+        if is_new && !self.current.etags.is_empty() { request.if_absent() } else { request }
     }
 
     fn keeps_role(self, name: &str) -> bool {
-        self.found.builtin_roles.contains_key(name)
-            || self.keeps(Kind::Roles, (&self.wanted.roles, &self.found.config.roles), name)
+        self.current.builtin_roles.contains_key(name)
+            || self.keeps(Kind::Roles, &self.wanted.roles, &self.current.config.roles, name)
     }
 }
 
@@ -52,55 +52,74 @@ impl Goal<'_> {
 pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<AccountStep>, Fault> {
     check_counts(goal)?;
     check(goal)?;
+
     let wanted = goal.wanted;
-    let found = &goal.found.config;
+    let current = &goal.current.config;
     let mut steps = Vec::new();
     for (name, role) in all(&wanted.roles) {
-        let before = get(&found.roles, name);
-        let request = || goal.put(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)));
-        steps.extend(Step::towards((Kind::Roles, name), (before, role), request).map(|step| {
-            let (grants, revokes) = compare(before.map(|role| &role.rights), Some(&role.rights));
+        let before = get(&current.roles, name);
+        let request = || goal.guard_creation(before.is_none(), Request::put_role(name, &RoleRights::new(&role.rights)));
+        if let Some(step) = Step::towards(Kind::Roles, name, before, role, request) {
+            let change = compare(before.map(|role| &role.rights), Some(&role.rights));
             let command = UserCommand::PutRole { name: name.as_str().into(), rights: rights(&role.rights) };
-            AccountStep { step, command, effect: Effect::of(grants, revokes) }
-        }));
+            steps.push(AccountStep { step, command, effect: Effect::new(change.adds, change.removes) });
+        }
     }
+
     for (name, user) in all(&wanted.users) {
-        let before = get(&found.users, name);
+        let before = get(&current.users, name);
         // Trust rules have a step of their own.
         let user = &User { trust: None, intended_trust: None, ..user.clone() };
-        let created = User { disabled: Some(false), ..user.clone() };
-        steps.extend(before.is_none().then(|| create_user(name, user, passwords.get(name))).flatten());
-        let before = before.cloned().unwrap_or(created);
-        let slave = before.slave.as_ref().map(|slave| goal.found.shown(Kind::Users, name, slave));
+        if before.is_none() {
+            steps.extend(create_user(name, user, passwords.get(name)));
+        }
+
+        // A user is always created enabled, so even a new one may need an edit.
+        let before = before.cloned().unwrap_or_else(|| User { disabled: Some(false), ..user.clone() });
+        let slave = before.slave.as_ref().map(|slave| goal.current.slave_in_plan(Kind::Users, name, slave));
         steps.extend(edit_user(name, &User { slave, ..before }, user));
     }
+
     for (name, group) in all(&wanted.user_groups) {
         steps.extend(group_steps(goal, name, &UserGroup { links: None, ..group.clone() }));
     }
     super::oidc::add_steps(goal, &mut steps)?;
+    add_deletions(goal, &mut steps);
+    Ok(steps)
+}
+
+/// Appends the steps that delete the pruned user groups, users and roles.
+fn add_deletions(goal: Goal<'_>, steps: &mut Vec<AccountStep>) {
+    let current = &goal.current.config;
     let mut delete = |kind, name: &str, request: fn(&str) -> Request, command| {
         let step = Step::new(Action::Delete, kind, name, request(name));
         steps.push(AccountStep { step, command, effect: Effect::Deletes });
     };
-    for (name, _) in all(&found.user_groups).filter(|(name, _)| !goal.keeps_group(name)) {
+
+    for (name, _) in all(&current.user_groups).filter(|(name, _)| !goal.keeps_group(name)) {
         let command = UserCommand::DeleteUserGroup { name: name.as_str().into() };
         delete(Kind::UserGroups, name, Request::delete_user_group, command);
     }
-    for (name, _) in all(&found.users).filter(|(name, _)| !goal.keeps_user(name)) {
+    for (name, _) in all(&current.users).filter(|(name, _)| !goal.keeps_user(name)) {
         delete(Kind::Users, name, Request::delete_user, UserCommand::DeleteUser { name: name.as_str().into() });
     }
-    for (name, _) in all(&found.roles).filter(|(name, _)| !goal.keeps_role(name)) {
+    for (name, _) in all(&current.roles).filter(|(name, _)| !goal.keeps_role(name)) {
         delete(Kind::Roles, name, Request::delete_role, UserCommand::DeleteRole { name: name.as_str().into() });
     }
-    Ok(steps)
 }
 
-/// Returns whether `after` adds names, and whether it removes names. `None` for `after` leaves the list unchanged.
-fn compare(before: Option<&Names>, after: Option<&Names>) -> (bool, bool) {
+/// Whether a change adds names to a list, and whether it removes any.
+struct ListChange {
+    adds: bool,
+    removes: bool,
+}
+
+/// Compares two versions of a list. `None` for `after` leaves the list unchanged.
+fn compare(before: Option<&Names>, after: Option<&Names>) -> ListChange {
     match (before, after) {
-        (_, None) => (false, false),
-        (None, Some(_)) => (true, false),
-        (Some(before), Some(after)) => (!after.is_subset(before), !before.is_subset(after)),
+        (_, None) => ListChange { adds: false, removes: false },
+        (None, Some(_)) => ListChange { adds: true, removes: false },
+        (Some(before), Some(after)) => ListChange { adds: !after.is_subset(before), removes: !before.is_subset(after) },
     }
 }
 
@@ -121,6 +140,7 @@ fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<A
         slave: slave.as_deref().map(Into::into),
         source: None,
     };
+
     let shown = User { disabled: None, slave: slave.clone(), source: source.clone(), ..wanted.clone() };
     let user = NewUser {
         roles: Vec::from_iter(roles),
@@ -128,13 +148,13 @@ fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<A
         source,
         ..NewUser::new(name, password.map_or("", Secret::expose))
     };
-    let step = Step::towards((Kind::Users, name), (None, &shown), || Request::create_user(&user))?;
+    let step = Step::towards(Kind::Users, name, None, &shown, || Request::create_user(&user))?;
     Some(AccountStep { step, command, effect: Effect::Grants })
 }
 
 fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
     let slave = wanted.slave.is_some().then(|| restriction(wanted.slave.as_ref()));
-    let step = Step::towards((Kind::Users, name), (Some(before), wanted), || {
+    let step = Step::towards(Kind::Users, name, Some(before), wanted, || {
         // Older nodes reject `source`, so it is only sent when it changes.
         let changes_source = wanted.source.is_some() && before.source != wanted.source;
         let changes = UserChanges {
@@ -145,6 +165,7 @@ fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
         };
         Request::edit_user(name, &changes)
     })?;
+
     let command = UserCommand::EditUser {
         name: name.into(),
         roles: wanted.roles.as_ref().map(names),
@@ -152,44 +173,60 @@ fn edit_user(name: &str, before: &User, wanted: &User) -> Option<AccountStep> {
         slave: slave.map(|slave| slave.map(Into::into)),
         source: None,
     };
-    let (grants, revokes) = compare(before.roles.as_ref(), wanted.roles.as_ref());
+    let role_change = compare(before.roles.as_ref(), wanted.roles.as_ref());
     let disables = wanted.disabled == Some(true) && before.disabled != Some(true);
-    Some(AccountStep { step, command, effect: Effect::of(grants, revokes || disables) })
+    Some(AccountStep { step, command, effect: Effect::new(role_change.adds, role_change.removes || disables) })
 }
 
-/// Returns the steps for one group. Members join before others leave, so that nobody who moves between two groups is in
-/// neither, and no step changes more members than the cluster accepts at once.
-fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountStep> {
-    let mut before = get(&goal.found.config.user_groups, name).cloned();
-    let current = before.clone().unwrap_or_default();
-    let old = current.members.unwrap_or_default();
-    let new = wanted.members.as_ref().unwrap_or(&old);
-    let joining: Vec<&String> = new.difference(&old).collect();
+/// Returns the states through which a group passes on its way from the `old` members to `wanted`, which is the last.
+///
+/// Members join before others leave, so that nobody who moves between two groups is in neither. For example, `[ann]`
+/// becomes `[ann, bob]` and then `[bob]`. The order is reversed if the group would get too large. No stage changes more
+/// members than the cluster accepts at once.
+fn group_stages(old: &Names, wanted: &UserGroup) -> Vec<UserGroup> {
+    let new = wanted.members.as_ref().unwrap_or(old);
+    let joining: Vec<&String> = new.difference(old).collect();
     let leaving: Vec<&String> = old.difference(new).collect();
     let has_room = old.len() + joining.len() <= MAX_GROUP_MEMBERS;
     let moves = if has_room { [&joining, &leaving] } else { [&leaving, &joining] };
+
     let mut members = old.clone();
     let mut stages: Vec<UserGroup> = Vec::new();
     for chunk in moves.into_iter().flat_map(|users| users.chunks(MAX_MEMBER_CHANGES)) {
+        // The symmetric difference adds those who join and removes those who leave.
         members = &members ^ &chunk.iter().copied().cloned().collect();
         stages.push(UserGroup { roles: None, members: Some(members.clone()), links: None });
     }
+
+    // The last stage also sets the roles.
     stages.pop();
     stages.push(wanted.clone());
+    stages
+}
+
+/// Returns the steps for one group. Their effects never decrease, so that sorting by effect keeps their order.
+fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountStep> {
+    let mut before = get(&goal.current.config.user_groups, name).cloned();
+    let old_members = before.as_ref().and_then(|group| group.members.clone()).unwrap_or_default();
+
     let mut effect = Effect::Grants;
     let mut steps = Vec::new();
-    for stage in stages {
-        // The request replaces the whole group, so it carries the current values of the fields that do not change.
+    for stage in group_stages(&old_members, wanted) {
         let previous = before.clone().unwrap_or_default();
-        let (gains_roles, loses_roles) = compare(previous.roles.as_ref(), stage.roles.as_ref());
-        let (gains_members, loses_members) = compare(previous.members.as_ref(), stage.members.as_ref());
-        effect = effect.max(Effect::of(gains_roles || gains_members, loses_roles || loses_members));
+        let role_change = compare(previous.roles.as_ref(), stage.roles.as_ref());
+        let member_change = compare(previous.members.as_ref(), stage.members.as_ref());
+        let grants = role_change.adds || member_change.adds;
+        let revokes = role_change.removes || member_change.removes;
+        effect = effect.max(Effect::new(grants, revokes));
+
+        // The request replaces the whole group, so it carries the current values of the fields that do not change.
         let roles = stage.roles.clone().or(previous.roles).unwrap_or_default();
         let members = stage.members.clone().or(previous.members).unwrap_or_default();
-        let step = Step::towards((Kind::UserGroups, name), (before.as_ref(), &stage), || {
+        let step = Step::towards(Kind::UserGroups, name, before.as_ref(), &stage, || {
             let whole = NewUserGroup { roles: Vec::from_iter(roles.clone()), members: Vec::from_iter(members.clone()) };
-            goal.put(before.is_none(), Request::put_user_group(name, &whole))
+            goal.guard_creation(before.is_none(), Request::put_user_group(name, &whole))
         });
+
         let command = UserCommand::PutUserGroup { name: name.into(), roles: names(&roles), members: names(&members) };
         steps.extend(step.map(|step| AccountStep { step, command, effect }));
         before = Some(UserGroup { roles: Some(roles), members: Some(members), links: None });
@@ -199,67 +236,78 @@ fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountSte
 
 /// Checks the limits on objects. Pruned objects count, too, because they are deleted last.
 fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
-    fn count<T>(wanted: &Objects<T>, found: &Objects<T>) -> usize {
-        all(found).count() + all(wanted).filter(|(name, _)| get(found, name).is_none()).count()
+    fn count<T>(wanted: &Objects<T>, current: &Objects<T>) -> usize {
+        all(current).count() + all(wanted).filter(|(name, _)| get(current, name).is_none()).count()
     }
-    let (wanted, found) = (goal.wanted, &goal.found.config);
-    for (key, what, count, limit) in [
+
+    let wanted = goal.wanted;
+    let current = &goal.current.config;
+    for (key, noun, count, limit) in [
         (
             "roles",
             "roles, including the built-in ones",
-            count(&wanted.roles, &found.roles) + goal.found.builtin_roles.len(),
+            count(&wanted.roles, &current.roles) + goal.current.builtin_roles.len(),
             MAX_ROLES,
         ),
-        ("users", "users", count(&wanted.users, &found.users), MAX_USERS),
-        ("user_groups", "user groups", count(&wanted.user_groups, &found.user_groups), MAX_USER_GROUPS),
+        ("users", "users", count(&wanted.users, &current.users), MAX_USERS),
+        ("user_groups", "user groups", count(&wanted.user_groups, &current.user_groups), MAX_USER_GROUPS),
     ] {
         if count > limit {
-            return Err(fault(&[key], format!("there would be more than {limit} {what}")));
+            return Err(fault(&[key], format!("there would be more than {limit} {noun}")));
         }
     }
-    match all(&wanted.user_groups)
-        .find(|(_, group)| group.members.as_ref().is_some_and(|all| all.len() > MAX_GROUP_MEMBERS))
-    {
-        Some((name, _)) => {
-            Err(fault(&["user_groups", name, "members"], format!("more than {MAX_GROUP_MEMBERS} members")))
+
+    for (name, group) in all(&wanted.user_groups) {
+        if group.members.as_ref().is_some_and(|members| members.len() > MAX_GROUP_MEMBERS) {
+            return Err(fault(&["user_groups", name, "members"], format!("more than {MAX_GROUP_MEMBERS} members")));
         }
-        None => Ok(()),
     }
+    Ok(())
 }
 
+/// Checks that names are valid, and that every role and member that is referred to exists after the plan has run.
 fn check(goal: Goal<'_>) -> Result<(), Fault> {
-    let (wanted, found) = (goal.wanted, &goal.found.config);
+    let wanted = goal.wanted;
+    let current = &goal.current.config;
+
     for (name, role) in all(&wanted.roles) {
-        if goal.found.builtin_roles.contains_key(name) {
+        if goal.current.builtin_roles.contains_key(name) {
             return Err(fault(&["roles", name], format!("built-in role {name} cannot be changed")));
         }
-        check_name("roles", "role", name, get(&found.roles, name))?;
-        for one in &role.rights {
-            right(one).map_err(|what| fault(&["roles", name, "rights", one], format!("{one}: {what}")))?;
+        check_name("roles", "role", name, get(&current.roles, name))?;
+        for permission in &role.rights {
+            right(permission)
+                .map_err(|message| fault(&["roles", name, "rights", permission], format!("{permission}: {message}")))?;
         }
     }
+
     for (name, user) in all(&wanted.users) {
         if let Some(source) = user.source.as_ref().filter(|source| !source.is_empty()) {
             check_new_name(NEWEST_RULES, "source", source).map_err(refused(&["users", name, "source"]))?;
-            if !goal.found.rules.binds_users_to_sources() {
-                let what = "binding a user to a source requires a cluster upgrade: run quartermaster cluster upgrade";
-                return Err(fault(&["users", name, "source"], what));
+            if !goal.current.rules.binds_users_to_sources() {
+                let message =
+                    "binding a user to a source requires a cluster upgrade: run quartermaster cluster upgrade";
+                return Err(fault(&["users", name, "source"], message));
             }
         }
     }
-    let users = all(&wanted.users).chain(all(&found.users)).filter(|(name, _)| goal.keeps_user(name));
+
+    // Users and groups that the file omits are checked too, because their roles may be pruned.
+    let users = all(&wanted.users).chain(all(&current.users)).filter(|(name, _)| goal.keeps_user(name));
     for (name, _) in users {
-        check_name("users", "user", name, get(&found.users, name))?;
-        let roles = [&wanted.users, &found.users].into_iter().find_map(|users| get(users, name)?.roles.as_ref());
+        check_name("users", "user", name, get(&current.users, name))?;
+        let roles = [&wanted.users, &current.users].into_iter().find_map(|users| get(users, name)?.roles.as_ref());
         check_roles(goal, ["users", name], roles)?;
     }
-    let groups = all(&wanted.user_groups).chain(all(&found.user_groups)).filter(|(name, _)| goal.keeps_group(name));
+    let groups = all(&wanted.user_groups).chain(all(&current.user_groups)).filter(|(name, _)| goal.keeps_group(name));
     for (name, _) in groups {
-        check_name("user_groups", "user group", name, get(&found.user_groups, name))?;
-        let roles =
-            [&wanted.user_groups, &found.user_groups].into_iter().find_map(|all| get(all, name)?.roles.as_ref());
+        check_name("user_groups", "user group", name, get(&current.user_groups, name))?;
+        let roles = [&wanted.user_groups, &current.user_groups]
+            .into_iter()
+            .find_map(|groups| get(groups, name)?.roles.as_ref());
         check_roles(goal, ["user_groups", name], roles)?;
     }
+
     for (name, UserGroup { members, .. }) in all(&wanted.user_groups) {
         if let Some(member) = members.iter().flatten().find(|member| !goal.keeps_user(member)) {
             return Err(fault(
@@ -272,8 +320,8 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
 }
 
 /// Checks the name of an object if the object is new.
-pub(super) fn check_name<T>(key: &str, what: &str, name: &str, found: Option<&T>) -> Result<(), Fault> {
-    if found.is_some() { Ok(()) } else { check_new_name(NEWEST_RULES, what, name).map_err(refused(&[key, name])) }
+pub(super) fn check_name<T>(key: &str, noun: &str, name: &str, current: Option<&T>) -> Result<(), Fault> {
+    if current.is_some() { Ok(()) } else { check_new_name(NEWEST_RULES, noun, name).map_err(refused(&[key, name])) }
 }
 
 fn check_roles(goal: Goal<'_>, [key, name]: [&str; 2], roles: Option<&Names>) -> Result<(), Fault> {

@@ -10,10 +10,10 @@ use quartermaster_types::quantity::counted;
 use serde_json::{Value, json};
 
 use super::accounts::Passwords;
-use super::current::{Current, Etags};
+use super::current::{ClusterState, Etags};
 use super::file::{self, Config, Fault, fault};
 use super::inputs::{self, NewLicense};
-use super::order::{self, Ordered};
+use super::order::{self, OrderedSteps};
 use super::plan::{self, Goal};
 use super::step::{Action, Kind, Step};
 use super::{bindings, oidc, settings};
@@ -46,7 +46,7 @@ struct Plan {
     passwords: Passwords,
     etags: Etags,
     /// The steps for settings, keys and licenses.
-    first: Vec<Step>,
+    prerequisites: Vec<Step>,
     /// The remaining steps, planned as if the licenses were already installed.
     objects: Vec<Step>,
     /// The reason why the cluster would refuse one of the steps, or why it would lock the caller out.
@@ -55,41 +55,47 @@ struct Plan {
 }
 
 /// The reason why no plan could be made.
-enum NoPlan {
+enum PlanError {
     File(Fault),
     Cluster(Failure),
 }
 
-impl From<Fault> for NoPlan {
-    fn from(fault: Fault) -> NoPlan {
-        NoPlan::File(fault)
+impl From<Fault> for PlanError {
+    fn from(fault: Fault) -> PlanError {
+        PlanError::File(fault)
     }
 }
 
-impl<E: Into<Failure>> From<E> for NoPlan {
-    fn from(error: E) -> NoPlan {
-        NoPlan::Cluster(error.into())
+impl<E: Into<Failure>> From<E> for PlanError {
+    fn from(error: E) -> PlanError {
+        PlanError::Cluster(error.into())
     }
 }
 
 impl Apply {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let text = toml_file::read_config(&self.file)?;
-        let bad = |(line, what)| Failure::usage(format!("{}, line {line}: {what}", self.file.display()));
-        let located = |fault: Fault| bad((fault.line_in(&text), fault.what));
-        let wanted = file::parse(&text).map_err(|fault| bad(fault).hint("nothing was changed"))?;
+        let invalid =
+            |line: usize, message: String| Failure::usage(format!("{}, line {line}: {message}", self.file.display()));
+        let locate = |fault: Fault| invalid(fault.line_in(&text), fault.message);
+        let wanted =
+            file::parse(&text).map_err(|error| invalid(error.line, error.message).hint("nothing was changed"))?;
         self.check_prune(&wanted)?;
+
         let client = context.client.connect()?;
         warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
         crate::account::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
-        let plan = self.plan(&client, wanted).await.map_err(|no_plan| match no_plan {
-            NoPlan::File(fault) => located(fault).hint("nothing was changed"),
-            NoPlan::Cluster(failure) => failure,
+        let plan = self.plan(&client, wanted).await.map_err(|error| match error {
+            PlanError::File(fault) => locate(fault).hint("nothing was changed"),
+            PlanError::Cluster(failure) => failure,
         })?;
-        let steps: Vec<&Step> = plan.first.iter().chain(&plan.objects).collect();
+
+        let steps: Vec<&Step> = plan.prerequisites.iter().chain(&plan.objects).collect();
         show(context, &steps)?;
-        let (count, deletions) = (steps.len(), steps.iter().filter(|step| step.action == Action::Delete).count());
+        let count = steps.len();
+        let deletions = steps.iter().filter(|step| step.action == Action::Delete).count();
         plan.warnings.iter().for_each(|warning| warnings::warn(warning));
+
         if self.check && count > 0 {
             let differs = format!("the cluster differs from the file: {} pending", counted(count as u64, "step"));
             return Err(
@@ -102,83 +108,103 @@ impl Apply {
         if count == 0 || context.client.is_dry_run() {
             return Ok(());
         }
+
         let question = format!("apply this plan and delete {}?", counted(deletions as u64, "object"));
         prompt::confirm(&question, self.yes || deletions == 0 || !prompt::is_terminal())?;
-        let Plan { wanted, passwords, mut etags, first, mut objects, .. } = plan;
-        let changes_settings = first.iter().any(|step| step.kind == Kind::Settings);
-        let installs = first.iter().any(|step| step.kind == Kind::Licenses);
-        let mut progress = Progress { bar: print::bar(count as u64, "applying"), done: 0, all: count };
-        progress.run(&client, first, &mut etags).await?;
-        if installs {
+
+        self.execute(&client, plan, locate).await
+    }
+
+    /// Sends the steps of a plan. `locate` adds the file name and line number to an error in the file.
+    async fn execute(&self, client: &Client, plan: Plan, locate: impl Fn(Fault) -> Failure) -> Result<(), Failure> {
+        let Plan { wanted, passwords, mut etags, prerequisites, mut objects, .. } = plan;
+        let changes_settings = prerequisites.iter().any(|step| step.kind == Kind::Settings);
+        let installs_licenses = prerequisites.iter().any(|step| step.kind == Kind::Licenses);
+
+        let total = prerequisites.len() + objects.len();
+        let mut progress = Progress { bar: print::bar(total as u64, "applying"), done: 0, total };
+        progress.run(client, prerequisites, &mut etags).await?;
+
+        if installs_licenses {
             // Licenses create pools and seat types, so plan again. Objects that were read earlier keep that version.
-            let found = Current::read(&client, reads_accounts(&client, &wanted).await?).await?;
-            let again = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords);
+            let current = ClusterState::read(client, reads_accounts(client, &wanted).await?).await?;
+            let replanned = plan::objects(Goal { wanted: &wanted, current: &current, prune: &self.prune }, &passwords);
             let applied = "the settings, keys and licenses have already been applied";
-            let again = again.map_err(|fault| located(fault).hint(applied))?;
-            again.obstacle.map_or(Ok(()), |obstacle| Err(obstacle.hint(applied)))?;
-            objects = again.steps;
-            etags = found.etags.into_iter().chain(etags).collect();
-            progress.all = progress.done + objects.len();
+            let replanned = replanned.map_err(|fault| locate(fault).hint(applied))?;
+            if let Some(obstacle) = replanned.obstacle {
+                return Err(obstacle.hint(applied));
+            }
+            objects = replanned.steps;
+            etags = current.etags.into_iter().chain(etags).collect();
+            progress.total = progress.done + objects.len();
         }
-        progress.run(&client, objects, &mut etags).await?;
+
+        progress.run(client, objects, &mut etags).await?;
         progress.bar.finish_and_clear();
         print::say(&format!("applied {}", counted(progress.done as u64, "step")));
         if changes_settings {
-            warnings::backup_schedule(&client).await;
+            warnings::backup_schedule(client).await;
         }
         Ok(())
     }
 
     /// Rejects pruning a section that is missing from the file, which is almost certainly a mistake.
     fn check_prune(&self, wanted: &Config) -> Result<(), Failure> {
-        let named = super::step::fields(wanted);
-        let mut kinds = self.prune.iter().map(|kind| print::format_cell(kind, print::Kind::Plain));
-        kinds.find(|kind| !named.contains_key(kind)).map_or(Ok(()), |kind| {
-            let hint = format!("to delete all objects of this kind, add an empty [{kind}] section");
-            Err(Failure::usage(format!("--prune {kind}: the file has no [{kind}] section")).hint(hint))
-        })
-    }
-
-    async fn plan(&self, client: &Client, mut wanted: Config) -> Result<Plan, NoPlan> {
-        let dir = files::parent(&self.file);
-        let mut found = Current::read(client, reads_accounts(client, &wanted).await?).await?;
-        let now = found.now;
-        let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
-        inputs::resolve_slaves(&mut wanted, &found, Slaves::read(client, &names).await?)?;
-        oidc::keep_people(&mut wanted, &found);
-        let mut first = settings::steps(&wanted.settings, &found)?;
-        let (trusting, keys) = inputs::keys(&wanted, &found, dir)?;
-        first.extend(trusting);
-        for new in inputs::licenses((&wanted, &found, dir), &keys, now)? {
-            try_out(client, &found, &new).await?;
-            // Cluster time is the time of the last log entry, so a license that was just signed may start after it.
-            found.expect(&new.license, new.license.starts <= now.max(crate::now()));
-            first.push(new.step());
-        }
-        let passwords = inputs::passwords(&wanted, &found, dir)?;
-        let objects = plan::objects(Goal { wanted: &wanted, found: &found, prune: &self.prune }, &passwords)?;
-        let mut warnings = side_effects(client, &found, &objects).await;
-        for (name, binding) in bindings::in_file(&wanted) {
-            if objects.steps.iter().any(|step| step.kind == Kind::Seats && step.name == *name) {
-                let why = bind::obstacle(client, &binding).await;
-                warnings.extend(why.map(|why| format!("no seats of {name} can be granted yet: {why}")));
+        let sections = super::step::fields(wanted);
+        for kind in &self.prune {
+            let kind = print::format_cell(kind, print::Kind::Plain);
+            if !sections.contains_key(&kind) {
+                let hint = format!("to delete all objects of this kind, add an empty [{kind}] section");
+                return Err(Failure::usage(format!("--prune {kind}: the file has no [{kind}] section")).hint(hint));
             }
         }
-        let obstacle = order::missing_right(&found, first.iter().chain(&objects.steps)).or(objects.obstacle);
-        Ok(Plan { wanted, passwords, etags: found.etags, first, objects: objects.steps, obstacle, warnings })
+        Ok(())
+    }
+
+    /// Compares the file with the cluster, and returns the steps that remove the differences. Changes nothing.
+    async fn plan(&self, client: &Client, mut wanted: Config) -> Result<Plan, PlanError> {
+        let dir = files::parent(&self.file);
+        let mut current = ClusterState::read(client, reads_accounts(client, &wanted).await?).await?;
+        let now = current.now;
+        let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
+        inputs::resolve_slaves(&mut wanted, &current, Slaves::read(client, &names).await?)?;
+        oidc::keep_people(&mut wanted, &current);
+
+        let mut prerequisites = settings::steps(&wanted.settings, &current)?;
+        let (key_steps, keys) = inputs::keys(&wanted, &current, dir)?;
+        prerequisites.extend(key_steps);
+        for new in inputs::licenses(&wanted, &current, dir, &keys, now)? {
+            try_out(client, &current, &new).await?;
+            // Cluster time is the time of the last log entry, so a license that was just signed may start after it.
+            current.assume_installed(&new.license, new.license.starts <= now.max(crate::now()));
+            prerequisites.push(new.step());
+        }
+
+        let passwords = inputs::passwords(&wanted, &current, dir)?;
+        let objects = plan::objects(Goal { wanted: &wanted, current: &current, prune: &self.prune }, &passwords)?;
+
+        let mut warnings = side_effects(client, &current, &objects).await;
+        for (name, binding) in bindings::in_file(&wanted) {
+            if objects.steps.iter().any(|step| step.kind == Kind::Seats && step.name == *name) {
+                let reason = bind::obstacle(client, &binding).await;
+                warnings.extend(reason.map(|reason| format!("no seats of {name} can be granted yet: {reason}")));
+            }
+        }
+        let obstacle = order::missing_right(&current, prerequisites.iter().chain(&objects.steps)).or(objects.obstacle);
+        Ok(Plan { wanted, passwords, etags: current.etags, prerequisites, objects: objects.steps, obstacle, warnings })
     }
 }
 
 /// Returns the consequences of a plan that its steps do not show.
-async fn side_effects(client: &Client, found: &Current, plan: &Ordered) -> Vec<String> {
+async fn side_effects(client: &Client, current: &ClusterState, plan: &OrderedSteps) -> Vec<String> {
     let deleted = plan.steps.iter().filter(|step| step.action == Action::Delete && step.kind == Kind::Pools);
     let mut warnings: Vec<String> = deleted
-        .filter(|step| found.used_pools.contains(&step.name))
+        .filter(|step| current.used_pools.contains(&step.name))
         .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
     let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
     if changes.any(|change| change.field == "warn_only" && change.after == true) {
-        warnings.extend(warnings::of_attention_item(client, OLD_AGENTS).await);
+        warnings.extend(warnings::attention_warning(client, OLD_AGENTS).await);
     }
     if !plan.lost.is_empty() && plan.obstacle.is_none() {
         let lost: Vec<&str> = plan.lost.iter().map(|right| right.name()).collect();
@@ -194,8 +220,9 @@ async fn reads_accounts(client: &Client, wanted: &Config) -> Result<bool, Failur
 }
 
 /// Installs a license as a dry run, because the cluster may have revoked it or have a newer issue.
-async fn try_out(client: &Client, found: &Current, new: &NewLicense) -> Result<(), NoPlan> {
-    if found.keys.iter().all(|key| Some(&*key.id) != new.license.key.as_deref()) {
+async fn try_out(client: &Client, current: &ClusterState, new: &NewLicense) -> Result<(), PlanError> {
+    // A dry run would fail if the license's key is only trusted by an earlier step of this plan.
+    if current.keys.iter().all(|key| Some(&*key.id) != new.license.key.as_deref()) {
         return Ok(());
     }
     match client.send(new.request().query("dry_run", true)).await {
@@ -226,13 +253,13 @@ fn show(context: &Context, steps: &[&Step]) -> Result<(), Failure> {
 struct Progress {
     bar: indicatif::ProgressBar,
     done: usize,
-    all: usize,
+    total: usize,
 }
 
 impl Progress {
     /// Sends each step as a conditional write, on the version that was read or that the previous step returned.
     async fn run(&mut self, client: &Client, steps: Vec<Step>, etags: &mut Etags) -> Result<(), Failure> {
-        self.bar.set_length(self.all as u64);
+        self.bar.set_length(self.total as u64);
         for step in steps {
             let object = (step.kind, step.name.clone());
             let request = match etags.remove(&object) {
@@ -241,11 +268,12 @@ impl Progress {
             };
             let reply = client.send(request).await.and_then(|reply| reply.json());
             let reply = reply.map_err(|error| self.stopped(&step, error.into()))?;
+
             etags.extend(reply["etag"].as_str().map(|etag| (object, etag.to_owned())));
             self.done += 1;
             self.bar.inc(1);
             if self.bar.is_hidden() && self.done.is_multiple_of(STEPS_PER_LINE) {
-                print::say(&format!("{} of {} steps", self.done, self.all));
+                print::say(&format!("{} of {} steps", self.done, self.total));
             }
         }
         Ok(())
@@ -253,7 +281,7 @@ impl Progress {
 
     fn stopped(&self, step: &Step, failure: Failure) -> Failure {
         self.bar.finish_and_clear();
-        let left = self.all - self.done;
+        let left = self.total - self.done;
         print::say(&format!(
             "stopped at \"{}\": {} completed, {left} remaining; run the command again to continue",
             step.title(),

@@ -14,27 +14,33 @@ use super::step::{Action, Kind, Step};
 
 /// Returns the steps that bind the seat types in the file.
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
-    let found = &goal.found.config.seats;
+    let current = &goal.current.config.seats;
     let is_kept = |name: &str| !goal.prune.contains(&Kind::Seats) || get(&goal.wanted.seats, name).is_some();
-    let mut taken: BTreeMap<(String, String), &String> = all(found)
+
+    // A feature can be bound to only one seat type. This maps each source and feature to that type.
+    let mut bound_types: BTreeMap<(String, String), &String> = all(current)
         .filter(|(name, _)| is_kept(name))
-        .filter_map(|(name, one)| Some((one.source.clone().zip(one.feature.clone())?, name)))
+        .filter_map(|(name, seat_type)| Some((seat_type.source.clone().zip(seat_type.feature.clone())?, name)))
         .collect();
+
     let mut steps = Vec::new();
     for (name, wanted) in all(&goal.wanted.seats) {
-        let before = get(found, name);
+        let before = get(current, name);
         let Some(new) = merged(name, before, wanted)? else { continue };
         check(goal, name, wanted, &new)?;
-        taken.retain(|_, other| *other != name);
-        if let Some(other) = taken.insert((new.source.clone(), new.feature.clone()), name) {
+
+        bound_types.retain(|_, other| *other != name);
+        if let Some(other) = bound_types.insert((new.source.clone(), new.feature.clone()), name) {
             let refusal = Refusal::FeatureBound { feature: new.feature.into(), seat_type: other.as_str().into() };
             return Err(refused(&["seats", name, "feature"])(refusal));
         }
+
+        // An empty list in the file is no change if the cluster has no list.
         let SeatType { source, feature, spare, mut server_reservations, .. } = wanted.clone();
         server_reservations
             .take_if(|names| names.is_empty() && before.is_none_or(|before| before.server_reservations.is_none()));
-        let keys = SeatType { source, feature, spare, server_reservations, ..SeatType::default() };
-        steps.extend(Step::towards((Kind::Seats, name), (before, &keys), || Request::bind_seats(name, &new)));
+        let binding_fields = SeatType { source, feature, spare, server_reservations, ..SeatType::default() };
+        steps.extend(Step::towards(Kind::Seats, name, before, &binding_fields, || Request::bind_seats(name, &new)));
     }
     Ok(steps)
 }
@@ -66,13 +72,14 @@ fn merged(name: &str, before: Option<&SeatType>, wanted: &SeatType) -> Result<Op
 
 fn check(goal: Goal<'_>, name: &str, wanted: &SeatType, new: &NewSeatBinding) -> Result<(), Fault> {
     let at = ["seats", name, "source"];
-    if !goal.found.rules.has_seat_bindings() {
+    if !goal.current.rules.has_seat_bindings() {
         return Err(fault(&at, "binding seat types requires a cluster that has been upgraded to 0.4"));
     }
     let stored = Binding { source: new.source.as_str().into(), feature: new.feature.as_str().into(), spare: new.spare };
-    binding::check(goal.found.rules, name, &stored).map_err(refused(&at))?;
-    let before = get(&goal.found.config.seats, name);
-    if before.is_some_and(|before| before.source.is_none()) && goal.found.seats.get(name) > Some(&0) {
+    binding::check(goal.current.rules, name, &stored).map_err(refused(&at))?;
+
+    let before = get(&goal.current.config.seats, name);
+    if before.is_some_and(|before| before.source.is_none()) && goal.current.seats.get(name) > Some(&0) {
         return Err(refused(&at)(Refusal::SeatTypeLicensed { seat_type: name.into() }));
     }
     if wanted.borrow_seats.unwrap_or(0) > before.and_then(|before| before.borrow_seats).unwrap_or(0) {

@@ -19,8 +19,9 @@ use crate::Failure;
 /// The versions of objects, by kind and name. Empty before rules 7.
 pub(super) type Etags = BTreeMap<(Kind, String), String>;
 
+/// Everything that planning needs to know about the cluster and the caller.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Current {
+pub(super) struct ClusterState {
     /// Every object that can be changed, with all its fields.
     pub(super) config: Config,
     pub(super) etags: Etags,
@@ -50,13 +51,13 @@ pub(super) struct Current {
     pub(super) seats: BTreeMap<String, u64>,
 }
 
-impl Current {
+impl ClusterState {
     /// Reads the cluster. Accounts are optional, because reading them requires the right `manage_users`.
-    pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<Current, Failure> {
+    pub(super) async fn read(client: &Client, with_accounts: bool) -> Result<ClusterState, Failure> {
         let identity = client.whoami().await?;
         let cluster = client.cluster().await?;
         let licenses = client.licenses().await?;
-        let mut found = Current {
+        let mut current = ClusterState {
             caller: identity.username,
             rights: Names::from_iter(identity.rights),
             rules: cluster.rules,
@@ -64,50 +65,63 @@ impl Current {
             keys: client.issuer_keys().await?,
             licensed_accounts: licensed_accounts(&licenses),
             licenses,
-            ..Current::default()
+            ..ClusterState::default()
         };
-        let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
-        found.config.keys =
+
+        let trusted = current.keys.iter().filter(|key| key.distrusted_since.is_none());
+        current.config.keys =
             trusted.map(|key| Key::Inline { label: key.label.clone(), public_key: key.public_key.clone() }).collect();
-        let mut all = client.settings().await?;
-        found.note(Kind::Settings, "", all.etag.take());
-        found.config.settings = all.into();
+
+        let mut settings = client.settings().await?;
+        current.record_etag(Kind::Settings, "", settings.etag.take());
+        current.config.settings = settings.into();
+
         if with_accounts {
-            found.read_accounts(client).await?;
+            current.read_accounts(client).await?;
             if let Some(id) = identity.token_id {
-                let own = Request::tokens().query("user", &found.caller).query("limit", MAX_TOKENS_PER_USER);
-                let tokens: types::Page<types::Token> = client.send(own).await?.read()?;
-                found.is_restricted = tokens.items.iter().any(|token| token.id == id && token.restricted);
+                let own_tokens = Request::tokens().query("user", &current.caller).query("limit", MAX_TOKENS_PER_USER);
+                let tokens: types::Page<types::Token> = client.send(own_tokens).await?.read()?;
+                current.is_restricted = tokens.items.iter().any(|token| token.id == id && token.restricted);
             }
         }
-        found.read_pools(client).await?;
-        found.config.seats = Some(BTreeMap::new());
+
+        current.read_pools(client).await?;
+        current.read_seat_types(client).await?;
+        Ok(current)
+    }
+
+    async fn read_seat_types(&mut self, client: &Client) -> Result<(), Failure> {
+        let mut seat_types = BTreeMap::new();
         for listed in client.seat_types().await? {
-            let one = client.seat_type(&listed.product).await?;
-            let reserve = one.reservations.into_iter().flatten().map(|kept| (kept.principal, kept.seats)).collect();
-            let mut seat_type = one.rules.map_or_else(new_seat_type, seat_type);
+            let details = client.seat_type(&listed.product).await?;
+
+            let mut seat_type = details.rules.map_or_else(new_seat_type, seat_type);
+            let reserved = details.reservations.into_iter().flatten();
+            seat_type.reserve = Some(reserved.map(|reservation| (reservation.principal, reservation.seats)).collect());
             seat_type.limits =
-                one.limits.map(|limits| limits.into_iter().map(|limit| (limit.principal, limit.tokens)).collect());
-            if let Some(types::SeatBinding { source, feature, spare, reservations, .. }) = one.binding {
+                details.limits.map(|limits| limits.into_iter().map(|limit| (limit.principal, limit.tokens)).collect());
+            if let Some(types::SeatBinding { source, feature, spare, reservations, .. }) = details.binding {
                 seat_type.server_reservations = Some(reservations).filter(|names| !names.is_empty());
-                (seat_type.source, seat_type.feature, seat_type.spare) = (Some(source), Some(feature), Some(spare));
+                seat_type.source = Some(source);
+                seat_type.feature = Some(feature);
+                seat_type.spare = Some(spare);
             }
-            found.note(Kind::Seats, &one.product, one.etag);
-            found.seats.insert(one.product.clone(), one.count);
-            found
-                .config
-                .seats
-                .get_or_insert_default()
-                .insert(one.product, SeatType { reserve: Some(reserve), ..seat_type });
+
+            self.record_etag(Kind::Seats, &details.product, details.etag);
+            self.seats.insert(details.product.clone(), details.count);
+            seat_types.insert(details.product, seat_type);
         }
-        Ok(found)
+        self.config.seats = Some(seat_types);
+        Ok(())
     }
 
-    fn note(&mut self, kind: Kind, name: &str, etag: Option<String>) {
-        self.etags.extend(etag.map(|etag| ((kind, name.to_owned()), etag)));
+    fn record_etag(&mut self, kind: Kind, name: &str, etag: Option<String>) {
+        if let Some(etag) = etag {
+            self.etags.insert((kind, name.to_owned()), etag);
+        }
     }
 
-    fn note_literals(&mut self, kind: Kind, name: &str, literals: Names) {
+    fn record_literals(&mut self, kind: Kind, name: &str, literals: Names) {
         if self.rules.has_slave_patterns() && !literals.is_empty() {
             self.literals.insert((kind, name.to_owned()), literals);
         }
@@ -115,26 +129,28 @@ impl Current {
 
     /// Returns a slave name of a pool or user as a plan shows it. A name that would become a pattern by being entered
     /// again is marked, so that it differs from the same name in the file.
-    pub(super) fn shown(&self, kind: Kind, name: &str, slave: &str) -> String {
+    pub(super) fn slave_in_plan(&self, kind: Kind, name: &str, slave: &str) -> String {
         let is_literal = self.literals.get(&(kind, name.to_owned())).is_some_and(|literals| literals.contains(slave));
         if is_literal { format!("{slave} (literal)") } else { slave.to_owned() }
     }
 
     async fn read_accounts(&mut self, client: &Client) -> Result<(), Failure> {
-        let (mut roles, mut groups, mut users) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let mut roles = BTreeMap::new();
         for role in client.roles().await? {
-            self.note(Kind::Roles, &role.name, role.etag);
+            self.record_etag(Kind::Roles, &role.name, role.etag);
             if role.builtin {
                 self.builtin_roles.insert(role.name, Names::from_iter(role.rights));
             } else {
                 roles.insert(role.name, Role { rights: Names::from_iter(role.rights) });
             }
         }
+
         // Older versions reject a file that mentions trust rules or links.
         let has_oidc = self.rules.has_oidc();
         // Members are read with the users, after the groups' versions, so a change in between makes a version stale.
+        let mut groups: BTreeMap<String, UserGroup> = BTreeMap::new();
         for group in client.user_groups().await? {
-            self.note(Kind::UserGroups, &group.name, group.etag);
+            self.record_etag(Kind::UserGroups, &group.name, group.etag);
             groups.insert(
                 group.name,
                 UserGroup {
@@ -144,49 +160,65 @@ impl Current {
                 },
             );
         }
+
+        let mut users = BTreeMap::new();
         for user in client.users().await? {
-            self.note(Kind::Users, &user.name, user.etag);
-            let literals = user.slave.iter().filter(|_| user.literal_slave).cloned().collect();
-            self.note_literals(Kind::Users, &user.name, literals);
-            for group in user.groups {
-                groups
-                    .entry(group)
-                    .and_modify(|group| group.members.get_or_insert_default().extend([user.name.clone()]));
+            self.record_etag(Kind::Users, &user.name, user.etag);
+            if user.literal_slave {
+                self.record_literals(Kind::Users, &user.name, user.slave.iter().cloned().collect());
             }
-            let (roles, slave) = (Some(Names::from_iter(user.roles)), Some(user.slave.unwrap_or_default()));
-            let (disabled, source) = (Some(user.disabled), Some(user.source.unwrap_or_default()));
-            let trust = has_oidc.then(|| BTreeSet::from_iter(user.trust));
-            let intended_trust = Some(BTreeSet::from_iter(user.intended_trust)).filter(|rules| !rules.is_empty());
-            self.people.extend(user.person.map(|person| (user.name.clone(), person)));
-            users
-                .insert(user.name, User { roles, disabled, slave, source, trust, intended_trust, password_file: None });
+            for name in &user.groups {
+                if let Some(group) = groups.get_mut(name) {
+                    group.members.get_or_insert_default().insert(user.name.clone());
+                }
+            }
+            if let Some(person) = user.person {
+                self.people.insert(user.name.clone(), person);
+            }
+
+            let entry = User {
+                roles: Some(Names::from_iter(user.roles)),
+                disabled: Some(user.disabled),
+                slave: Some(user.slave.unwrap_or_default()),
+                source: Some(user.source.unwrap_or_default()),
+                trust: has_oidc.then(|| BTreeSet::from_iter(user.trust)),
+                intended_trust: Some(BTreeSet::from_iter(user.intended_trust)).filter(|rules| !rules.is_empty()),
+                password_file: None,
+            };
+            users.insert(user.name, entry);
         }
-        (self.config.roles, self.config.user_groups, self.config.users) = (Some(roles), Some(groups), Some(users));
+
+        self.config.roles = Some(roles);
+        self.config.user_groups = Some(groups);
+        self.config.users = Some(users);
         Ok(())
     }
 
     async fn read_pools(&mut self, client: &Client) -> Result<(), Failure> {
         let stacks = client.stacks().await?.into_iter().filter(|stack| stack.group == POOLABLE_GROUP);
         self.stacks = stacks.map(|stack| (stack.id, stack.quota_bytes)).collect();
+
         let mut pools = BTreeMap::new();
         for pool in client.pools().await? {
             if pool.fixed {
                 self.fixed_pools.insert(pool.name);
                 continue;
             }
-            self.used_pools.extend((pool.used_bytes > 0).then(|| pool.name.clone()));
-            self.note(Kind::Pools, &pool.name, pool.etag);
-            self.note_literals(Kind::Pools, &pool.name, Names::from_iter(pool.literal_slaves));
+
+            if pool.used_bytes > 0 {
+                self.used_pools.insert(pool.name.clone());
+            }
+            self.record_etag(Kind::Pools, &pool.name, pool.etag);
+            self.record_literals(Kind::Pools, &pool.name, Names::from_iter(pool.literal_slaves));
+
             // Older versions reject a file that mentions owners.
             let owner = self.rules.has_pool_owners().then(|| pool.owner.unwrap_or_default());
-            let (quota, slaves) =
-                (Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)), Some(Names::from_iter(pool.slaves)));
             pools.insert(
                 pool.name,
                 Pool {
                     stack: Some(pool.stack),
-                    quota,
-                    slaves,
+                    quota: Some(pool.quota_bytes.map_or(Quota::Max, Quota::Bytes)),
+                    slaves: Some(Names::from_iter(pool.slaves)),
                     description: Some(pool.description),
                     owner,
                     near_at: pool.gate.map(|gate| gate.near_at),
@@ -200,17 +232,17 @@ impl Current {
     }
 
     /// Adds the stacks, pools and seats of a license, so that the plan can be checked before it is installed.
-    pub(super) fn expect(&mut self, license: &License, has_started: bool) {
+    pub(super) fn assume_installed(&mut self, license: &License, has_started: bool) {
         for meter in license.meters().filter(|meter| *meter.group == *POOLABLE_GROUP) {
             let stack = meter.stack.to_ascii_lowercase();
             if !self.stacks.contains_key(&stack) {
+                // The cluster creates an automatic pool for a new stack.
                 let name = format!("{AUTOMATIC_PREFIX}{stack}");
-                let (quota, slaves) = (Some(Quota::Max), Some(Names::from(["*".to_owned()])));
                 let owner = self.rules.has_pool_owners().then(String::new);
                 let pool = Pool {
                     stack: Some(stack.clone()),
-                    quota,
-                    slaves,
+                    quota: Some(Quota::Max),
+                    slaves: Some(Names::from(["*".to_owned()])),
                     description: Some(name.clone()),
                     owner,
                     ..Pool::default()
@@ -220,9 +252,11 @@ impl Current {
             let volume = self.stacks.entry(stack).or_default();
             *volume = volume.saturating_add(if has_started { meter.quota_bytes } else { 0 });
         }
+
         if let Some(grant) = license.account_grant() {
             *self.licensed_accounts.get_or_insert(0) += if has_started { grant.seats + grant.soft_seats } else { 0 };
         }
+
         for grant in license.seat_grants() {
             self.config.seats.get_or_insert_default().entry(grant.seat_type.to_string()).or_insert_with(new_seat_type);
             let seats = self.seats.entry(grant.seat_type.to_string()).or_default();

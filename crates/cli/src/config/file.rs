@@ -120,37 +120,49 @@ pub(super) struct SeatType {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Fault {
     pub(super) at: Vec<String>,
-    pub(super) what: String,
+    pub(super) message: String,
 }
 
-pub(super) fn fault(at: &[&str], what: impl ToString) -> Fault {
-    Fault { at: at.iter().map(|key| (*key).to_owned()).collect(), what: what.to_string() }
+pub(super) fn fault(at: &[&str], message: impl ToString) -> Fault {
+    Fault { at: at.iter().map(|key| (*key).to_owned()).collect(), message: message.to_string() }
 }
 
-/// Parses a file. An error includes the line number.
-pub(super) fn parse(text: &str) -> Result<Config, (usize, String)> {
-    toml::from_str(text)
-        .map_err(|error| (line(text, error.span().unwrap_or_default().start), without_values(error.message())))
+/// An error in the syntax or the types of a file.
+#[derive(Debug)]
+pub(super) struct ParseError {
+    pub(super) line: usize,
+    pub(super) message: String,
+}
+
+pub(super) fn parse(text: &str) -> Result<Config, ParseError> {
+    toml::from_str(text).map_err(|error| ParseError {
+        line: line(text, error.span().unwrap_or_default().start),
+        message: without_values(error.message()),
+    })
 }
 
 impl Fault {
     /// Returns the line number of the longest prefix of the path that exists in the file.
     pub(super) fn line_in(&self, text: &str) -> usize {
         let Ok(root) = DeTable::parse(text).map(|root| DeValue::Table(root.into_inner())) else { return 1 };
-        let (mut value, mut start) = (&root, 0);
+
+        let mut value = &root;
+        let mut start = 0;
         for step in &self.at {
-            let found = match value {
+            let child = match value {
                 DeValue::Table(table) => {
                     table.iter().find(|(key, _)| key.get_ref() == step).map(|(key, next)| (key.span(), next))
                 }
                 DeValue::Array(items) => {
+                    // A list item is identified by its text, or else by its index.
                     let named = items.iter().find(|item| item.get_ref().as_str() == Some(step));
                     named.or_else(|| items.get(step.parse::<usize>().ok()?)).map(|item| (item.span(), item))
                 }
                 _other => None,
             };
-            let Some((span, next)) = found else { break };
-            (value, start) = (next.get_ref(), span.start);
+            let Some((span, next)) = child else { break };
+            value = next.get_ref();
+            start = span.start;
         }
         line(text, start)
     }

@@ -15,7 +15,7 @@ use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
 use quartermaster_presentation::credentials;
 
 use super::accounts::Passwords;
-use super::current::Current;
+use super::current::ClusterState;
 use super::file::{Config, Fault, Key, all, fault, get};
 use super::step::{Action, Kind, Step};
 use super::values::Names;
@@ -41,11 +41,20 @@ impl NewLicense {
 }
 
 /// Returns the steps that trust new keys, and all keys that are trusted afterwards.
-pub(super) fn keys(wanted: &Config, found: &Current, dir: &Path) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
-    let trusted = found.keys.iter().filter(|key| key.distrusted_since.is_none());
-    let trusted =
-        trusted.filter_map(|key| Some(PublicKey::parse(&key.public_key).ok()?.trusted(key.label.as_str().into())));
-    let (mut steps, mut trusted): (_, Map<_, _>) = (Vec::new(), trusted.map(|key| (key.id.clone(), key)).collect());
+pub(super) fn keys(
+    wanted: &Config,
+    current: &ClusterState,
+    dir: &Path,
+) -> Result<(Vec<Step>, Map<Name, TrustedKey>), Fault> {
+    let mut trusted: Map<Name, TrustedKey> = current
+        .keys
+        .iter()
+        .filter(|key| key.distrusted_since.is_none())
+        .filter_map(|key| Some(PublicKey::parse(&key.public_key).ok()?.trusted(key.label.as_str().into())))
+        .map(|key| (key.id.clone(), key))
+        .collect();
+
+    let mut steps = Vec::new();
     for (index, given) in wanted.keys.iter().enumerate() {
         let at = ["keys", &index.to_string()];
         let key = match given {
@@ -56,16 +65,18 @@ pub(super) fn keys(wanted: &Config, found: &Current, dir: &Path) -> Result<(Vec<
                 PublicKey::parse(public_key).map_err(|problem| fault(&at, problem))?.trusted(label.as_str().into())
             }
         };
+
         if trusted.contains_key(&key.id) {
             continue;
         }
         // A scheduled run must not trust a key again that somebody distrusted because it was stolen.
-        if found.keys.iter().any(|known| *known.id == *key.id) {
+        if current.keys.iter().any(|known| *known.id == *key.id) {
             return Err(fault(
                 &at,
                 format!("key {} is no longer trusted: remove it from the file, or run quartermaster key trust", key.id),
             ));
         }
+
         check_text("label", &key.label, MAX_NAME_CHARS).map_err(super::plan::refused(&at))?;
         steps.push(Step::new(Action::Create, Kind::Keys, &key.label, key::trust_request(&key)));
         trusted.insert(key.id.clone(), key);
@@ -75,11 +86,15 @@ pub(super) fn keys(wanted: &Config, found: &Current, dir: &Path) -> Result<(Vec<
 
 /// Returns the licenses to install. Expired ones are skipped.
 pub(super) fn licenses(
-    (wanted, found, dir): (&Config, &Current, &Path),
+    wanted: &Config,
+    current: &ClusterState,
+    dir: &Path,
     keys: &Map<Name, TrustedKey>,
     now: Moment,
 ) -> Result<Vec<NewLicense>, Fault> {
-    let (mut new, mut seen, mut places) = (Vec::new(), BTreeSet::new(), BTreeMap::new());
+    let mut new = Vec::new();
+    let mut seen = BTreeSet::new();
+    let mut files_by_slot = BTreeMap::new();
     for file in &wanted.licenses {
         let at = ["licenses", file];
         let text =
@@ -92,12 +107,11 @@ pub(super) fn licenses(
         if !seen.insert(license.id) {
             continue;
         }
+
         // A cluster holds only one license per product or series, so two would replace each other on every run.
-        let series =
-            license.terms.iter().filter_map(|term| if let Term::Issue(issue) = term { Some(issue) } else { None });
-        let place = product_of(&license).map(|format| signing::format_name(format).to_owned());
-        let place = place.into_iter().chain(series.map(|issue| format!("series {}", issue.series))).next();
-        if let Some(other) = place.and_then(|place| places.insert(place, file)) {
+        if let Some(slot) = exclusive_slot(&license)
+            && let Some(other) = files_by_slot.insert(slot, file)
+        {
             return Err(fault(
                 &at,
                 format!(
@@ -106,26 +120,42 @@ pub(super) fn licenses(
                 ),
             ));
         }
-        if found.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
+
+        if current.licenses.iter().all(|installed| installed.id != hex(&license.id)) {
             new.push(NewLicense { file: file.clone(), license });
         }
     }
     Ok(new)
 }
 
+/// Returns the product or series in which a license replaces any other license, if it has one.
+fn exclusive_slot(license: &License) -> Option<String> {
+    if let Some(format) = product_of(license) {
+        return Some(signing::format_name(format).to_owned());
+    }
+    license.terms.iter().find_map(|term| {
+        let Term::Issue(issue) = term else { return None };
+        Some(format!("series {}", issue.series))
+    })
+}
+
 /// Returns the passwords of new users. A user without a `password_file` gets a random one.
-pub(super) fn passwords(wanted: &Config, found: &Current, dir: &Path) -> Result<Passwords, Fault> {
-    let new = all(&wanted.users).filter(|(name, _)| get(&found.config.users, name).is_none());
+pub(super) fn passwords(wanted: &Config, current: &ClusterState, dir: &Path) -> Result<Passwords, Fault> {
     let read = |name: &str, file: &Path| {
         let at = ["users", name, "password_file"];
         let secret = prompt::read_secret(&dir.join(file), "password").map_err(|failure| fault(&at, failure.message))?;
         credentials::check_password(secret.expose()).map(|()| secret).map_err(|problem| fault(&at, problem))
     };
-    let unknown = || Ok(prompt::unknown_password());
-    new.map(|(name, user)| {
-        Ok((name.clone(), user.password_file.as_ref().map_or_else(unknown, |file| read(name, file))?))
-    })
-    .collect()
+
+    let mut passwords = Passwords::new();
+    for (name, user) in all(&wanted.users).filter(|(name, _)| get(&current.config.users, name).is_none()) {
+        let password = match &user.password_file {
+            Some(file) => read(name, file)?,
+            None => prompt::unknown_password(),
+        };
+        passwords.insert(name.clone(), password);
+    }
+    Ok(passwords)
 }
 
 /// Returns all slave names in a configuration.
@@ -135,29 +165,33 @@ pub(super) fn slave_names(config: &Config) -> impl Iterator<Item = &String> {
 }
 
 /// Replaces labels and alternative spellings with the IDs that the cluster uses.
-pub(super) fn resolve_slaves(wanted: &mut Config, found: &Current, mut slaves: Slaves) -> Result<(), Fault> {
-    slave_names(&found.config).for_each(|id| slaves.add_id(id));
-    let id = |at: &[&str], name: &str| {
+pub(super) fn resolve_slaves(wanted: &mut Config, current: &ClusterState, mut slaves: Slaves) -> Result<(), Fault> {
+    slave_names(&current.config).for_each(|id| slaves.add_id(id));
+    let resolve = |at: &[&str], name: &str| {
         slaves
             .id(name)
             .map_err(|failure| fault(at, format!("{}; {}", failure.message, failure.hint.unwrap_or_default())))
     };
+
+    // Names that a pool already lists stay as they are. Of several spellings of a new slave, only one is kept.
     for (name, pool) in wanted.pools.iter_mut().flatten() {
         let Some(named) = &mut pool.slaves else { continue };
-        let before = get(&found.config.pools, name).and_then(|before| before.slaves.clone()).unwrap_or_default();
+        let before = get(&current.config.pools, name).and_then(|before| before.slaves.clone()).unwrap_or_default();
         let mut ids = BTreeMap::new();
         for slave in named.iter().filter(|slave| !before.contains(*slave)) {
-            let id = id(&["pools", name, "slaves", slave], slave.trim())?;
+            let id = resolve(&["pools", name, "slaves", slave], slave.trim())?;
             ids.insert(canonical(&id), id);
         }
         *named = named.intersection(&before).cloned().chain(ids.into_values()).collect::<Names>();
     }
+
     for (name, user) in wanted.users.iter_mut().flatten() {
-        let before = get(&found.config.users, name).and_then(|before| before.slave.as_ref());
+        let before = get(&current.config.users, name).and_then(|before| before.slave.as_ref());
         let Some(slave) = user.slave.as_mut().filter(|slave| !slave.is_empty()) else { continue };
         let at = ["users", name, "slave"];
-        let resolved = id(&at, slave)?;
+        let resolved = resolve(&at, slave)?;
         check_name("slave", &resolved).map_err(super::plan::refused(&at))?;
+        // Another spelling of the same slave must not show up as a change.
         *slave = before.filter(|before| canonical(before) == canonical(&resolved)).cloned().unwrap_or(resolved);
     }
     Ok(())

@@ -56,12 +56,12 @@ impl ConfigCommand {
 }
 
 async fn export(context: &Context) -> Result<(), Failure> {
-    let found = current::Current::read(&context.client.connect()?, true).await?;
-    let config = oidc::without_people(&found);
+    let current = current::ClusterState::read(&context.client.connect()?, true).await?;
+    let config = oidc::without_people(&current);
     let text = toml::to_string_pretty(&config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =
         "# Licenses are secrets and are not exported. List their files instead: licenses = [\"2027.lic\"]\n".to_owned();
-    for license in &found.licenses {
+    for license in &current.licenses {
         head += &format!("#   {} {}\n", license.id, plain(&license.label));
     }
     if context.out.is_json() {

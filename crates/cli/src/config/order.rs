@@ -2,6 +2,10 @@
 //!
 //! Whether a change to an account is accepted depends on the caller's rights at that moment, which earlier steps may
 //! have reduced. The steps are therefore simulated on a copy of the accounts, using the cluster's own rules.
+//!
+//! For example, a file moves the caller from the role `old` to a weaker new role `ops`, and prunes `old`. Creating
+//! `ops` leaves the caller's rights unchanged, so it runs first, followed by the steps for pools and seats. Deleting
+//! `old` is refused while the caller has it. So the edit of the caller runs next, and the deletion is then tried again.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +21,7 @@ use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::domain::{decide, evolve};
 use quartermaster_presentation::refusal_messages;
 
-use super::current::Current;
+use super::current::ClusterState;
 use super::file::all;
 use super::step::{Action, Kind, Step};
 use super::values::Names;
@@ -41,7 +45,7 @@ pub(super) enum Effect {
 }
 
 impl Effect {
-    pub(super) const fn of(grants: bool, revokes: bool) -> Effect {
+    pub(super) const fn new(grants: bool, revokes: bool) -> Effect {
         match (grants, revokes) {
             (_, false) => Effect::Grants,
             (true, true) => Effect::GrantsAndRevokes,
@@ -51,7 +55,7 @@ impl Effect {
 }
 
 /// The steps of a plan in their order.
-pub(super) struct Ordered {
+pub(super) struct OrderedSteps {
     pub(super) steps: Vec<Step>,
     /// The reason why the steps must not be started, if there is one.
     pub(super) obstacle: Option<Failure>,
@@ -61,29 +65,32 @@ pub(super) struct Ordered {
 
 /// Orders the steps: grants, then `others` (pools and seats), then revocations and deletions. Steps that reduce the
 /// caller's own rights come as late as possible.
-pub(super) fn order(found: &Current, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> Ordered {
+pub(super) fn order(current: &ClusterState, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> OrderedSteps {
     accounts.sort_by_key(|account| account.effect);
     let edits_own_account = accounts.iter().any(|account| {
-        matches!(&account.command, UserCommand::EditUser { name, .. } if **name == *found.caller)
+        matches!(&account.command, UserCommand::EditUser { name, .. } if **name == *current.caller)
             && account.effect != Effect::Grants
     });
-    let mut trial = Trial { found, state: accounts_state(found), pending: accounts, done: Vec::new() };
-    let before = trial.caller_rights(&trial.state);
-    trial.run_harmless(Effect::Grants);
-    trial.done.extend(others);
-    trial.run_harmless(Effect::Deletes);
-    while trial.run_least_harmful() {
-        trial.run_harmless(Effect::Deletes);
+
+    let mut simulation = Simulation { current, state: accounts_state(current), pending: accounts, done: Vec::new() };
+    let rights_before = simulation.caller_rights(&simulation.state);
+    simulation.run_harmless(Effect::Grants);
+    simulation.done.extend(others);
+    simulation.run_harmless(Effect::Deletes);
+    while simulation.run_least_harmful() {
+        simulation.run_harmless(Effect::Deletes);
     }
-    let lost: Vec<Right> = before.difference(&trial.caller_rights(&trial.state)).copied().collect();
+
+    let lost: Vec<Right> = rights_before.difference(&simulation.caller_rights(&simulation.state)).copied().collect();
+    // Giving up `manage_users` counts as deliberate only if the file edits the caller's own account.
     let locks_out = lost.contains(&Right::ManageUsers) && !edits_own_account;
-    let obstacle = if locks_out { Some(lockout(&found.caller)) } else { trial.obstacle() };
-    let steps = trial.done.into_iter().chain(trial.pending.into_iter().map(|account| account.step)).collect();
-    Ordered { steps, obstacle, lost }
+    let obstacle = if locks_out { Some(lockout(&current.caller)) } else { simulation.obstacle() };
+    let steps = simulation.done.into_iter().chain(simulation.pending.into_iter().map(|account| account.step)).collect();
+    OrderedSteps { steps, obstacle, lost }
 }
 
 /// Returns the failure for the first step that requires a right that the caller lacks from the start.
-pub(super) fn missing_right<'a>(found: &Current, steps: impl IntoIterator<Item = &'a Step>) -> Option<Failure> {
+pub(super) fn missing_right<'a>(current: &ClusterState, steps: impl IntoIterator<Item = &'a Step>) -> Option<Failure> {
     steps.into_iter().find_map(|step| {
         let needs = match step.kind {
             Kind::Settings => Right::ManageCluster,
@@ -93,11 +100,11 @@ pub(super) fn missing_right<'a>(found: &Current, steps: impl IntoIterator<Item =
             Kind::Pools => Right::EditPools,
             Kind::Seats => Right::ManageSeats,
         };
-        if !found.rights.contains(needs.name()) {
+        if !current.rights.contains(needs.name()) {
             return Some(would_be_refused(step, &Refusal::NotAllowed { needs }));
         }
         let creates_user = step.kind == Kind::Users && step.action == Action::Create;
-        (creates_user && found.is_restricted).then(|| would_be_refused(step, &Refusal::RestrictedToken))
+        (creates_user && current.is_restricted).then(|| would_be_refused(step, &Refusal::RestrictedToken))
     })
 }
 
@@ -113,32 +120,33 @@ fn lockout(caller: &str) -> Failure {
         .hint("nothing was changed; keep a role or group that grants it, or apply the file as another administrator")
 }
 
-struct Trial<'a> {
-    found: &'a Current,
+/// A run of the account steps on a copy of the accounts. Each step moves from `pending` to `done` when it is accepted.
+struct Simulation<'a> {
+    current: &'a ClusterState,
     state: State,
     pending: Vec<AccountStep>,
     done: Vec<Step>,
 }
 
-impl Trial<'_> {
-    /// Runs every step up to `last` that is accepted and leaves the caller's rights as they are.
+impl Simulation<'_> {
+    /// Runs every step whose effect is at most `last`, if it is accepted and leaves the caller's rights as they are.
     fn run_harmless(&mut self, last: Effect) {
         let rights = self.caller_rights(&self.state);
         // A step can make an earlier one possible: deleting a user frees a licensed account, for example.
         loop {
             let count = self.pending.len();
-            let mut waiting = Waiting::default();
+            let mut waiting = PendingObjects::default();
             for account in std::mem::take(&mut self.pending) {
                 let is_due = account.effect <= last && !waiting.blocks(&account, &self.state);
-                match is_due.then(|| self.try_command(&account.command)) {
-                    Some(Ok(after)) if self.caller_rights(&after) == rights => {
-                        self.state = after;
-                        self.done.push(account.step);
-                    }
-                    _ => {
-                        waiting.add(&account);
-                        self.pending.push(account);
-                    }
+                if is_due
+                    && let Ok(after) = self.try_command(&account.command)
+                    && self.caller_rights(&after) == rights
+                {
+                    self.state = after;
+                    self.done.push(account.step);
+                } else {
+                    waiting.add(&account);
+                    self.pending.push(account);
                 }
             }
             if self.pending.len() == count {
@@ -149,20 +157,21 @@ impl Trial<'_> {
 
     /// Runs the accepted step after which the caller can still do the most. Returns false if there is none.
     fn run_least_harmful(&mut self) -> bool {
-        let accepted = self.ready().filter_map(|(at, account)| Some((at, self.try_command(&account.command).ok()?)));
+        let accepted =
+            self.ready().filter_map(|(index, account)| Some((index, self.try_command(&account.command).ok()?)));
         let best = accepted.max_by_key(|(_, after)| {
             let rights = self.caller_rights(after);
             (rights.contains(&Right::ManageUsers), rights.len())
         });
-        let Some((at, after)) = best else { return false };
+        let Some((index, after)) = best else { return false };
         self.state = after;
-        self.done.push(self.pending.remove(at).step);
+        self.done.push(self.pending.remove(index).step);
         true
     }
 
     /// Returns the pending steps that wait for no other step, with their indexes.
     fn ready(&self) -> impl Iterator<Item = (usize, &AccountStep)> {
-        let mut waiting = Waiting::default();
+        let mut waiting = PendingObjects::default();
         self.pending.iter().enumerate().filter(move |(_, account)| {
             let is_blocked = waiting.blocks(account, &self.state);
             waiting.add(account);
@@ -170,6 +179,7 @@ impl Trial<'_> {
         })
     }
 
+    /// Returns the failure for the first remaining step that the cluster would refuse.
     fn obstacle(&self) -> Option<Failure> {
         self.ready()
             .find_map(|(_, account)| Some(would_be_refused(&account.step, &self.try_command(&account.command).err()?)))
@@ -177,17 +187,18 @@ impl Trial<'_> {
 
     /// Returns the state after the caller has sent `command`.
     fn try_command(&self, command: &UserCommand) -> Result<State, Refusal> {
-        if !has_right(&self.state, &self.found.caller, Right::ManageUsers) {
+        if !has_right(&self.state, &self.current.caller, Right::ManageUsers) {
             return Err(Refusal::NotAllowed { needs: Right::ManageUsers });
         }
-        if self.found.is_restricted
+        if self.current.is_restricted
             && matches!(command, UserCommand::Oidc(command) if command.grants_access(&self.state))
         {
             return Err(Refusal::RestrictedToken);
         }
+
         let intent = Intent {
             id: IntentId { node: 0, run: 0, number: 0 },
-            actor: Actor { user: self.found.caller.as_str().into(), credential: Credential::Password { version: 1 } },
+            actor: Actor { user: self.current.caller.as_str().into(), credential: Credential::Password { version: 1 } },
             key: None,
             command: Command::User(command.clone()),
             origin: None,
@@ -196,9 +207,10 @@ impl Trial<'_> {
         if let Outcome::Done(events) = decide(&self.state, &Stamp::default(), &intent)?.outcome {
             events.iter().for_each(|event| evolve(&mut after, event));
         }
+
         // The copy has no licenses, so the rules cannot check this limit themselves.
         let taken = self.state.accounts.seats_taken;
-        match self.found.licensed_accounts {
+        match self.current.licensed_accounts {
             Some(seats) if after.accounts.seats_taken > taken.max(seats) => {
                 Err(Refusal::NoAccountSeat { taken, seats })
             }
@@ -207,16 +219,16 @@ impl Trial<'_> {
     }
 
     fn caller_rights(&self, state: &State) -> BTreeSet<Right> {
-        let caller = state.accounts.users.get(self.found.caller.as_str()).filter(|user| !user.disabled);
-        caller.into_iter().flat_map(|user| rights_of(state, &self.found.caller, user)).collect()
+        let caller = state.accounts.users.get(self.current.caller.as_str()).filter(|user| !user.disabled);
+        caller.into_iter().flat_map(|user| rights_of(state, &self.current.caller, user)).collect()
     }
 }
 
 /// The objects that have a step that has not run yet.
 #[derive(Default)]
-struct Waiting(BTreeSet<(Kind, String)>);
+struct PendingObjects(BTreeSet<(Kind, String)>);
 
-impl Waiting {
+impl PendingObjects {
     fn add(&mut self, account: &AccountStep) {
         self.0.insert((account.step.kind, account.step.name.clone()));
     }
@@ -224,22 +236,30 @@ impl Waiting {
     /// Steps on one object keep their order. A user is deleted only after the steps on their groups, because the
     /// deletion changes the versions of those groups.
     fn blocks(&self, account: &AccountStep, state: &State) -> bool {
-        let waits_for_group = matches!(&account.command, UserCommand::DeleteUser { name }
-            if state.accounts.user_groups.of_user(name).any(|group| self.0.contains(&(Kind::UserGroups, group.to_string()))));
-        waits_for_group || self.0.contains(&(account.step.kind, account.step.name.clone()))
+        if let UserCommand::DeleteUser { name } = &account.command {
+            let mut groups = state.accounts.user_groups.of_user(name);
+            if groups.any(|group| self.0.contains(&(Kind::UserGroups, group.to_string()))) {
+                return true;
+            }
+        }
+        self.0.contains(&(account.step.kind, account.step.name.clone()))
     }
 }
 
 /// Returns a state that has the cluster's roles, users and user groups, and nothing else.
-fn accounts_state(found: &Current) -> State {
-    let mut state = State { rules: found.rules, ..State::default() };
-    let builtin = found.builtin_roles.iter().map(|(name, rights)| (name, rights, true));
-    for (name, names, builtin) in
-        builtin.chain(all(&found.config.roles).map(|(name, role)| (name, &role.rights, false)))
-    {
-        evolve(&mut state, &Event::RolePut { name: name.as_str().into(), rights: rights(names), builtin });
+fn accounts_state(current: &ClusterState) -> State {
+    let mut state = State { rules: current.rules, ..State::default() };
+    for (name, names) in &current.builtin_roles {
+        evolve(&mut state, &Event::RolePut { name: name.as_str().into(), rights: rights(names), builtin: true });
     }
-    for (name, user) in all(&found.config.users) {
+    for (name, role) in all(&current.config.roles) {
+        evolve(
+            &mut state,
+            &Event::RolePut { name: name.as_str().into(), rights: rights(&role.rights), builtin: false },
+        );
+    }
+
+    for (name, user) in all(&current.config.users) {
         let user = User {
             password: Name::default(),
             password_version: 1,
@@ -250,14 +270,15 @@ fn accounts_state(found: &Current) -> State {
         };
         evolve(&mut state, &Event::UserPut { name: name.as_str().into(), user });
     }
-    for (name, group) in all(&found.config.user_groups) {
+
+    for (name, group) in all(&current.config.user_groups) {
         let name = Name::from(name.as_str());
         let roles = group.roles.as_ref().map(names).unwrap_or_default();
         evolve(&mut state, &Event::UserGroupPut { name: name.clone(), roles });
         let joined = group.members.iter().flatten().map(|member| member.as_str().into()).collect();
         evolve(&mut state, &Event::UserGroupMembers { name, joined, left: Vec::new() });
     }
-    super::oidc::events(found).for_each(|event| evolve(&mut state, &event.into()));
+    super::oidc::events(current).for_each(|event| evolve(&mut state, &event.into()));
     state
 }
 

@@ -5,9 +5,9 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_presentation::refusal_messages::{self, RangeError};
 
 use super::accounts::{self, Passwords};
-use super::current::Current;
+use super::current::ClusterState;
 use super::file::{Config, Fault, fault};
-use super::order::{Ordered, order};
+use super::order::{OrderedSteps, order};
 use super::step::Kind;
 use super::{pools, seats};
 
@@ -15,17 +15,17 @@ use super::{pools, seats};
 #[derive(Clone, Copy)]
 pub(super) struct Goal<'a> {
     pub(super) wanted: &'a Config,
-    pub(super) found: &'a Current,
+    pub(super) current: &'a ClusterState,
     /// The kinds of objects that are deleted unless the file names them.
     pub(super) prune: &'a [Kind],
 }
 
 /// Returns the steps that come after settings, keys and licenses.
-pub(super) fn objects(goal: Goal<'_>, passwords: &Passwords) -> Result<Ordered, Fault> {
+pub(super) fn objects(goal: Goal<'_>, passwords: &Passwords) -> Result<OrderedSteps, Fault> {
     let accounts = accounts::steps(goal, passwords)?;
     let mut others = pools::steps(goal)?;
     others.extend(seats::steps(goal)?);
-    Ok(order(goal.found, accounts, others))
+    Ok(order(goal.current, accounts, others))
 }
 
 /// Returns a function that turns a refusal into an error at this place in the file.

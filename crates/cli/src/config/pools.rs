@@ -1,4 +1,17 @@
-//! Plans the changes to pools. All pools shrink before any pool grows, so that no step exceeds the stack's quota.
+//! Plans the changes to pools.
+//!
+//! The cluster checks every step on its own. Within a stack, the quotas must fit into the stack's quota, a slave can be
+//! listed by only one pool, and only one pool can have the quota `MAX`. So everything is released before anything is
+//! taken:
+//!
+//! 1. Pools are deleted.
+//! 2. Each remaining pool releases the quota and the slaves that it loses.
+//! 3. A pool that passes `MAX` on to another one gets a fixed size.
+//! 4. Pools are created, or take what they gain.
+//!
+//! For example, in a stack of 100GB, pool `a` has 60GB, and pool `b` has 40GB and the slave `x`. The file gives 30GB
+//! and `x` to `a`, and 70GB to `b`. The steps are: `a` shrinks to 30GB, `b` drops `x`, `a` takes `x`, and `b` grows to
+//! 70GB.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +41,8 @@ impl Pool {
         self.stack.as_deref().unwrap_or(DEFAULT_STACK)
     }
 
-    fn sized(&self) -> u64 {
-        self.quota.map_or(0, Quota::sized)
+    fn reserved_bytes(&self) -> u64 {
+        self.quota.map_or(0, Quota::reserved_bytes)
     }
 
     fn is_max(&self) -> bool {
@@ -47,140 +60,167 @@ impl Pool {
 }
 
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
-    let found = &goal.found.config.pools;
-    let end = at_the_end(goal)?;
-    check_stacks(goal, &end)?;
-    check_slaves(goal, &end)?;
-    let stays = |name: &str, pool: &Pool| end.get(name).is_some_and(|later| later.stack == pool.stack);
-    let deleted = all(found).filter(|(name, pool)| !stays(name, pool));
+    let current = &goal.current.config.pools;
+    let final_pools = pools_after_plan(goal)?;
+    check_stacks(goal, &final_pools)?;
+    check_slaves(goal, &final_pools)?;
+
+    let stays = |name: &str, pool: &Pool| final_pools.get(name).is_some_and(|target| target.stack == pool.stack);
+    let deleted = all(current).filter(|(name, pool)| !stays(name, pool));
     let mut steps: Vec<Step> =
         deleted.map(|(name, _)| Step::new(Action::Delete, Kind::Pools, name, Request::delete_pool(name))).collect();
-    let max_stacks: Names = end.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
+
+    let max_stacks: Names =
+        final_pools.values().filter(|pool| pool.is_max()).map(|pool| pool.stack().to_owned()).collect();
     let mut leaving_max = Vec::new();
+    let mut taking_max = Vec::new();
     let mut taking = Vec::new();
-    for (name, later) in &end {
-        let before = get(found, name).filter(|pool| stays(name, pool));
-        let before = before.map(|before| with_marked_literals(goal, name, before));
-        let before = before.as_ref();
+    for (name, target) in &final_pools {
+        let before = get(current, name).filter(|pool| stays(name, pool));
+        let Some(before) = before.map(|before| with_marked_literals(goal, name, before)) else {
+            let phase = if target.is_max() { &mut taking_max } else { &mut taking };
+            phase.extend(step(name, None, target));
+            continue;
+        };
+
         // If the file does not list the pool's slaves, their names are not entered again.
-        let lists_slaves = get(&goal.wanted.pools, name).is_some_and(|pool| pool.slaves.is_some());
-        let slaves = before.filter(|_| !lists_slaves).map_or(&later.slaves, |before| &before.slaves).clone();
-        let later = &Pool { slaves, ..later.clone() };
-        let passes_max = before.is_some_and(Pool::is_max) && !later.is_max() && max_stacks.contains(later.stack());
-        let room = passes_max.then(|| room_after_shrinking(goal, &end, later.stack()));
-        let between = before.map(|before| least(before, later, room));
+        let mut target = target.clone();
+        if get(&goal.wanted.pools, name).is_none_or(|pool| pool.slaves.is_none()) {
+            target.slaves.clone_from(&before.slaves);
+        }
+
+        let passes_max = before.is_max() && !target.is_max() && max_stacks.contains(target.stack());
+        let room = passes_max.then(|| room_after_shrinking(goal, &final_pools, target.stack()));
+        let shrunk = after_shrinking(&before, &target, room);
+
         let phase = if passes_max { &mut leaving_max } else { &mut steps };
-        phase.extend(between.as_ref().and_then(|between| step(name, before, between)));
-        taking.extend(step(name, between.as_ref(), later).map(|step| (!later.is_max(), step)));
+        phase.extend(step(name, Some(&before), &shrunk));
+        let phase = if target.is_max() { &mut taking_max } else { &mut taking };
+        phase.extend(step(name, Some(&shrunk), &target));
     }
     steps.extend(leaving_max);
 
     // The cluster refuses MAX once no quota is left, so that pool goes first.
-    taking.sort_by_key(|(is_sized, _)| *is_sized);
-    steps.extend(taking.into_iter().map(|(_, step)| step));
+    steps.extend(taking_max);
+    steps.extend(taking);
     Ok(steps)
 }
 
 /// Returns the unallocated quota of a stack once its pools have shrunk. A pool that is to get `MAX` still has its size.
-fn room_after_shrinking(goal: Goal<'_>, end: &Pools<'_>, stack: &str) -> u64 {
-    let mut room = goal.found.stacks.get(stack).copied().unwrap_or_default();
-    for (name, later) in end.iter().filter(|(_, later)| later.stack() == stack) {
-        let before = get(&goal.found.config.pools, name).filter(|before| before.stack == later.stack);
-        let size = before.map_or(0, Pool::sized);
-        room = room.saturating_sub(if later.is_max() { size } else { size.min(later.sized()) });
+fn room_after_shrinking(goal: Goal<'_>, final_pools: &Pools<'_>, stack: &str) -> u64 {
+    let mut room = goal.current.stacks.get(stack).copied().unwrap_or_default();
+    for (name, target) in final_pools.iter().filter(|(_, target)| target.stack() == stack) {
+        let before = get(&goal.current.config.pools, name).filter(|before| before.stack == target.stack);
+        let size = before.map_or(0, Pool::reserved_bytes);
+        room = room.saturating_sub(if target.is_max() { size } else { size.min(target.reserved_bytes()) });
     }
     room
 }
 
 fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
-    let slaves = pool.slaves().map(|slave| goal.found.shown(Kind::Pools, name, slave)).collect();
+    let slaves = pool.slaves().map(|slave| goal.current.slave_in_plan(Kind::Pools, name, slave)).collect();
     Pool { slaves: Some(slaves), ..pool.clone() }
 }
 
 /// Returns a pool after it has released the quota and slaves that it loses. If it gains nothing, that is its final state.
 /// `room` is the quota that is available to it, if it passes `MAX` on to another pool.
-fn least(before: &Pool, later: &Pool, room: Option<u64>) -> Pool {
-    let quota = match (before.is_max(), later.is_max()) {
-        (true, false) if room.is_some_and(|room| later.sized() <= room) => later.quota,
+fn after_shrinking(before: &Pool, target: &Pool, room: Option<u64>) -> Pool {
+    let quota = match (before.is_max(), target.is_max()) {
+        (true, false) if room.is_some_and(|room| target.reserved_bytes() <= room) => target.quota,
         (true, false) if room.is_some() => Some(Quota::Bytes(0)),
-        (false, false) if later.sized() < before.sized() => later.quota,
+        (false, false) if target.reserved_bytes() < before.reserved_bytes() => target.quota,
         // The pools that grow need what it releases, and their steps come later.
         _ => before.quota,
     };
-    let slaves = before.slaves.as_ref().zip(later.slaves.as_ref()).map(|(before, later)| before & later);
-    let mut least = Pool { quota, slaves, ..before.clone() };
+
+    let slaves = before.slaves.as_ref().zip(target.slaves.as_ref()).map(|(before, target)| before & target);
+    let mut shrunk = Pool { quota, slaves, ..before.clone() };
 
     // The temporary quota of zero is not a budget, so it must not close the pool's gate.
-    if before.is_max() && !least.is_max() && before.warn_only.is_some() {
-        least.warn_only = if least.quota == later.quota { later.warn_only } else { Some(true) };
+    if before.is_max() && !shrunk.is_max() && before.warn_only.is_some() {
+        shrunk.warn_only = if shrunk.quota == target.quota { target.warn_only } else { Some(true) };
     }
-    if (&least.quota, &least.slaves) == (&later.quota, &later.slaves) { later.clone() } else { least }
+    if shrunk.quota == target.quota && shrunk.slaves == target.slaves { target.clone() } else { shrunk }
 }
 
-fn step(name: &str, before: Option<&Pool>, later: &Pool) -> Option<Step> {
+/// Returns the step that creates or edits a pool, or `None` if it already matches `target`.
+fn step(name: &str, before: Option<&Pool>, target: &Pool) -> Option<Step> {
     // The plan does not mention the empty fields of a new pool.
-    let [description, owner] =
-        [&later.description, &later.owner].map(|text| text.clone().filter(|text| before.is_some() || !text.is_empty()));
-    Step::towards((Kind::Pools, name), (before, &Pool { description, owner, ..later.clone() }), || {
-        let quota = if later.is_max() { QuotaWord::max() } else { QuotaWord::Bytes(later.sized()) };
-        let slaves = later.slaves().cloned().collect();
-        let description = later.description.clone();
-        let owner = later.owner.clone().filter(|owner| !owner.is_empty());
-        let Pool { near_at, close_at, warn_only, .. } = *later;
-        if let Some(before) = before {
-            let slaves = (before.slaves != later.slaves).then_some(slaves);
-            // Older nodes reject `owner`, so it is only sent when it changes.
-            let owner = (before.owner != later.owner).then_some(owner);
-            let changes = PoolChanges {
-                quota: Some(quota),
-                slaves,
-                append_slaves: false,
-                description,
-                owner,
-                near_at,
-                close_at,
-                warn_only,
-            };
-            return Request::edit_pool(name, &changes);
-        }
-        let description = description.unwrap_or_default();
-        Request::create_pool(&NewPool {
+    let [description, owner] = [&target.description, &target.owner]
+        .map(|text| text.clone().filter(|text| before.is_some() || !text.is_empty()));
+    let shown = Pool { description, owner, ..target.clone() };
+    Step::towards(Kind::Pools, name, before, &shown, || request(name, before, target))
+}
+
+fn request(name: &str, before: Option<&Pool>, target: &Pool) -> Request {
+    let quota = if target.is_max() { QuotaWord::max() } else { QuotaWord::Bytes(target.reserved_bytes()) };
+    let slaves = target.slaves().cloned().collect();
+    let description = target.description.clone();
+    let owner = target.owner.clone().filter(|owner| !owner.is_empty());
+    let Pool { near_at, close_at, warn_only, .. } = *target;
+
+    if let Some(before) = before {
+        let slaves = (before.slaves != target.slaves).then_some(slaves);
+        // Older nodes reject `owner`, so it is only sent when it changes.
+        let owner = (before.owner != target.owner).then_some(owner);
+        let changes = PoolChanges {
+            quota: Some(quota),
             slaves,
+            append_slaves: false,
             description,
             owner,
             near_at,
             close_at,
             warn_only,
-            ..NewPool::new(name, later.stack(), quota)
-        })
+        };
+        return Request::edit_pool(name, &changes);
+    }
+
+    let description = description.unwrap_or_default();
+    Request::create_pool(&NewPool {
+        slaves,
+        description,
+        owner,
+        near_at,
+        close_at,
+        warn_only,
+        ..NewPool::new(name, target.stack(), quota)
     })
 }
 
 /// Returns all pools that exist after the plan has run.
-fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
-    let (found, prunes, mut end) = (&goal.found.config.pools, goal.prune.contains(&Kind::Pools), Pools::new());
+fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
+    let current = &goal.current.config.pools;
+    let prunes = goal.prune.contains(&Kind::Pools);
+
+    let mut final_pools = Pools::new();
     for (name, wanted) in all(&goal.wanted.pools) {
-        let before = get(found, name);
-        if goal.found.fixed_pools.contains(name) {
+        let before = get(current, name);
+        if goal.current.fixed_pools.contains(name) {
             return Err(fault(
                 &["pools", name],
                 format!("pool {name} is defined by its license and cannot be changed"),
             ));
         }
         check_name("pools", "pool", name, before)?;
-        let (wanted, old) = (wanted.clone(), before.cloned().unwrap_or_default());
+
+        // The fields that the file omits keep their old values.
+        let wanted = wanted.clone();
+        let old = before.cloned().unwrap_or_default();
         let gate = gate(goal, name, &wanted, &old)?;
         let stack = wanted.stack.map_or_else(|| old.stack().to_owned(), |stack| stack.to_ascii_lowercase());
-        if !goal.found.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
+        if !goal.current.stacks.contains_key(&stack) && before.is_none_or(|before| before.stack() != stack) {
             return Err(fault(
                 &["pools", name, "stack"],
                 format!("no license provides a stack {stack} in which pools can be created"),
             ));
         }
         if before.is_some_and(|before| before.stack() != stack) && !prunes {
-            let what = format!("pool {name} is in stack {}; use --prune pools to delete and recreate it", old.stack());
-            return Err(fault(&["pools", name, "stack"], what));
+            let message =
+                format!("pool {name} is in stack {}; use --prune pools to delete and recreate it", old.stack());
+            return Err(fault(&["pools", name, "stack"], message));
         }
+
         let quota = wanted.quota.or(old.quota).ok_or_else(|| fault(&["pools", name], "a new pool needs a quota"))?;
         let description = wanted.description.or(old.description).unwrap_or_default();
         check_text("description", &description, MAX_DESCRIPTION_CHARS).map_err(refused(&[
@@ -191,29 +231,32 @@ fn at_the_end(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         let slaves = Some(wanted.slaves.or(old.slaves).unwrap_or_default());
         let owner = owner(goal, name, wanted.owner, old.owner)?;
         let description = Some(description);
-        end.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner, ..gate });
+        final_pools.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner, ..gate });
     }
+
     // An automatic pool is only pruned if the file gives its MAX or its `*` to another pool.
     let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
-    let replaced: Names = end.values().filter(takes_rest).map(|pool| pool.stack().to_owned()).collect();
-    for (name, pool) in all(found) {
-        if !prunes || (name.starts_with(AUTOMATIC_PREFIX) && !(takes_rest(&pool) && replaced.contains(pool.stack()))) {
-            end.entry(name).or_insert_with(|| pool.clone());
+    let replaced: Names = final_pools.values().filter(takes_rest).map(|pool| pool.stack().to_owned()).collect();
+    for (name, pool) in all(current) {
+        let is_replaced = takes_rest(&pool) && replaced.contains(pool.stack());
+        if !prunes || (name.starts_with(AUTOMATIC_PREFIX) && !is_replaced) {
+            final_pools.entry(name).or_insert_with(|| pool.clone());
         }
     }
-    if end.len() + goal.found.fixed_pools.len() > MAX_POOLS {
+
+    if final_pools.len() + goal.current.fixed_pools.len() > MAX_POOLS {
         return Err(fault(
             &["pools"],
             format!("there would be more than {MAX_POOLS} pools, including those that licenses create"),
         ));
     }
-    Ok(end)
+    Ok(final_pools)
 }
 
 /// Returns the settings of a pool's gate after the plan has run. They also apply if the pool is recreated.
 fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, Fault> {
     let at = ["pools", name];
-    if wanted.policy() != PolicyChange::default() && !goal.found.rules.has_gates() {
+    if wanted.policy() != PolicyChange::default() && !goal.current.rules.has_gates() {
         return Err(fault(&at, "a gate's settings require a cluster upgrade: run quartermaster cluster upgrade"));
     }
 
@@ -229,76 +272,87 @@ fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, F
 
 /// Returns a pool's owner after the plan has run, or `None` if the cluster does not support owners.
 fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>) -> Result<Option<String>, Fault> {
-    let has_owners = goal.found.rules.has_pool_owners();
+    let has_owners = goal.current.rules.has_pool_owners();
     if let Some(group) = wanted.as_ref().filter(|group| !group.is_empty()) {
         let at = ["pools", pool, "owner"];
         if !has_owners {
             return Err(fault(&at, "a pool's owner requires a cluster upgrade: run quartermaster cluster upgrade"));
         }
         // A caller who cannot read the user groups leaves this check to the cluster.
-        if goal.found.config.user_groups.is_some() && !goal.keeps_group(group) {
+        if goal.current.config.user_groups.is_some() && !goal.keeps_group(group) {
             return Err(fault(&at, format!("user group {group} would not exist after applying the file")));
         }
     }
     // A group that is pruned loses its pools.
-    let old = old.filter(|group| goal.found.config.user_groups.is_none() || goal.keeps_group(group));
+    let old = old.filter(|group| goal.current.config.user_groups.is_none() || goal.keeps_group(group));
     Ok(has_owners.then(|| wanted.or(old).unwrap_or_default()))
 }
 
 /// Sorts the pools in the file last, so that a conflict is reported at a line of the file.
-fn in_order<'a>(goal: Goal<'_>, end: &'a Pools<'a>) -> Vec<(&'a str, &'a Pool)> {
-    let mut pools: Vec<_> = end.iter().map(|(name, pool)| (*name, pool)).collect();
+fn file_pools_last<'a>(goal: Goal<'_>, final_pools: &'a Pools<'a>) -> Vec<(&'a str, &'a Pool)> {
+    let mut pools: Vec<_> = final_pools.iter().map(|(name, pool)| (*name, pool)).collect();
     pools.sort_by_key(|(name, _)| get(&goal.wanted.pools, name).is_some());
     pools
 }
 
-fn check_stacks(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
-    let (mut sums, mut max) = (BTreeMap::<&str, u64>::new(), BTreeMap::new());
-    for (name, pool) in in_order(goal, end) {
+/// Checks that each stack has at most one `MAX` pool, and enough quota for the pools that grow.
+fn check_stacks(goal: Goal<'_>, final_pools: &Pools<'_>) -> Result<(), Fault> {
+    let mut sums = BTreeMap::<&str, u64>::new();
+    let mut max_pools = BTreeMap::new();
+    for (name, pool) in file_pools_last(goal, final_pools) {
         let sum = sums.entry(pool.stack()).or_default();
-        *sum = sum.saturating_add(pool.sized());
-        if let Some(other) = pool.is_max().then(|| max.insert(pool.stack(), name)).flatten() {
+        *sum = sum.saturating_add(pool.reserved_bytes());
+        if pool.is_max()
+            && let Some(other) = max_pools.insert(pool.stack(), name)
+        {
             return Err(fault(
                 &["pools", name, "quota"],
                 format!("pool {other} also has a quota of MAX: edit or prune that pool"),
             ));
         }
     }
+
     // After a license has expired, the pools may exceed their stack's quota. They may stay that way, but not grow.
-    for (name, pool) in end {
-        let before = get(&goal.found.config.pools, name).filter(|before| before.stack == pool.stack);
-        let grows =
-            before.is_none_or(|before| before.quota != pool.quota && (pool.is_max() || before.sized() < pool.sized()));
-        let (sum, stack) = (sums[pool.stack()], goal.found.stacks.get(pool.stack()).copied().unwrap_or_default());
-        if grows && ((sum > stack && pool.sized() > 0) || (sum >= stack && pool.is_max())) {
-            let what = format!(
+    for (name, pool) in final_pools {
+        let before = get(&goal.current.config.pools, name).filter(|before| before.stack == pool.stack);
+        let grows = before.is_none_or(|before| {
+            before.quota != pool.quota && (pool.is_max() || before.reserved_bytes() < pool.reserved_bytes())
+        });
+        let sum = sums[pool.stack()];
+        let stack_quota = goal.current.stacks.get(pool.stack()).copied().unwrap_or_default();
+        if grows && ((sum > stack_quota && pool.reserved_bytes() > 0) || (sum >= stack_quota && pool.is_max())) {
+            let message = format!(
                 "the pool quotas in stack {} would total {}, but the stack's quota is {}",
                 pool.stack(),
                 volume(sum),
-                volume(stack)
+                volume(stack_quota)
             );
-            return Err(fault(&["pools", name, "quota"], what));
+            return Err(fault(&["pools", name, "quota"], message));
         }
     }
     Ok(())
 }
 
-fn check_slaves(goal: Goal<'_>, end: &Pools<'_>) -> Result<(), Fault> {
-    let mut named = BTreeMap::new();
-    for (name, pool) in in_order(goal, end) {
-        let before = get(&goal.found.config.pools, name).and_then(|before| before.slaves.as_ref());
+/// Checks the names and the number of each pool's slaves, and that no two pools of a stack list the same slave.
+fn check_slaves(goal: Goal<'_>, final_pools: &Pools<'_>) -> Result<(), Fault> {
+    let mut pools_by_slave = BTreeMap::new();
+    for (name, pool) in file_pools_last(goal, final_pools) {
+        let before = get(&goal.current.config.pools, name).and_then(|before| before.slaves.as_ref());
         if pool.slaves().filter(|slave| *slave != "*").count() > MAX_NAMED_SLAVES {
             return Err(fault(
                 &["pools", name, "slaves"],
                 format!("a pool can list at most {MAX_NAMED_SLAVES} slaves"),
             ));
         }
+
         for slave in pool.slaves() {
             let at = ["pools", name, "slaves", slave];
             if before.is_none_or(|before| !before.contains(slave)) {
                 name::check_name("slave", slave).map_err(refused(&at))?;
             }
-            if let Some(other) = named.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name) {
+            if let Some(other) =
+                pools_by_slave.insert((pool.stack(), canonical(slave)), name).filter(|other| *other != name)
+            {
                 return Err(fault(&at, format!("pool {other} also lists {slave}: edit or prune that pool")));
             }
         }
@@ -311,16 +365,17 @@ mod tests {
     use quartermaster_core::domain::state::NEWEST_RULES;
 
     use super::*;
-    use crate::config::current::Current;
+    use crate::config::current::ClusterState;
     use crate::config::file::parse;
 
     #[test]
     fn a_literal_name_changes_only_if_the_file_lists_it() {
         let pool = "[pools.web]\nstack = 'enterprise'\nquota = 2\ndescription = ''\nowner = ''\nslaves = ['web-*']";
         let literals = [((Kind::Pools, "web".to_owned()), Names::from(["web-*".to_owned()]))].into();
-        let found = Current { config: parse(pool).unwrap(), rules: NEWEST_RULES, literals, ..Current::default() };
+        let current =
+            ClusterState { config: parse(pool).unwrap(), rules: NEWEST_RULES, literals, ..ClusterState::default() };
         let changes = |text| -> Vec<String> {
-            let steps = steps(Goal { wanted: &parse(text).unwrap(), found: &found, prune: &[] }).unwrap();
+            let steps = steps(Goal { wanted: &parse(text).unwrap(), current: &current, prune: &[] }).unwrap();
             steps.iter().map(|step| step.words()[3].clone()).collect()
         };
         assert_eq!(changes(pool), ["slaves -web-* (literal)", "slaves +web-*"]);

@@ -16,35 +16,45 @@ use super::plan::{Goal, refused};
 use super::step::{Kind, Step, fields};
 
 pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
-    let found = &goal.found.config.seats;
+    let current = &goal.current.config.seats;
     let defaults = new_seat_type();
+
     // Types that are not in the file come first, because unbinding one may free its feature for another.
     let mut steps = Vec::new();
-    for (name, before) in all(found).filter(|(name, _)| get(&goal.wanted.seats, name).is_none()) {
+    for (name, before) in all(current).filter(|(name, _)| get(&goal.wanted.seats, name).is_none()) {
         if !goal.prune.contains(&Kind::Seats) {
             check_references(goal, name, before, &SeatType::default())?;
             continue;
         }
         // A licensed type exists as long as its licenses do, so pruning only resets its rules.
         steps.extend(rule_steps(name, before, &defaults, 0));
-        steps.extend(before.source.as_ref().map(|_| bindings::removal(name)));
+        if before.source.is_some() {
+            steps.push(bindings::removal(name));
+        }
     }
+
     steps.extend(bindings::steps(goal)?);
     for (name, wanted) in all(&goal.wanted.seats) {
-        let missing = || fault(&["seats", name], format!("no license provides seats of type {name}"));
-        let before = get(found, name).or(wanted.source.as_ref().map(|_| &defaults)).ok_or_else(missing)?;
-        check(goal, name, (before, wanted))?;
+        let before = match get(current, name) {
+            Some(before) => before,
+            // A binding creates its seat type.
+            None if wanted.source.is_some() => &defaults,
+            None => return Err(fault(&["seats", name], format!("no license provides seats of type {name}"))),
+        };
+        check_rules(name, wanted)?;
+        check_reservations(goal, name, before, wanted)?;
         check_sharing(name, wanted)?;
         check_references(goal, name, before, wanted)?;
 
         // The size of a bound type can change at any time, so the plan does not rely on it.
         let is_bound = before.source.is_some() || wanted.source.is_some();
-        let licensed = goal.found.seats.get(name).copied().filter(|_| !is_bound).unwrap_or(0);
+        let licensed = if is_bound { 0 } else { goal.current.seats.get(name).copied().unwrap_or(0) };
         steps.extend(rule_steps(name, before, wanted, licensed));
     }
     Ok(steps)
 }
 
+/// Returns the steps for a type's rules, reservations and limits. `licensed` is the number of seats to rely on.
 fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -> Vec<Step> {
     let rules = SeatType {
         reserve: None,
@@ -57,8 +67,8 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -
         server_reservations: None,
         ..wanted.clone()
     };
-    let mut steps =
-        Vec::from_iter(Step::towards((Kind::Seats, name), (Some(before), &rules), || request(name, &rules)));
+
+    let mut steps = Vec::from_iter(Step::towards(Kind::Seats, name, Some(before), &rules, || request(name, &rules)));
     if let (Some(before), Some(wanted)) = (&before.reserve, &wanted.reserve) {
         steps.extend(reservations(name, before, wanted, licensed));
     }
@@ -71,20 +81,23 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -
 /// Returns the steps for limits in tokens. Those that tighten come first, because a job that starts between two steps is
 /// not stopped by the second.
 fn limits(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<String, u64>) -> Vec<Step> {
-    let tokens = |all: &BTreeMap<String, u64>, whom: &str| all.get(whom).copied().unwrap_or_default();
-    let allowance =
-        |all: &BTreeMap<String, u64>, whom: &str| Some(tokens(all, whom)).filter(|n| *n > 0).unwrap_or(u64::MAX);
-    let mut whose: Vec<&String> =
-        before.keys().chain(wanted.keys().filter(|whom| !before.contains_key(*whom))).collect();
-    whose.sort_by_key(|whom| allowance(wanted, whom) > allowance(before, whom));
+    let tokens = |amounts: &BTreeMap<String, u64>, principal: &str| amounts.get(principal).copied().unwrap_or_default();
+    // A limit of 0 means no limit.
+    let allowance = |amounts: &BTreeMap<String, u64>, principal: &str| {
+        Some(tokens(amounts, principal)).filter(|n| *n > 0).unwrap_or(u64::MAX)
+    };
+    let mut principals: Vec<&String> =
+        before.keys().chain(wanted.keys().filter(|principal| !before.contains_key(*principal))).collect();
+    principals.sort_by_key(|principal| allowance(wanted, principal) > allowance(before, principal));
 
-    let step = |whom: &String| {
-        let [old, new] = [before, wanted].map(|all| json!({ format!("limit {whom}"): tokens(all, whom) }));
-        Step::towards((Kind::Seats, name), (Some(&old), &new), || {
-            Request::limit_seats(name, whom, &NewSeatLimit::new(tokens(wanted, whom)))
+    let step = |principal: &String| {
+        let [old, new] =
+            [before, wanted].map(|amounts| json!({ format!("limit {principal}"): tokens(amounts, principal) }));
+        Step::towards(Kind::Seats, name, Some(&old), &new, || {
+            Request::limit_seats(name, principal, &NewSeatLimit::new(tokens(wanted, principal)))
         })
     };
-    whose.into_iter().filter_map(step).collect()
+    principals.into_iter().filter_map(step).collect()
 }
 
 fn request(name: &str, rules: &SeatType) -> Request {
@@ -107,98 +120,126 @@ fn request(name: &str, rules: &SeatType) -> Request {
 
 /// Returns the steps for reservations. If the `licensed` seats allow it, those that grow come first, because the queue
 /// would otherwise take the seats that are moved from one reservation to another.
+///
+/// For example, 2 reserved seats move from ann to bob. With 4 licensed seats, bob's reservation is made before ann's is
+/// removed. With 3, both do not fit at once, so ann's is removed first.
 fn reservations(
     name: &str,
     before: &BTreeMap<String, u64>,
     wanted: &BTreeMap<String, u64>,
     licensed: u64,
 ) -> Vec<Step> {
-    let seats = |all: &BTreeMap<String, u64>, whom: &str| all.get(whom).copied().unwrap_or_default();
-    let mut whose: Vec<&String> =
-        before.keys().chain(wanted.keys().filter(|whom| !before.contains_key(*whom))).collect();
+    let seats = |amounts: &BTreeMap<String, u64>, principal: &str| amounts.get(principal).copied().unwrap_or_default();
+    let mut principals: Vec<&String> =
+        before.keys().chain(wanted.keys().filter(|principal| !before.contains_key(*principal))).collect();
 
-    let peak = whose.iter().map(|whom| seats(before, whom).max(seats(wanted, whom))).fold(0, u64::saturating_add);
-    let grows_first = peak <= licensed && whose.len() <= MAX_RESERVATIONS;
-    whose.sort_by_key(|whom| (seats(wanted, whom) > seats(before, whom)) != grows_first);
+    let peak = principals
+        .iter()
+        .map(|principal| seats(before, principal).max(seats(wanted, principal)))
+        .fold(0, u64::saturating_add);
+    let grows_first = peak <= licensed && principals.len() <= MAX_RESERVATIONS;
+    principals.sort_by_key(|principal| (seats(wanted, principal) > seats(before, principal)) != grows_first);
 
-    let step = |whom: &String| {
-        let [old, new] = [before, wanted].map(|all| json!({ format!("reserve {whom}"): seats(all, whom) }));
-        Step::towards((Kind::Seats, name), (Some(&old), &new), || {
-            Request::reserve_seats(name, whom, &NewReservation::new(seats(wanted, whom)))
+    let step = |principal: &String| {
+        let [old, new] =
+            [before, wanted].map(|amounts| json!({ format!("reserve {principal}"): seats(amounts, principal) }));
+        Step::towards(Kind::Seats, name, Some(&old), &new, || {
+            Request::reserve_seats(name, principal, &NewReservation::new(seats(wanted, principal)))
         })
     };
-    whose.into_iter().filter_map(step).collect()
+    principals.into_iter().filter_map(step).collect()
 }
 
 /// Returns the users and groups that a seat type names, each with the key under which it appears.
-fn principals(of: &SeatType) -> impl Iterator<Item = (&'static str, &String)> {
-    let allowed = of.allow.iter().flat_map(|allowed| allowed.0.iter().flatten()).map(|whom| ("allow", whom));
-    let denied = of.deny.iter().flatten().map(|whom| ("deny", whom));
-    let priorities = of.priorities.iter().flatten().map(|(whom, _)| ("priorities", whom));
-    let reserved = of.reserve.iter().flatten().map(|(whom, _)| ("reserve", whom));
-    let limited = of.limits.iter().flatten().map(|(whom, _)| ("limits", whom));
+fn principals(seat_type: &SeatType) -> impl Iterator<Item = (&'static str, &String)> {
+    let allowed =
+        seat_type.allow.iter().flat_map(|allowed| allowed.0.iter().flatten()).map(|principal| ("allow", principal));
+    let denied = seat_type.deny.iter().flatten().map(|principal| ("deny", principal));
+    let priorities = seat_type.priorities.iter().flatten().map(|(principal, _)| ("priorities", principal));
+    let reserved = seat_type.reserve.iter().flatten().map(|(principal, _)| ("reserve", principal));
+    let limited = seat_type.limits.iter().flatten().map(|(principal, _)| ("limits", principal));
     allowed.chain(denied).chain(priorities).chain(reserved).chain(limited)
 }
 
 /// Rejects rules that would name a user or group that does not exist at the end. The cluster accepts any name, so a ban
 /// on a misspelled or deleted group would silently have no effect.
 fn check_references(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &SeatType) -> Result<(), Fault> {
-    let found = &goal.found.config;
-    if found.users.is_none() {
+    let current = &goal.current.config;
+
+    // A caller who may not read the accounts cannot check this.
+    if current.users.is_none() {
         return Ok(());
     }
-    let written = fields(wanted);
-    let kept = principals(before).filter(|(key, _)| !written.contains_key(*key));
-    for (key, whom) in principals(wanted).chain(kept) {
-        let (existed, exists) = match Principal::parse(whom) {
-            Some(Principal::User(user)) => (get(&found.users, &user).is_some(), goal.keeps_user(&user)),
-            Some(Principal::Group(group)) => (get(&found.user_groups, &group).is_some(), goal.keeps_group(&group)),
+
+    let keys_in_file = fields(wanted);
+    let unchanged = principals(before).filter(|(key, _)| !keys_in_file.contains_key(*key));
+    for (key, principal) in principals(wanted).chain(unchanged) {
+        let (existed, exists) = match Principal::parse(principal) {
+            Some(Principal::User(user)) => (get(&current.users, &user).is_some(), goal.keeps_user(&user)),
+            Some(Principal::Group(group)) => (get(&current.user_groups, &group).is_some(), goal.keeps_group(&group)),
             None => continue,
         };
-        let at = ["seats", name, key, whom];
+
+        let at = ["seats", name, key, principal];
         if existed && !exists {
-            let what = format!("{whom} would be deleted, but `{key}` of seat type {name} still refers to it");
-            return Err(fault(&at, what));
+            let message = format!("{principal} would be deleted, but `{key}` of seat type {name} still refers to it");
+            return Err(fault(&at, message));
         }
         // A reference that was dangling before stays allowed, so that an exported file can be applied.
-        if !exists && principals(before).all(|known| known != (key, whom)) {
-            return Err(fault(&at, format!("{whom} would not exist after applying the file")));
+        if !exists && principals(before).all(|known| known != (key, principal)) {
+            return Err(fault(&at, format!("{principal} would not exist after applying the file")));
         }
     }
     Ok(())
 }
 
-fn check(goal: Goal<'_>, name: &str, (before, wanted): (&SeatType, &SeatType)) -> Result<(), Fault> {
+/// Checks the rules as the cluster would.
+fn check_rules(name: &str, wanted: &SeatType) -> Result<(), Fault> {
+    // The principals of all rules are collected in one list, so that they are checked together.
     let mut listed = SeatRules::default();
-    for (key, whom) in principals(wanted) {
-        let invalid = || fault(&["seats", name, key, whom], format!("expected user:NAME or group:NAME, found {whom}"));
-        let principal = Principal::parse(whom).ok_or_else(invalid)?;
-        listed.deny.extend((key != "reserve" && key != "limits").then_some(principal));
+    for (key, principal) in principals(wanted) {
+        let invalid =
+            || fault(&["seats", name, key, principal], format!("expected user:NAME or group:NAME, found {principal}"));
+        let parsed = Principal::parse(principal).ok_or_else(invalid)?;
+        if key != "reserve" && key != "limits" {
+            listed.deny.insert(parsed);
+        }
     }
     rules::check(&listed).map_err(refused(&["seats", name]))?;
-    let usual = SeatRules::default;
-    for (key, one) in [
-        ("lease", wanted.lease.map(|span| SeatRules { lease_ms: span.0, ..usual() })),
-        ("place", wanted.place.map(|span| SeatRules { place_ms: span.0, ..usual() })),
-        ("borrow_for", wanted.borrow_for.map(|span| SeatRules { borrow_ms: span.0, ..usual() })),
+
+    // Each duration is checked on its own, so that an error can name its line.
+    let defaults = SeatRules::default;
+    for (key, candidate) in [
+        ("lease", wanted.lease.map(|span| SeatRules { lease_ms: span.0, ..defaults() })),
+        ("place", wanted.place.map(|span| SeatRules { place_ms: span.0, ..defaults() })),
+        ("borrow_for", wanted.borrow_for.map(|span| SeatRules { borrow_ms: span.0, ..defaults() })),
     ] {
-        one.iter().try_for_each(rules::check).map_err(refused(&["seats", name, key]))?;
+        candidate.iter().try_for_each(rules::check).map_err(refused(&["seats", name, key]))?;
     }
-    let kept = || wanted.reserve.iter().flatten().filter(|(_, seats)| **seats > 0);
-    let had = |whom: &str| before.reserve.as_ref().and_then(|all| all.get(whom)).copied().unwrap_or_default();
-    let sum = kept().map(|(_, seats)| *seats).fold(0, u64::saturating_add);
+    Ok(())
+}
+
+/// Checks the number and the total of the reservations. They may exceed the licensed seats only if none of them grows.
+fn check_reservations(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &SeatType) -> Result<(), Fault> {
+    let reserved = || wanted.reserve.iter().flatten().filter(|(_, seats)| **seats > 0);
+    let reserved_before =
+        |principal: &str| before.reserve.as_ref().and_then(|all| all.get(principal)).copied().unwrap_or_default();
+    let sum = reserved().map(|(_, seats)| *seats).fold(0, u64::saturating_add);
+
     // The size of a bound type is only known once its feature has been read.
     let is_unread = wanted.feature.is_some() && wanted.feature != before.feature;
-    let count =
-        goal.found.seats.get(name).copied().filter(|count| !is_unread && (*count > 0 || before.source.is_none()));
-    let count = count.unwrap_or(u64::MAX);
-    if sum > count && kept().any(|(whom, seats)| *seats > had(whom)) {
+    let count = match goal.current.seats.get(name) {
+        Some(&count) if !is_unread && (count > 0 || before.source.is_none()) => count,
+        _ => u64::MAX,
+    };
+
+    if sum > count && reserved().any(|(principal, seats)| *seats > reserved_before(principal)) {
         return Err(fault(
             &["seats", name, "reserve"],
             format!("{sum} seats would be reserved, but only {count} are licensed"),
         ));
     }
-    if kept().count() > MAX_RESERVATIONS {
+    if reserved().count() > MAX_RESERVATIONS {
         return Err(fault(
             &["seats", name, "reserve"],
             format!("a seat type can have at most {MAX_RESERVATIONS} reservations"),
@@ -213,13 +254,16 @@ fn check_sharing(name: &str, wanted: &SeatType) -> Result<(), Fault> {
     }
 
     let limits = || wanted.limits.iter().flatten().filter(|(_, tokens)| **tokens > 0);
-    if let Some((whom, _)) = limits().find(|(_, tokens)| **tokens > MAX_SEATS_PER_TERM) {
-        return Err(fault(&["seats", name, "limits", whom], format!("a limit can be at most {MAX_SEATS_PER_TERM}")));
+    if let Some((principal, _)) = limits().find(|(_, tokens)| **tokens > MAX_SEATS_PER_TERM) {
+        return Err(fault(
+            &["seats", name, "limits", principal],
+            format!("a limit can be at most {MAX_SEATS_PER_TERM}"),
+        ));
     }
     for (kind, max_limits) in [("user", MAX_USER_LIMITS), ("group", MAX_GROUP_LIMITS)] {
-        if limits().filter(|(whom, _)| whom.starts_with(kind)).count() > max_limits {
-            let what = format!("a seat type can have at most {max_limits} limits for {kind}s");
-            return Err(fault(&["seats", name, "limits"], what));
+        if limits().filter(|(principal, _)| principal.starts_with(kind)).count() > max_limits {
+            let message = format!("a seat type can have at most {max_limits} limits for {kind}s");
+            return Err(fault(&["seats", name, "limits"], message));
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
 
-use super::current::Current;
+use super::current::ClusterState;
 use super::file::{Fault, fault};
 use super::plan::refused;
 use super::step::{Kind, Step};
@@ -31,7 +31,8 @@ pub(super) struct Settings {
 impl From<types::Settings> for Settings {
     fn from(settings: types::Settings) -> Settings {
         let api = json!(settings);
-        let entry = |one: &Setting| Some((one.key().to_owned(), one.unit.format(api.get(one.field())?)));
+        let entry =
+            |setting: &Setting| Some((setting.key().to_owned(), setting.unit.format(api.get(setting.field())?)));
         Settings { values: SETTINGS.iter().filter_map(entry).collect(), policies: Some(settings.policies) }
     }
 }
@@ -49,27 +50,29 @@ impl Serialize for Settings {
 }
 
 /// Returns one step for the settings that differ, and one for each policy that differs.
-pub(super) fn steps(wanted: &Settings, found: &Current) -> Result<Vec<Step>, Fault> {
-    let current = &found.config.settings;
+pub(super) fn steps(wanted: &Settings, current: &ClusterState) -> Result<Vec<Step>, Fault> {
+    let current_settings = &current.config.settings;
     let mut normalized = Map::new();
     let mut changes = Map::new();
     for (key, written) in &wanted.values {
         let (setting, value) = parse(key, written)?;
         let formatted = setting.unit.format(&value);
         // Only differences are checked and sent, because older rules reject even an unchanged newer setting.
-        if current.values.get(key) != Some(&formatted) {
-            check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])), found.rules)?;
+        if current_settings.values.get(key) != Some(&formatted) {
+            check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])), current.rules)?;
             changes.insert(setting.field().to_owned(), value);
         }
         normalized.insert(key.clone(), formatted);
     }
     let request = || Request::change_settings(&to_changes(changes));
-    let mut steps = Vec::from_iter(Step::towards((Kind::Settings, ""), (Some(&current.values), &normalized), request));
-    let chosen = current.policies.clone().unwrap_or_default();
+    let mut steps =
+        Vec::from_iter(Step::towards(Kind::Settings, "", Some(&current_settings.values), &normalized, request));
+
+    let current_policies = current_settings.policies.clone().unwrap_or_default();
     for (policy, word) in wanted.policies.iter().flatten() {
-        choice(&format!("{policy}={word}")).map_err(|what| fault(&["settings", "policies", policy], what))?;
-        let one = BTreeMap::from([(policy.clone(), word.clone())]);
-        steps.extend(Step::towards((Kind::Settings, ""), (Some(&chosen), &one), || {
+        choice(&format!("{policy}={word}")).map_err(|message| fault(&["settings", "policies", policy], message))?;
+        let wanted_policy = BTreeMap::from([(policy.clone(), word.clone())]);
+        steps.extend(Step::towards(Kind::Settings, "", Some(&current_policies), &wanted_policy, || {
             Request::set_policy(policy, &NewChoice::new(word))
         }));
     }

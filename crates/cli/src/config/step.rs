@@ -58,21 +58,30 @@ pub(super) struct Change {
 }
 
 impl Step {
-    /// Returns the step that changes an object from `found` to `wanted`, or `None` if they already match.
+    /// Returns the step that changes an object from `current` to `wanted`, or `None` if they already match. Without
+    /// `current`, the step creates the object. Fields that are unset in `wanted` are not compared.
     pub(super) fn towards<T: Serialize>(
-        (kind, name): (Kind, &str),
-        (found, wanted): (Option<&T>, &T),
+        kind: Kind,
+        name: &str,
+        current: Option<&T>,
+        wanted: &T,
         request: impl FnOnce() -> Request,
     ) -> Option<Step> {
-        let before = found.map(fields).unwrap_or_default();
-        let changes = fields(wanted).into_iter().filter(|(field, after)| before.get(field) != Some(after));
-        let changes = changes.map(|(field, after)| Change {
-            before: before.get(&field).cloned().unwrap_or_default(),
-            field,
-            after,
-        });
-        let (changes, action): (Vec<_>, _) = (changes.collect(), found.map_or(Action::Create, |_| Action::Change));
-        (found.is_none() || !changes.is_empty()).then(|| Step { changes, ..Step::new(action, kind, name, request()) })
+        let current_fields = current.map(fields).unwrap_or_default();
+        let mut changes = Vec::new();
+        for (field, after) in fields(wanted) {
+            let before = current_fields.get(&field).cloned().unwrap_or_default();
+            if before != after {
+                changes.push(Change { field, before, after });
+            }
+        }
+
+        let action = match current {
+            None => Action::Create,
+            Some(_) if changes.is_empty() => return None,
+            Some(_) => Action::Change,
+        };
+        Some(Step { changes, ..Step::new(action, kind, name, request()) })
     }
 
     pub(super) fn new(action: Action, kind: Kind, name: &str, request: Request) -> Step {
@@ -98,33 +107,40 @@ impl Step {
 }
 
 impl Change {
+    /// Describes the change, such as `quota 10GB → 20GB`, or `slaves +web-2 -web-1` for a list.
     fn words(&self) -> String {
         let Change { field, before, after } = self;
-        let text = |value| cell(Some(value), print::Kind::Plain);
-        if let (Value::Array(_) | Value::Null, Value::Array(_)) = (before, after) {
-            let item = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
-            let [old, new]: [BTreeSet<String>; 2] =
-                [before, after].map(|list| list.as_array().into_iter().flatten().map(item).collect());
-            let signed = |sign, names: Vec<&String>| {
-                let more =
-                    (names.len() > MAX_NAMES_SHOWN).then(|| format!("{sign}{} more", names.len() - MAX_NAMES_SHOWN));
-                names
-                    .into_iter()
-                    .take(MAX_NAMES_SHOWN)
-                    .map(|name| format!("{sign}{}", plain(name)))
-                    .chain(more)
-                    .collect::<Vec<_>>()
-            };
-            let all =
-                [signed('+', new.difference(&old).collect()), signed('-', old.difference(&new).collect())].concat();
-            return format!("{field} {}", if all.is_empty() { "none".to_owned() } else { all.join(" ") });
+        if (before.is_array() || before.is_null()) && after.is_array() {
+            let old = list_items(before);
+            let new = list_items(after);
+            let mut words = signed_difference('+', &new, &old);
+            words.extend(signed_difference('-', &old, &new));
+            return format!("{field} {}", if words.is_empty() { "none".to_owned() } else { words.join(" ") });
         }
+
+        let text = |value| cell(Some(value), print::Kind::Plain);
         if before.is_null() {
             format!("{field} {}", text(after))
         } else {
             format!("{field} {} → {}", text(before), text(after))
         }
     }
+}
+
+fn list_items(list: &Value) -> BTreeSet<String> {
+    let text = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+    list.as_array().into_iter().flatten().map(text).collect()
+}
+
+/// Returns the first few `names` that are not in `other`, and then the number of the rest, each prefixed with `sign`.
+fn signed_difference(sign: char, names: &BTreeSet<String>, other: &BTreeSet<String>) -> Vec<String> {
+    let names: Vec<&String> = names.difference(other).collect();
+    let mut words: Vec<String> =
+        names.iter().take(MAX_NAMES_SHOWN).map(|name| format!("{sign}{}", plain(name))).collect();
+    if names.len() > MAX_NAMES_SHOWN {
+        words.push(format!("{sign}{} more", names.len() - MAX_NAMES_SHOWN));
+    }
+    words
 }
 
 /// Returns the fields of an object that are not null.

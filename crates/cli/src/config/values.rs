@@ -34,7 +34,7 @@ fn as_flag(value: &Value) -> String {
 
 impl Quota {
     /// Returns the share of the stack's quota that the pool reserves.
-    pub(super) const fn sized(self) -> u64 {
+    pub(super) const fn reserved_bytes(self) -> u64 {
         match self {
             Quota::Max => 0,
             Quota::Bytes(bytes) => bytes,
