@@ -82,7 +82,7 @@ pub(super) fn check(command: &Command<impl Server>) -> Result<(), Failure> {
 
 /// Runs a command. With `--at`, also prints the record and time that the output refers to.
 pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Result<(), Failure> {
-    let done = match command {
+    let result = match command {
         Command::Status(options) if context.client.is_as_of() => status(context, options.all).await,
         Command::Cluster(Cluster::Status) if context.client.is_as_of() => cluster(context).await,
         command => dispatch(command, context).await,
@@ -90,7 +90,7 @@ pub(super) async fn run(command: Command<impl Server>, context: &Context) -> Res
     if let Some(as_of) = context.client.answered_as_of() {
         context.out.say(&format!("as of record {}, {}", as_of.record, as_of.time));
     }
-    done
+    result
 }
 
 /// Shows an earlier status. The journal does not record the cluster's health, so the exit code does not reflect it.
@@ -102,6 +102,7 @@ async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
     let notices = client.send(stale(Request::whoami())).await?.read::<types::Identity>()?.notices;
     let attention = part::<types::Attention>(&client, Request::attention()).await?;
     let attention = attention.as_ref().map(|attention| &attention.items);
+
     let status = json!({
         "healthy": null, "cluster": cluster.json, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
     });

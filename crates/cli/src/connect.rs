@@ -1,5 +1,9 @@
 //! Connects client commands to the cluster and signs them in. Secrets come from files, standard input or a prompt,
 //! never from arguments, which other users of the machine can read.
+//!
+//! Each setting comes from a flag or its variable, or else from a *context*: a login that `login` has saved. The first
+//! of these credentials that is available is used: a token file, a password file, an ID token file, the context's
+//! token, and a password from a prompt.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -11,7 +15,7 @@ use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, Id
 use quartermaster_presentation::health::option;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
-use super::contexts::{self, ADDR_VARIABLE, Contexts, Stored, Switch};
+use super::contexts::{self, ADDR_VARIABLE, Contexts, SavedLogin, Switch};
 use super::exit::Cause;
 use super::{Failure, print, prompt};
 use crate::warnings;
@@ -76,7 +80,7 @@ pub struct ClientOptions {
     id_token: Arc<OnceLock<(IdToken, Client)>>,
     /// The name and content of the context that provides defaults for these options.
     #[arg(skip)]
-    stored: Option<(String, Stored)>,
+    stored: Option<(String, SavedLogin)>,
     /// The members that all clients of the command know, if it may fail over to them.
     #[arg(skip)]
     members: Option<Discovery>,
@@ -87,6 +91,7 @@ impl ClientOptions {
     pub(super) fn with_context(mut self, may_be_new: bool) -> Result<ClientOptions, Failure> {
         let given = self.given_nodes();
         let mut contexts = match Contexts::read() {
+            // A command with its own addresses can do without the file.
             Err(failure) if !given.is_empty() && self.context_name().is_none() => {
                 print::say(&format!("warning: {}", failure.message));
                 return Ok(self);
@@ -101,6 +106,8 @@ impl ClientOptions {
         let Some(name) = self.context_name().or(contexts.name_for(&nodes).map(String::as_str)) else {
             return Ok(self);
         };
+
+        // A context applies only if it has all of the given addresses, so that its token goes to no other cluster.
         let stored = match contexts.by_name.get(name) {
             None if !may_be_new => return Err(contexts::missing(name)),
             Some(stored) if !stored.has_all(&nodes) && self.has_pinned_nodes() => {
@@ -168,6 +175,7 @@ impl ClientOptions {
             return Err(Failure::usage("a login from an ID token cannot be saved")
                 .hint("pass --id-token-file to each command, or set QUARTERMASTER_ID_TOKEN_FILE"));
         }
+
         let mut options = self.clone().with_discovery();
         if options.user.is_none() && options.token_file.is_none() {
             options.user = match self.stored() {
@@ -175,13 +183,16 @@ impl ClientOptions {
                 None => prompt::line("user: ")?,
             };
         }
-        options.stored.iter_mut().for_each(|(_, stored)| stored.token = None);
+        if let Some((_, stored)) = &mut options.stored {
+            stored.token = None;
+        }
         Ok(options)
     }
 
     /// Returns the context's name and a client with its token, if it has one.
     pub(super) fn stored_login(&self) -> Result<Option<(String, Client)>, Failure> {
-        let Some(((name, _), token)) = self.stored.as_ref().zip(self.stored_token()?) else { return Ok(None) };
+        let Some((name, _)) = &self.stored else { return Ok(None) };
+        let Some(token) = self.stored_token()? else { return Ok(None) };
         Ok(Some((name.clone(), self.client(Credential::Bearer(token))?)))
     }
 
@@ -228,6 +239,7 @@ impl ClientOptions {
             let file = file.display();
             return failure.hint(format!("the token in {file} is invalid, expired or revoked: create a new one"));
         }
+
         match (&self.stored, &self.user) {
             (Some((name, stored)), _) if self.uses_stored_token() => {
                 let message = match stored.expires.filter(|expires| expires.millis() <= super::now().0) {
@@ -249,7 +261,7 @@ impl ClientOptions {
 
     /// Returns true if requests are signed with the context's token.
     pub(super) fn uses_stored_token(&self) -> bool {
-        let is_same_user = |stored: &Stored| self.user.as_ref().is_none_or(|user| *user == stored.user);
+        let is_same_user = |stored: &SavedLogin| self.user.as_ref().is_none_or(|user| *user == stored.user);
         !self.has_secret_file() && self.stored().is_some_and(is_same_user) && matches!(self.stored_token(), Ok(Some(_)))
     }
 
@@ -260,7 +272,10 @@ impl ClientOptions {
 
     /// Returns the ID token file, unless a token file or a password file takes precedence.
     fn id_token_file(&self) -> Option<&Path> {
-        self.id_token_file.as_deref().filter(|_| self.token_file.is_none() && self.password_file.is_none())
+        if self.token_file.is_some() || self.password_file.is_some() {
+            return None;
+        }
+        self.id_token_file.as_deref()
     }
 
     /// Returns a client that signs in with the ID token in this file.
@@ -271,7 +286,8 @@ impl ClientOptions {
                 // Reading it now reports a bad file early. A pipe can be read only once.
                 let token = prompt::read_secret(path, "ID token")?;
                 let can_reread = path != Path::new("-") && path.is_file();
-                if can_reread { IdToken::from_file(path) } else { IdToken::new(token) }.with_user(self.user.clone())
+                let id_token = if can_reread { IdToken::from_file(path) } else { IdToken::new(token) };
+                id_token.with_user(self.user.clone())
             }
         };
         let client = self.client_with(Credential::None, Some(&id_token))?.with_id_token(id_token.clone())?;
@@ -393,21 +409,23 @@ impl ClientOptions {
     /// Returns these options with the settings of an agent's file as defaults. The file's credentials are used only when these
     /// options have none.
     pub(super) fn with_defaults_from(&self, file: &AgentSettings) -> ClientOptions {
-        let given = self.clone();
-        let own_credential = given.user.is_some() || given.has_secret_file();
-        let from_file = |path: &Option<PathBuf>| path.clone().filter(|_| !own_credential);
-        ClientOptions {
-            addr: if given.addr.is_empty() { file.addr.clone() } else { given.addr },
-            ca: given.ca.or_else(|| file.ca.clone()),
-            proxy: given.proxy.or_else(|| file.proxy.clone()),
-            user: given.user.or_else(|| file.user.clone().filter(|_| !own_credential)),
-            password_file: given.password_file.or_else(|| from_file(&file.password_file)),
-            token_file: given.token_file.or_else(|| from_file(&file.token_file)),
-            id_token_file: given.id_token_file.or_else(|| from_file(&file.id_token_file)),
-            // The agent has its own list of members.
-            members: None,
-            ..given
+        let mut options = self.clone();
+        if options.addr.is_empty() {
+            options.addr.clone_from(&file.addr);
         }
+        options.ca = options.ca.or_else(|| file.ca.clone());
+        options.proxy = options.proxy.or_else(|| file.proxy.clone());
+
+        if self.user.is_none() && !self.has_secret_file() {
+            options.user.clone_from(&file.user);
+            options.password_file.clone_from(&file.password_file);
+            options.token_file.clone_from(&file.token_file);
+            options.id_token_file.clone_from(&file.id_token_file);
+        }
+
+        // The agent has its own list of members.
+        options.members = None;
+        options
     }
 
     /// Returns the file that the credential is read from, if any.
@@ -431,19 +449,21 @@ impl ClientOptions {
         self.addr.iter().filter(|node| !node.trim().is_empty()).cloned().collect()
     }
 
-    fn stored(&self) -> Option<&Stored> {
+    fn stored(&self) -> Option<&SavedLogin> {
         self.stored.as_ref().map(|(_, stored)| stored)
     }
 
     /// Returns the context's token, unless `--ca` or `--tls-server-name` differs from the context's: another cluster may
     /// then be at the same address.
     fn stored_token(&self) -> Result<Option<Secret>, Failure> {
-        let Some(Stored { token: Some(token), ca, tls_server_name, .. }) = self.stored() else { return Ok(None) };
+        let Some(SavedLogin { token: Some(token), ca, tls_server_name, .. }) = self.stored() else { return Ok(None) };
         if self.tls_server_name() != tls_server_name.as_deref() {
             return Ok(None);
         }
-        let lines = |pem: &String| pem.split_whitespace().collect::<String>();
-        Ok((self.ca_text()?.as_ref().map(lines) == ca.as_ref().map(lines)).then(|| Secret::new(token)))
+
+        let without_whitespace = |pem: &String| pem.split_whitespace().collect::<String>();
+        let is_same_ca = self.ca_text()?.as_ref().map(without_whitespace) == ca.as_ref().map(without_whitespace);
+        Ok(is_same_ca.then(|| Secret::new(token)))
     }
 
     fn client(&self, credential: Credential) -> Result<Client, Failure> {
@@ -468,17 +488,19 @@ impl ClientOptions {
         let config = self.config_with(credential)?;
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
         super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token, self.members());
-        let client = Client::with_server_name(config, proxy, self.tls_server_name())?;
-        let client = match &self.members {
-            Some(discovery) => client.with_discovery(discovery.clone()),
-            None => client,
-        };
-        let client = client.with_warnings(super::warnings::warn);
-        let client = if self.dry_run { client.with_changes(super::dry_run::changes::show) } else { client };
-        Ok(match &self.reason {
-            Some(reason) => client.with_reason(reason)?,
-            None => client,
-        })
+
+        let mut client = Client::with_server_name(config, proxy, self.tls_server_name())?;
+        if let Some(discovery) = &self.members {
+            client = client.with_discovery(discovery.clone());
+        }
+        client = client.with_warnings(super::warnings::warn);
+        if self.dry_run {
+            client = client.with_changes(super::dry_run::changes::show);
+        }
+        if let Some(reason) = &self.reason {
+            client = client.with_reason(reason)?;
+        }
+        Ok(client)
     }
 
     /// Returns the content of the CA file, or else the context's CA.
@@ -524,7 +546,8 @@ impl ClientOptions {
                 Ok(Credential::Basic { user: user.clone(), password: prompt::read_secret(path, "password")? })
             }
             (Some(user), None) => {
-                if let Some(token) = self.stored_token()?.filter(|_| self.stored().is_some_and(|one| one.user == *user))
+                if let Some(token) = self.stored_token()?
+                    && self.stored().is_some_and(|stored| stored.user == *user)
                 {
                     return Ok(Credential::Bearer(token));
                 }

@@ -27,12 +27,12 @@ pub(super) struct Contexts {
     /// The name of the context that is used unless a flag or variable selects another.
     pub(super) current: Option<String>,
     #[serde(default, rename = "contexts")]
-    pub(super) by_name: BTreeMap<String, Stored>,
+    pub(super) by_name: BTreeMap<String, SavedLogin>,
 }
 
 /// One context. Its token is only ever sent to these addresses and members, and only when this CA verifies them.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Stored {
+pub(super) struct SavedLogin {
     /// The addresses, in the form that [`quartermaster_client::Client::nodes`] returns.
     pub(super) addr: Vec<String>,
     pub(super) user: String,
@@ -64,13 +64,13 @@ pub(super) enum Switch {
     Off,
 }
 
-impl std::fmt::Debug for Stored {
+impl std::fmt::Debug for SavedLogin {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Stored").field("addr", &self.addr).field("user", &self.user).finish_non_exhaustive()
+        f.debug_struct("SavedLogin").field("addr", &self.addr).field("user", &self.user).finish_non_exhaustive()
     }
 }
 
-impl Stored {
+impl SavedLogin {
     /// Returns true if there is a token that has not expired.
     pub(super) fn is_signed_in(&self) -> bool {
         self.token.is_some() && self.expires.is_none_or(|end| end.millis() > super::now().0)
@@ -142,6 +142,7 @@ impl Contexts {
         let lock = lock.map_err(|error| files::cannot_write(&path, &error))?;
         // Some file systems do not support locks. Continue without one there.
         drop(lock.lock());
+
         let mut contexts = Contexts::read()?;
         let result = change(&mut contexts)?;
         let text = toml::to_string_pretty(&contexts).map_err(|error| Failure::failed(error.to_string()))?;
@@ -159,39 +160,49 @@ impl Contexts {
     /// Returns a warning for each variable that overrides context `name`, or a part of it, in this shell.
     pub(super) fn override_warnings(&self, name: &str) -> Vec<String> {
         let Some(stored) = self.by_name.get(name) else { return Vec::new() };
-        let candidates = [
-            (CONTEXT_VARIABLE, "", variable(CONTEXT_VARIABLE).is_some_and(|pinned| pinned != name)),
-            (ADDR_VARIABLE, "", !stored.has_all(&pinned_nodes())),
-            ("QUARTERMASTER_TOKEN_FILE", "the login of ", true),
-            ("QUARTERMASTER_ID_TOKEN_FILE", "the login of ", true),
-            (
-                "QUARTERMASTER_USER",
-                "the login of ",
-                variable("QUARTERMASTER_USER").is_some_and(|user| user != stored.user),
-            ),
-        ];
-        let warning = |(key, part, differs): (&str, &str, bool)| {
-            let value = variable(key).filter(|_| differs)?;
-            // The value may be a token that was given instead of its file.
-            let setting = if part.is_empty() { format!("{key}={value}") } else { key.to_owned() };
-            Some(format!(
+        let mut warnings = Vec::new();
+        let mut warn = |key: &str, setting: &str, part: &str| {
+            warnings.push(format!(
                 "warning: {setting} overrides {part}context {name} in this shell; run `unset {key}` to use the context"
-            ))
+            ));
         };
-        candidates.into_iter().filter_map(warning).collect()
+
+        if let Some(value) = variable(CONTEXT_VARIABLE)
+            && value != name
+        {
+            warn(CONTEXT_VARIABLE, &format!("{CONTEXT_VARIABLE}={value}"), "");
+        }
+        if let Some(value) = variable(ADDR_VARIABLE)
+            && !stored.has_all(&pinned_nodes())
+        {
+            warn(ADDR_VARIABLE, &format!("{ADDR_VARIABLE}={value}"), "");
+        }
+
+        // These values are not shown, because one may be a token that was given instead of its file.
+        for key in ["QUARTERMASTER_TOKEN_FILE", "QUARTERMASTER_ID_TOKEN_FILE"] {
+            if variable(key).is_some() {
+                warn(key, key, "the login of ");
+            }
+        }
+        let key = "QUARTERMASTER_USER";
+        if variable(key).is_some_and(|user| user != stored.user) {
+            warn(key, key, "the login of ");
+        }
+        warnings
     }
 
     /// Returns a context that has all of `nodes`, preferring one that was given them, and then the current one. Without
     /// nodes, returns the current one.
     pub(super) fn name_for(&self, nodes: &[String]) -> Option<&String> {
-        let find = |matches: fn(&Stored, &[String]) -> bool| {
-            let others = self.by_name.keys().filter(|_| !nodes.is_empty());
-            self.current
-                .iter()
-                .chain(others)
-                .find(|name| self.by_name.get(*name).is_some_and(|one| matches(one, nodes)))
+        if nodes.is_empty() {
+            return self.current.as_ref().filter(|name| self.by_name.contains_key(*name));
+        }
+
+        let find = |matches: fn(&SavedLogin, &[String]) -> bool| {
+            let mut names = self.current.iter().chain(self.by_name.keys());
+            names.find(|name| self.by_name.get(*name).is_some_and(|stored| matches(stored, nodes)))
         };
-        find(Stored::was_given_all).or_else(|| find(Stored::has_all))
+        find(SavedLogin::was_given_all).or_else(|| find(SavedLogin::has_all))
     }
 }
 
@@ -209,8 +220,8 @@ pub(super) fn missing(name: &str) -> Failure {
 /// must belong to that user, who could otherwise no longer sign in.
 fn sudo_owner(dir: &Path) -> Option<(u32, u32)> {
     let dir = fs::metadata(dir).ok()?;
-    (rustix::process::geteuid().is_root() && variable("SUDO_UID")?.parse() == Ok(dir.uid()))
-        .then(|| (dir.uid(), dir.gid()))
+    let is_sudo_by_owner = rustix::process::geteuid().is_root() && variable("SUDO_UID")?.parse() == Ok(dir.uid());
+    is_sudo_by_owner.then(|| (dir.uid(), dir.gid()))
 }
 
 /// Creates a private directory and its missing parents.
@@ -232,6 +243,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let target = std::iter::successors(Some(path.to_owned()), follow).take(MAX_LINKS + 1).last().unwrap_or_default();
     let owner = fs::metadata(&target).map(|old| (old.uid(), old.gid())).ok();
     let owner = owner.or_else(|| sudo_owner(files::parent(&target)));
+
     let new = target.with_added_extension("new");
     // An interrupted command may have left one behind. If it cannot be removed, `create_new` reports that.
     drop(fs::remove_file(&new));
@@ -239,6 +251,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     if let Some((user, group)) = owner.filter(|(user, _)| *user != rustix::process::geteuid().as_raw()) {
         fchown(&file, Some(user), Some(group))?;
     }
+
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     durable::rename(&new, &target)

@@ -13,8 +13,8 @@ pub(super) fn csv(items: &[Value], columns: &[Field]) -> String {
 
 /// Formats the header. A column is named after the last segment of its JSON pointer.
 fn head(columns: &[Field]) -> String {
-    let name = |(_, at, kind): &Field| {
-        let name = at.rsplit('/').next().unwrap_or_default();
+    let name = |(_, pointer, kind): &Field| {
+        let name = pointer.rsplit('/').next().unwrap_or_default();
         if *kind == Kind::Count { format!("{name}_count") } else { name.to_owned() }
     };
     let names: Vec<String> = columns.iter().map(name).collect();
@@ -23,7 +23,7 @@ fn head(columns: &[Field]) -> String {
 
 /// Formats one item. Text is always quoted, so that spreadsheets with another separator do not split it.
 pub(super) fn row(item: &Value, columns: &[Field]) -> String {
-    let cells: Vec<String> = columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect();
+    let cells: Vec<String> = columns.iter().map(|(_, pointer, kind)| cell(item.pointer(pointer), *kind)).collect();
     cells.join(",") + "\n"
 }
 

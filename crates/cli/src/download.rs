@@ -14,38 +14,43 @@ use super::{Failure, print};
 
 /// An incomplete download.
 pub struct Part {
+    /// The path of the `.part` file.
     pub path: PathBuf,
-    name: PathBuf,
+    destination: PathBuf,
     /// Locked, so that another command does not mistake it for the leftover of a killed one.
     file: File,
 }
 
 impl Part {
-    pub fn create(name: &Path, mode: u32) -> Result<Part, Failure> {
-        if name.exists() {
-            return Err(Failure::usage(format!("{} already exists", name.display())).hint("choose another file name"));
+    pub fn create(destination: &Path, mode: u32) -> Result<Part, Failure> {
+        if destination.exists() {
+            return Err(
+                Failure::usage(format!("{} already exists", destination.display())).hint("choose another file name")
+            );
         }
-        let path = name.with_added_extension("part");
+
+        let path = destination.with_added_extension("part");
         let create = || {
-            if let Ok(left) = File::open(&path) {
-                quartermaster_system::open_files::lock(left).and_then(|_locked| fs::remove_file(&path))?;
+            if let Ok(leftover) = File::open(&path) {
+                quartermaster_system::open_files::lock(leftover).and_then(|_locked| fs::remove_file(&path))?;
             }
             quartermaster_system::open_files::lock(
                 OpenOptions::new().write(true).create_new(true).mode(mode).open(&path)?,
             )
         };
-        let file = create().map_err(|error| cannot_write(name, &error))?;
-        Ok(Part { path, name: name.to_owned(), file })
+        let file = create().map_err(|error| cannot_write(destination, &error))?;
+        Ok(Part { path, destination: destination.to_owned(), file })
     }
 
     /// Checks that there is room to save and verify a backup of this size.
     pub fn check_room_for_backup(&self, bytes: u64) -> Result<(), Failure> {
-        room::check_backup(&self.file, bytes, &std::env::temp_dir()).map_err(|error| cannot_write(&self.name, &error))
+        room::check_backup(&self.file, bytes, &std::env::temp_dir())
+            .map_err(|error| cannot_write(&self.destination, &error))
     }
 
     /// Writes a download of about `expected` bytes to the file, and returns its actual size.
     pub async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
-        let failed = |error| cannot_write(&self.name, &error);
+        let failed = |error| cannot_write(&self.destination, &error);
         Keep::ReserveAndCheckpoint.check(&self.file, expected.unwrap_or(0)).map_err(failed)?;
 
         let bar = print::bar(expected.unwrap_or(u64::MAX), "saving");
@@ -62,7 +67,7 @@ impl Part {
 
     /// Renames the file to its final name.
     pub fn keep(self) -> Result<(), Failure> {
-        durable::rename(&self.path, &self.name).map_err(|error| cannot_write(&self.name, &error))
+        durable::rename(&self.path, &self.destination).map_err(|error| cannot_write(&self.destination, &error))
     }
 }
 

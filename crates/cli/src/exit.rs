@@ -204,8 +204,8 @@ impl From<ClientError> for Failure {
         let (exit, hint) = match error {
             ClientError::Config(_) => (Exit::Usage, None),
             ClientError::NoNode { tried } => {
-                let hint;
-                (cause, hint) = diagnose(&tried);
+                let (diagnosed_cause, hint) = diagnose(&tried);
+                cause = diagnosed_cause;
                 (Exit::NoNode, Some(hint))
             }
             ClientError::NotServed { tried, .. } if tried.iter().any(may_lack_majority) => {
@@ -228,7 +228,9 @@ impl From<ClientError> for Failure {
                     "{node} is not a Quartermaster node, or is a proxy that does not forward /api/v1: check --addr"
                 )),
             ),
-            ClientError::Refused { status, error, .. } => (Exit::from_status(status), super::hint::of(status, &error)),
+            ClientError::Refused { status, error, .. } => {
+                (Exit::from_status(status), super::hint::for_error(status, &error))
+            }
             ClientError::Strange { .. } => {
                 (Exit::Failed, Some("check that --addr is a node's API address: quartermaster health livez".to_owned()))
             }
@@ -246,6 +248,7 @@ fn diagnose(tried: &[Attempt]) -> (Option<Cause>, String) {
     let find = |kind| tried.iter().find(|attempt| attempt.kind() == kind);
     let host = |attempt: &Attempt| host_of(&attempt.node).unwrap_or_else(|_invalid| attempt.node.clone());
     let has_web_port = |attempt: &&Attempt| matches!(port_of(&attempt.node), Ok(80 | 443));
+
     let hint = if let Some(attempt) = tried.iter().find(|attempt| attempt.is_peer_port()) {
         format!("{} is the port for traffic between nodes: use the API port, which is 8089 by default", attempt.node)
     } else if let Some(attempt) = find(AttemptKind::CertificateNameMismatch) {
@@ -314,8 +317,8 @@ impl From<SignError> for Failure {
 impl From<AgentError> for Failure {
     fn from(error: AgentError) -> Failure {
         match error {
-            AgentError::Failed(why) => Failure::failed(why),
-            AgentError::Config(why) => Failure::usage(why),
+            AgentError::Failed(message) => Failure::failed(message),
+            AgentError::Config(message) => Failure::usage(message),
             AgentError::Client(error) => error.into(),
         }
     }

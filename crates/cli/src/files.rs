@@ -34,7 +34,7 @@ pub fn parent(file: &Path) -> &Path {
 
 /// Reads a file, or standard input for `-`.
 pub fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
-    let failed = |why: String| Failure::usage(format!("{}: {why}", path.display()));
+    let failed = |reason: String| Failure::usage(format!("{}: {reason}", path.display()));
     let mut bytes = Vec::new();
     let limit = max_bytes as u64 + 1;
     let read = if path == Path::new("-") {
@@ -42,6 +42,7 @@ pub fn read(path: &Path, max_bytes: usize) -> Result<Vec<u8>, Failure> {
     } else {
         File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
     };
+
     read.map_err(|error| failed(error.to_string()))?;
     if bytes.len() > max_bytes { Err(failed(format!("larger than {max_bytes} bytes"))) } else { Ok(bytes) }
 }

@@ -10,7 +10,7 @@ pub(super) const LOGIN: &str =
 /// Returns the hint for an API error, with a suggested command if there is one.
 ///
 /// Known errors are looked up by their code and numbers, so the hint does not depend on the node's version.
-pub(super) fn of(status: u16, error: &ApiError) -> Option<String> {
+pub(super) fn for_error(status: u16, error: &ApiError) -> Option<String> {
     if status == 401 && error.code != ID_TOKEN_REJECTED {
         return Some(LOGIN.to_owned());
     }
@@ -44,7 +44,7 @@ mod tests {
 
     fn hint(status: u16, code: &str, numbers: Value) -> String {
         let hint = Some("the node's hint".to_owned());
-        of(status, &ApiError { code: code.into(), message: String::new(), numbers, hint }).expect("a hint")
+        for_error(status, &ApiError { code: code.into(), message: String::new(), numbers, hint }).expect("a hint")
     }
 
     #[test]

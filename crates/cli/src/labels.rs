@@ -28,17 +28,21 @@ impl Slaves {
     /// Requests the slaves that `names` may refer to.
     pub(super) async fn read(client: &Client, names: &[String]) -> Result<Slaves, Failure> {
         let names: Vec<&String> = names.iter().filter(|name| !name.ends_with('*') && !is_uuid(name)).collect();
-        let found = match names.len() {
+        let candidates = match names.len() {
             0 => Vec::new(),
             1..=MAX_NAMES_IN_URL => {
-                let all = Request::slaves().query("all", true);
-                let named = client.send(names.iter().fold(all, |request, name| request.query("name", name))).await;
-                if_allowed(named.and_then(|reply| reply.read::<Page<Slave>>()).map(|page| page.items))?
+                let mut request = Request::slaves().query("all", true);
+                for name in &names {
+                    request = request.query("name", name);
+                }
+                let page = client.send(request).await.and_then(|reply| reply.read::<Page<Slave>>());
+                if_allowed(page.map(|page| page.items))?
             }
             _ => if_allowed(client.slaves().await)?,
         };
+
         let mut slaves = Slaves::default();
-        for Slave { slave, label, .. } in found {
+        for Slave { slave, label, .. } in candidates {
             slaves.add_id(&slave);
             slaves.labels.entry(label).or_default().push(slave);
         }
@@ -55,7 +59,7 @@ impl Slaves {
             Some(id) if is_uuid(name) => Ok(id.clone()),
             Some(_) => Ok(name.to_owned()),
             None if name.ends_with('*') => Ok(name.to_owned()),
-            None => only("slave", name, self.labels.get(name).cloned().unwrap_or_default()),
+            None => unique_id("slave", name, self.labels.get(name).cloned().unwrap_or_default()),
         }
     }
 }
@@ -75,20 +79,18 @@ pub(super) async fn license(client: &Client, name: String) -> Result<String, Fai
     if digits.len() == LICENSE_DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Ok(digits);
     }
-    let all = client.licenses().await?.into_iter();
-    only(
-        "license",
-        &name,
-        all.filter(|one| one.id.starts_with(&digits) || one.label == name).map(|one| one.id).collect(),
-    )
+
+    let licenses = client.licenses().await?.into_iter();
+    let matching = licenses.filter(|license| license.id.starts_with(&digits) || license.label == name);
+    unique_id("license", &name, matching.map(|license| license.id).collect())
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {
-    let all: Vec<Key> = if_allowed(client.issuer_keys().await)?;
-    if all.iter().any(|key| key.id == name) {
+    let keys: Vec<Key> = if_allowed(client.issuer_keys().await)?;
+    if keys.iter().any(|key| key.id == name) {
         return Ok(name);
     }
-    only("key", &name, all.into_iter().filter(|key| key.label == name).map(|key| key.id).collect())
+    unique_id("key", &name, keys.into_iter().filter(|key| key.label == name).map(|key| key.id).collect())
 }
 
 /// Returns the ID of the API token with this label.
@@ -96,9 +98,9 @@ pub(super) async fn token(client: &Client, name: String) -> Result<u64, Failure>
     if let Ok(id) = name.parse() {
         return Ok(id);
     }
-    let all = client.tokens().await?.into_iter();
-    let labelled = all.filter(|token| token.kind == TokenKind::Api && token.label == name);
-    numbered("token", &name, labelled.map(|token| token.id), "token list")
+    let tokens = client.tokens().await?.into_iter();
+    let labelled = tokens.filter(|token| token.kind == TokenKind::Api && token.label == name);
+    unique_number("token", &name, labelled.map(|token| token.id), "token list")
 }
 
 /// Returns the ID of the session or queue entry of this user or client.
@@ -107,7 +109,7 @@ pub(super) async fn seat(client: &Client, name: String) -> Result<u64, Failure> 
         return Ok(id);
     }
     let held = client.sessions().await?.into_iter().filter(|seat| is_named(seat, &name));
-    numbered("seat", &name, held.map(|seat| seat.seat), "seat sessions")
+    unique_number("seat", &name, held.map(|seat| seat.seat), "seat sessions")
 }
 
 /// Like [`seat`], but if no user or client has this name, returns the caller's own seat of the type with this name.
@@ -115,20 +117,21 @@ pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failu
     if let Ok(id) = name.parse() {
         return Ok(id);
     }
-    let (mut found, mut others): (Vec<Seat>, Vec<Seat>) =
+
+    let (mut matching, mut others): (Vec<Seat>, Vec<Seat>) =
         client.sessions().await?.into_iter().partition(|seat| is_named(seat, &name));
     others.retain(|seat| seat.product == name);
-    if found.is_empty() && !others.is_empty() {
+    if matching.is_empty() && !others.is_empty() {
         // Jobs often share a user, but a seat token belongs to only one of that user's seats.
         let caller = client.whoami().await?;
         let is_own = |seat: &Seat| seat.user == caller.username && caller.seat.is_none_or(|own| own == seat.seat);
-        found.extend(others.into_iter().filter(is_own));
-        if found.is_empty() {
+        matching.extend(others.into_iter().filter(is_own));
+        if matching.is_empty() {
             let failure = Failure::not_found(format!("you have no seat of type {name}"));
             return Err(failure.hint("see quartermaster seat sessions"));
         }
     }
-    numbered("seat", &name, found.iter().map(|seat| seat.seat), "seat sessions")
+    unique_number("seat", &name, matching.iter().map(|seat| seat.seat), "seat sessions")
 }
 
 /// Returns true if `name` is the seat's user or client. The program that `seat run` appends to a client name is
@@ -138,20 +141,24 @@ fn is_named(seat: &Seat, name: &str) -> bool {
     seat.user == name || seat.client.strip_prefix(name).is_some_and(is_program)
 }
 
-fn numbered(what: &str, name: &str, ids: impl Iterator<Item = u64>, list: &str) -> Result<u64, Failure> {
+/// Returns the only one of the numeric `ids` that match `name`. Fails if there are none or several.
+fn unique_number(kind: &str, name: &str, ids: impl Iterator<Item = u64>, list_command: &str) -> Result<u64, Failure> {
     let ids: Vec<u64> = ids.collect();
     if ids.is_empty() || name.is_empty() {
-        return Err(Failure::not_found(format!("{what} not found: {name}")).hint(format!("see quartermaster {list}")));
+        return Err(
+            Failure::not_found(format!("{kind} not found: {name}")).hint(format!("see quartermaster {list_command}"))
+        );
     }
-    only(what, name, ids.iter().map(u64::to_string).collect()).map(|_| ids[0])
+    unique_id(kind, name, ids.iter().map(u64::to_string).collect()).map(|_| ids[0])
 }
 
-fn only(what: &str, name: &str, mut ids: Vec<String>) -> Result<String, Failure> {
+/// Returns the only one of the `ids` that match `name`, or `name` itself if there is none. Fails if there are several.
+fn unique_id(kind: &str, name: &str, mut ids: Vec<String>) -> Result<String, Failure> {
     if ids.len() > 1 {
-        let named =
+        let suggestions =
             ids[..ids.len().min(MAX_SUGGESTIONS)].join(", ") + if ids.len() > MAX_SUGGESTIONS { ", …" } else { "" };
-        let failure = Failure::usage(format!("{name} is ambiguous: it matches {} {what}s", ids.len()));
-        return Err(failure.hint(format!("use one of these IDs: {named}")));
+        let failure = Failure::usage(format!("{name} is ambiguous: it matches {} {kind}s", ids.len()));
+        return Err(failure.hint(format!("use one of these IDs: {suggestions}")));
     }
     Ok(ids.pop().unwrap_or_else(|| name.to_owned()))
 }

@@ -31,10 +31,12 @@ fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>,
     let Some(width) = width.filter(|width| whole.lines().any(|line| line.chars().count() > *width)) else {
         return whole;
     };
+
     // Allow comma-separated lists to wrap.
     for list in rows.iter_mut().flatten().filter(|cell| !cell.contains(' ')) {
         *list = list.replace(',', ", ");
     }
+
     let widths = fit(heads, &rows, width);
     let (visible, hidden) = heads.split_at(widths.len());
     rows.iter_mut().for_each(|row| row.truncate(visible.len()));
@@ -42,12 +44,31 @@ fn grid_within(width: Option<usize>, heads: &[&str], mut rows: Vec<Vec<String>>,
     if hidden.is_empty() {
         return table;
     }
-    table
-        + &wrap(&format!("(hidden columns: {}; pipe to less -S to see all)", hidden.join(", ")), width).join("\n")
-        + "\n"
+
+    let note = format!("(hidden columns: {}; pipe to less -S to see all)", hidden.join(", "));
+    table + &wrap(&note, width).join("\n") + "\n"
+}
+
+/// The width that a column has been given, and the width at which none of its cells would wrap.
+struct ColumnWidth {
+    current: usize,
+    wanted: usize,
+}
+
+impl ColumnWidth {
+    const fn shortfall(&self) -> usize {
+        self.wanted.saturating_sub(self.current)
+    }
 }
 
 /// Returns the widths of as many leading columns as fit into `width`.
+///
+/// Each column first gets its minimum: enough for its longest word, and for a readable amount of text. The first column
+/// that does not fit is dropped with all that follow it. The remaining space is then handed out.
+///
+/// For example, four columns with the minimums 4, 16, 10 and 8 want 4, 50, 12 and 8, and `width` is 40. The first three
+/// take 34 with their gaps, so the fourth is dropped. Of the 6 that remain, the third column gets 2 and the second
+/// gets 4. The result is 4, 20 and 12.
 fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
     let length = |text: &str| text.chars().count();
     // A cell that starts with a date is a time, which must stay on one line.
@@ -55,27 +76,31 @@ fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
         Some(Ok(_)) => length(cell),
         _ => cell.split(' ').map(length).max().unwrap_or_default(),
     };
-    let (mut columns, mut used) = (Vec::new(), 0);
-    for (at, head) in heads.iter().enumerate() {
-        let cells = || rows.iter().filter_map(|row| row.get(at)).map(String::as_str);
+
+    let mut columns = Vec::new();
+    let mut used = 0;
+    for (index, head) in heads.iter().enumerate() {
+        let cells = || rows.iter().filter_map(|row| row.get(index)).map(String::as_str);
         let widest = cells().map(length).max().unwrap_or_default();
         let word = cells().chain([*head]).map(longest_word).max().unwrap_or_default();
-        let least = word.min(MAX_WORD_CHARS).max(widest.min(MIN_TEXT_WIDTH)).min(width).max(1);
-        if at > 0 && used + least > width {
+        let minimum = word.min(MAX_WORD_CHARS).max(widest.min(MIN_TEXT_WIDTH)).min(width).max(1);
+        if index > 0 && used + minimum > width {
             break;
         }
-        used += least + GAP;
-        columns.push((least, widest.max(length(head))));
+        used += minimum + GAP;
+        columns.push(ColumnWidth { current: minimum, wanted: widest.max(length(head)) });
     }
+
     // Widen the columns that need the least extra space first, so that as few as possible wrap.
     let mut spare = (width + GAP).saturating_sub(used);
-    let mut order: Vec<&mut (usize, usize)> = columns.iter_mut().collect();
-    order.sort_by_key(|(least, wanted)| wanted.saturating_sub(*least));
-    for (least, wanted) in order {
-        let more = wanted.saturating_sub(*least).min(spare);
-        (*least, spare) = (*least + more, spare - more);
+    let mut order: Vec<&mut ColumnWidth> = columns.iter_mut().collect();
+    order.sort_by_key(|column| column.shortfall());
+    for column in order {
+        let extra = column.shortfall().min(spare);
+        column.current += extra;
+        spare -= extra;
     }
-    columns.into_iter().map(|(width, _)| width).collect()
+    columns.into_iter().map(|column| column.current).collect()
 }
 
 /// Puts each row on one line. A cell that is wider than [`MAX_PADDED_WIDTH`] only shifts the rest of its own row.
@@ -84,18 +109,18 @@ fn render_unwrapped(heads: &[&str], rows: &[Vec<String>], right: &[usize]) -> St
     let lines = || std::iter::once(&heads).chain(rows);
 
     let mut widths = vec![0; lines().map(Vec::len).max().unwrap_or_default()];
-    for (at, cell) in lines().flat_map(|cells| cells.iter().enumerate()) {
+    for (index, cell) in lines().flat_map(|cells| cells.iter().enumerate()) {
         if cell.width() <= MAX_PADDED_WIDTH {
-            widths[at] = widths[at].max(cell.width());
+            widths[index] = widths[index].max(cell.width());
         }
     }
 
     let mut text = String::new();
     for cells in lines() {
         let mut line = String::new();
-        for (at, cell) in cells.iter().enumerate() {
-            let padding = " ".repeat(widths[at].saturating_sub(cell.width()));
-            line.extend(if right.contains(&at) { [padding.as_str(), cell] } else { [cell, padding.as_str()] });
+        for (index, cell) in cells.iter().enumerate() {
+            let padding = " ".repeat(widths[index].saturating_sub(cell.width()));
+            line.extend(if right.contains(&index) { [padding.as_str(), cell] } else { [cell, padding.as_str()] });
             line.push_str(&" ".repeat(GAP));
         }
         text.push_str(line.trim_end());
@@ -109,12 +134,12 @@ fn render_wrapped(heads: &[&str], rows: &[Vec<String>], right: &[usize], widths:
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(heads).add_rows(rows);
-    for (at, column) in table.column_iter_mut().enumerate() {
+    for (index, column) in table.column_iter_mut().enumerate() {
         column.set_padding((0, GAP as u16));
-        if right.contains(&at) {
+        if right.contains(&index) {
             column.set_cell_alignment(CellAlignment::Right);
         }
-        if let Some(width) = widths.get(at).and_then(|width| u16::try_from(width + GAP).ok()) {
+        if let Some(width) = widths.get(index).and_then(|width| u16::try_from(width + GAP).ok()) {
             column.set_constraint(ColumnConstraint::Absolute(Width::Fixed(width)));
         }
     }
@@ -123,9 +148,13 @@ fn render_wrapped(heads: &[&str], rows: &[Vec<String>], right: &[usize], widths:
 
 /// Formats a label and its text. Commands and multi-line text are not wrapped, because users copy them.
 pub(super) fn labelled(label: &str, label_width: usize, text: &str) -> String {
-    let room = terminal_width().filter(|_| !text.contains('\n') && !text.starts_with("quartermaster "));
-    let lines =
-        wrap(text, room.map_or(usize::MAX, |width| width.saturating_sub(label_width + GAP).max(MIN_TEXT_WIDTH)));
+    let may_wrap = !text.contains('\n') && !text.starts_with("quartermaster ");
+    let text_width = match terminal_width() {
+        Some(width) if may_wrap => width.saturating_sub(label_width + GAP).max(MIN_TEXT_WIDTH),
+        _ => usize::MAX,
+    };
+    let lines = wrap(text, text_width);
+
     let labels = std::iter::once(label).chain(std::iter::repeat(""));
     labels
         .zip(lines)
@@ -135,7 +164,9 @@ pub(super) fn labelled(label: &str, label_width: usize, text: &str) -> String {
 
 /// Wraps text after spaces and commas. A word longer than `width` gets its own line.
 fn wrap(text: &str, width: usize) -> Vec<String> {
-    let (mut lines, mut line, mut used) = (Vec::new(), String::new(), 0);
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    let mut used = 0;
     for word in text.split_inclusive([' ', ',']) {
         if used > 0 && used + word.trim_end().chars().count() > width {
             lines.push(std::mem::take(&mut line).trim_end().to_owned());

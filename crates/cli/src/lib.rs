@@ -268,6 +268,7 @@ impl<S: Server> Cli<S> {
         let cli = match Self::try_parse().map_err(|error| tips::correct(error, &Self::command(), &arguments)) {
             Ok(cli) => cli,
             Err(error) if is_help(&error) => {
+                // Parsing again with the command tree for help produces the text in its proper layout.
                 let help = help::for_terminal(Self::command()).try_get_matches().err().unwrap_or(error);
                 help.exit()
             }
@@ -277,9 +278,12 @@ impl<S: Server> Cli<S> {
             }
             Err(error) => error.exit(),
         };
+
         if cli.output == Format::Table && !matches!(cli.command, Command::Serve(_) | Command::Agent(_)) {
             times::enable();
         }
+
+        // `seat run` has its own exit codes, because it passes on those of the program.
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
             // Requesting the time zone would delay heartbeats and signals.
             times::skip_lookup();
@@ -291,16 +295,14 @@ impl<S: Server> Cli<S> {
                 }
             };
         }
-        cli.run(server).map_or_else(
-            |failure| {
-                if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
-                    times::skip_lookup();
-                }
-                failure.print();
-                ExitCode::from(failure.exit)
-            },
-            |()| ExitCode::SUCCESS,
-        )
+
+        let Err(failure) = cli.run(server) else { return ExitCode::SUCCESS };
+        if matches!(failure.exit, Exit::NotAllowed | Exit::NoNode) {
+            // Requesting the time zone for the message would fail in the same way.
+            times::skip_lookup();
+        }
+        failure.print();
+        ExitCode::from(failure.exit)
     }
 
     /// Parses a command line, ignoring the `QUARTERMASTER_*` variables. Tests use this to be independent of who runs them.
@@ -323,9 +325,11 @@ impl<S: Server> Cli<S> {
             }
             print::say("dry run: showing what would happen, without changing anything");
         }
+
         if let Command::Serve(serve) = command {
             return server.serve(*serve);
         }
+
         let is_login = matches!(command, Command::Login(_));
         let client = if command.takes_context() { client.with_context(is_login)? } else { client };
         let context = Context { client, out: Output::new(output) };
@@ -333,10 +337,11 @@ impl<S: Server> Cli<S> {
             Command::Agent(agent) if agent.is_daemon() => return agent.run_daemon(&context),
             command => command,
         };
+
         // `seat take` handles Ctrl-C itself, because it must leave the queue before it exits.
         let handles_signals = matches!(command, Command::Seat(seat::SeatCommand::Take(_)));
         let runtime = runtime()?;
-        let ended = runtime.block_on(async {
+        let outcome = runtime.block_on(async {
             tokio::select! {
                 result = as_of::run(command, &context) => result,
                 interrupted = tokio::signal::ctrl_c(), if !handles_signals => Err(match interrupted {
@@ -345,11 +350,12 @@ impl<S: Server> Cli<S> {
                 }),
             }
         });
+
         runtime.block_on(context.client.sign_out());
         context.client.save_members();
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
-        ended.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
+        outcome.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
 }
 
@@ -373,8 +379,8 @@ pub fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
 pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(Failure::failed(format!("background task failed: {error}"))))
+    let joined = tokio::task::spawn_blocking(work).await;
+    joined.unwrap_or_else(|error| Err(Failure::failed(format!("background task failed: {error}"))))
 }
 
 async fn dispatch<S: Server>(command: Command<S>, context: &Context) -> Result<(), Failure> {

@@ -6,7 +6,8 @@ pub(super) struct Names(Vec<String>);
 
 /// Splits an argument at unescaped commas.
 pub(super) fn names(text: &str) -> Result<Names, String> {
-    let (mut names, mut name) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut name = String::new();
     let mut letters = text.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {
@@ -16,6 +17,7 @@ pub(super) fn names(text: &str) -> Result<Names, String> {
         }
     }
     names.push(name);
+
     // A single name is not trimmed, because older versions allowed names with surrounding spaces.
     if names.len() > 1 {
         names.iter_mut().for_each(|name| *name = name.trim().to_owned());

@@ -36,11 +36,17 @@ fn write_pages(command: &clap::Command, dir: &Path) -> Result<usize, Failure> {
     let mut page = Vec::new();
     render(command, &man, &mut page).map_err(|error| Failure::failed(format!("{}: {error}", man.get_filename())))?;
     files::write(&dir.join(man.get_filename()), &page)?;
-    command.get_subcommands().filter(|sub| !sub.is_hide_set()).try_fold(1, |sum, sub| Ok(sum + write_pages(sub, dir)?))
+
+    let mut count = 1;
+    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+        count += write_pages(subcommand, dir)?;
+    }
+    Ok(count)
 }
 
 fn render(command: &clap::Command, man: &Man, page: &mut dyn Write) -> io::Result<()> {
     man.render_title(page)?;
+    // These requests align the text to the left and turn hyphenation off.
     Roff::new().control("ad", ["l"]).control("nh", []).to_writer(page)?;
     man.render_name_section(page)?;
     man.render_synopsis_section(page)?;
@@ -49,12 +55,15 @@ fn render(command: &clap::Command, man: &Man, page: &mut dyn Write) -> io::Resul
         man.render_subcommands_section(page)?;
     }
     man.render_options_section(page)?;
-    let mut more = Roff::new();
-    add_text(&mut more, &help::help_text(command));
+
+    let mut footer = Roff::new();
+    add_text(&mut footer, &help::help_text(command));
     if command.get_name() != "quartermaster" {
-        more.control("SH", ["SEE ALSO"]).text([bold("quartermaster"), roman("(1), for client options and exit codes")]);
+        footer
+            .control("SH", ["SEE ALSO"])
+            .text([bold("quartermaster"), roman("(1), for client options and exit codes")]);
     }
-    more.to_writer(page)
+    footer.to_writer(page)
 }
 
 /// Converts help text to roff. A line that ends with a colon becomes a heading, and indented lines are kept verbatim.

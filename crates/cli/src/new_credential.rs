@@ -53,9 +53,9 @@ pub async fn revoke_ticket(client: &Client, node: u64, failure: Failure) -> Fail
     failure
 }
 
-async fn revoke(client: &Client, request: Request, what: &str) {
+async fn revoke(client: &Client, request: Request, description: &str) {
     match client.send(request).await {
-        Ok(_) => print::say(&format!("revoked {what}")),
-        Err(error) => print::say(&format!("warning: cannot revoke {what}: {error}")),
+        Ok(_) => print::say(&format!("revoked {description}")),
+        Err(error) => print::say(&format!("warning: cannot revoke {description}: {error}")),
     }
 }

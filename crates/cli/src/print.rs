@@ -68,6 +68,7 @@ pub type Field = (&'static str, &'static str, Kind);
 
 /// The JSON pointer to the items of a page.
 pub(super) const ITEMS: &str = {
+    // This stops the build if the field is renamed.
     const _: usize = std::mem::offset_of!(Page<()>, items);
     "/items"
 };
@@ -133,7 +134,10 @@ impl Output {
             return self.text(&format!("{value:#}\n"));
         }
         let text = text();
-        if let Some(message) = self.if_empty.filter(|_| text.is_empty() && self.is_table()) {
+        if text.is_empty()
+            && self.is_table()
+            && let Some(message) = self.if_empty
+        {
             say(message);
         }
         self.text(&text)
@@ -194,20 +198,21 @@ pub(super) fn say_verbatim(line: &str) {
 
 /// Formats `items` as a borderless table.
 pub(super) fn table(items: &[Value], columns: &[Field]) -> String {
-    let rows = items.iter().map(|item| columns.iter().map(|(_, at, kind)| cell(item.pointer(at), *kind)).collect());
+    let rows =
+        items.iter().map(|item| columns.iter().map(|(_, pointer, kind)| cell(item.pointer(pointer), *kind)).collect());
     let heads: Vec<&str> = columns.iter().map(|(head, ..)| *head).collect();
-    let right: Vec<usize> = (0..columns.len())
-        .filter(|i| matches!(columns[*i].2, Kind::Bytes | Kind::ExactBytes | Kind::Quota | Kind::Count))
-        .collect();
-    grid(&heads, rows.collect(), &right)
+    let is_numeric = |(_, _, kind): Field| matches!(kind, Kind::Bytes | Kind::ExactBytes | Kind::Quota | Kind::Count);
+    let right_aligned: Vec<usize> = (0..columns.len()).filter(|index| is_numeric(columns[*index])).collect();
+    grid(&heads, rows.collect(), &right_aligned)
 }
 
 /// Formats an object with one line per field, omitting absent fields.
 pub(super) fn lines(value: &Value, fields: &[Field]) -> String {
-    let present =
-        fields.iter().filter(|(_, at, kind)| value.pointer(at).is_some_and(|v| !v.is_null() || *kind == Kind::Quota));
+    let present = fields.iter().filter(|(_, pointer, kind)| {
+        value.pointer(pointer).is_some_and(|field| !field.is_null() || *kind == Kind::Quota)
+    });
     let width = fields.iter().map(|(head, ..)| head.len()).max().unwrap_or_default();
-    present.map(|(head, at, kind)| labelled(head, width, &cell(value.pointer(at), *kind))).collect()
+    present.map(|(head, pointer, kind)| labelled(head, width, &cell(value.pointer(pointer), *kind))).collect()
 }
 
 /// Formats a value for a table cell.
@@ -223,9 +228,10 @@ pub fn cell(value: Option<&Value>, kind: Kind) -> String {
         (Kind::Bytes, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), quantity::human),
         (Kind::Span, Value::Number(number)) => number.as_u64().map_or_else(|| number.to_string(), duration::format),
         (Kind::Wait, Value::Number(number)) => duration::rough(number.as_u64().unwrap_or_default() / 1_000),
-        (Kind::InlineVec, Value::Array(items)) => Some(cell(Some(value), Kind::Plain))
-            .filter(|text| items.len() == 1 || text.len() <= MAX_INLINE_BYTES)
-            .unwrap_or_else(|| format!("{} total", items.len())),
+        (Kind::InlineVec, Value::Array(items)) => {
+            let text = cell(Some(value), Kind::Plain);
+            if items.len() == 1 || text.len() <= MAX_INLINE_BYTES { text } else { format!("{} total", items.len()) }
+        }
         (Kind::Micros, Value::Number(number)) => format!("{:.1} ms", number.as_f64().unwrap_or_default() / 1_000.0),
         (Kind::Time, Value::String(text)) => {
             text.parse().map_or_else(|_| cell(Some(value), Kind::Plain), times::minutes)
@@ -282,21 +288,21 @@ pub(super) fn duration_text(from: Moment, to: Moment) -> String {
 }
 
 /// Returns a progress bar on standard error. It is hidden without a terminal, and for fewer than two steps.
-pub fn bar(count: u64, what: &'static str) -> ProgressBar {
+pub fn bar(count: u64, label: &'static str) -> ProgressBar {
     if count < 2 || !is_interactive() {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template("{prefix} [{bar:30}] {pos}/{len} {eta}");
     let bar = ProgressBar::with_draw_target(Some(count), ProgressDrawTarget::stderr());
-    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(what)
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar())).with_prefix(label)
 }
 
 /// Returns a spinner on standard error. It is hidden without a terminal.
-pub fn spinner(what: impl Into<String>) -> ProgressBar {
+pub fn spinner(label: impl Into<String>) -> ProgressBar {
     if !is_interactive() {
         return ProgressBar::hidden();
     }
-    let spinner = ProgressBar::new_spinner().with_message(plain(&what.into()));
+    let spinner = ProgressBar::new_spinner().with_message(plain(&label.into()));
     spinner.enable_steady_tick(Duration::from_millis(120));
     spinner
 }

@@ -16,31 +16,32 @@ const JWT_PREFIX: &str = "eyJ";
 /// A lower bound on the length of a token.
 const MIN_TOKEN_CHARS: usize = 40;
 
-/// Reads a secret from a file, or from standard input for `-`.
-pub fn read_secret(path: &Path, what: &str) -> Result<Secret, Failure> {
+/// Reads a secret from a file, or from standard input for `-`. `noun` names it in messages, such as "password".
+pub fn read_secret(path: &Path, noun: &str) -> Result<Secret, Failure> {
     // The usual "file not found" error would print the token.
     let is_token =
         |name: &str| (name.starts_with(TOKEN_PREFIX) || name.starts_with(JWT_PREFIX)) && name.len() > MIN_TOKEN_CHARS;
     if path.to_str().is_some_and(is_token) && !path.exists() {
-        return Err(Failure::usage(format!("the path given for the {what} file looks like a token"))
+        return Err(Failure::usage(format!("the path given for the {noun} file looks like a token"))
             .hint("write the token to a file and pass that file's path"));
     }
+
     let text = files::read_text(path, MAX_SECRET_BYTES)?;
     if text.trim().is_empty() {
-        return Err(Failure::usage(format!("cannot read the {what}: {} is empty", path.display())));
+        return Err(Failure::usage(format!("cannot read the {noun}: {} is empty", path.display())));
     }
     Ok(Secret::new(&text))
 }
 
 /// Reads a new secret from a file, or prompts for it twice so that a typo cannot lock the user out.
-pub fn new_secret(path: Option<&Path>, what: &str, flag: &str) -> Result<Secret, Failure> {
+pub fn new_secret(path: Option<&Path>, noun: &str, flag: &str) -> Result<Secret, Failure> {
     if let Some(path) = path {
         let is_missing = path != Path::new("-") && !path.exists();
         let hint = "create the file first, for example with `openssl rand -hex 16 > FILE`";
-        return read_secret(path, what).map_err(|failure| if is_missing { failure.hint(hint) } else { failure });
+        return read_secret(path, noun).map_err(|failure| if is_missing { failure.hint(hint) } else { failure });
     }
-    let first = prompt_secret(&format!("new {what}: "), flag)?;
-    let second = prompt_secret(&format!("confirm new {what}: "), flag)?;
+    let first = prompt_secret(&format!("new {noun}: "), flag)?;
+    let second = prompt_secret(&format!("confirm new {noun}: "), flag)?;
     if first == second { Ok(first) } else { Err(Failure::usage("the passwords do not match")) }
 }
 
@@ -55,6 +56,7 @@ pub(super) fn prompt_secret(prompt: &str, flag: &str) -> Result<Secret, Failure>
     if !stdin.is_terminal() {
         return Err(Failure::usage("cannot prompt for the password without a terminal").hint(format!("use {flag}")));
     }
+
     let failed = |error: std::io::Error| Failure::failed(format!("cannot read from the terminal: {error}"));
     write(prompt).map_err(failed)?;
     let echo_off = EchoOff::begin().map_err(failed)?;
@@ -71,9 +73,13 @@ pub(super) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    let no_terminal =
-        || Failure::usage(format!("confirmation required: {question}")).hint("add --yes to skip the confirmation");
-    match line(&format!("{} [y/N] ", super::print::plain(question)))?.ok_or_else(no_terminal)?.to_lowercase().as_str() {
+
+    let Some(answer) = line(&format!("{} [y/N] ", super::print::plain(question)))? else {
+        return Err(
+            Failure::usage(format!("confirmation required: {question}")).hint("add --yes to skip the confirmation")
+        );
+    };
+    match answer.to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
         _ => Err(Failure::usage("canceled")),
     }
@@ -81,10 +87,12 @@ pub(super) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
 
 /// Prompts for a line of input. Returns `None` if there is no terminal.
 pub(super) fn line(prompt: &str) -> Result<Option<String>, Failure> {
-    let (stdin, mut line) = (std::io::stdin(), String::new());
+    let stdin = std::io::stdin();
     if !stdin.is_terminal() {
         return Ok(None);
     }
+
+    let mut line = String::new();
     let read = write(prompt).and_then(|()| stdin.read_line(&mut line));
     read.map_err(|error| Failure::failed(format!("cannot read from the terminal: {error}")))?;
     Ok(Some(line.trim().to_owned()))

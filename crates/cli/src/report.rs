@@ -99,10 +99,14 @@ impl Make {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let Make { period, out, person, anonymous, short_excerpt } = self;
         let mut part = Part::create(&out, 0o644)?;
-        let request = Request::true_up_report();
-        let request = person.iter().fold(request, |request, person| request.query("person", person));
+
+        let mut request = Request::true_up_report();
+        for name in &person {
+            request = request.query("person", name);
+        }
         let request = request.query("anonymous", anonymous).accept("application/x-tar").waiting(TIMEOUT);
         let request = request.query("short_excerpt", short_excerpt);
+
         let client = context.client.connect()?;
         let request = period.add_to(request, &client).await?;
         let spinner = print::spinner("reading the journal");
@@ -111,17 +115,22 @@ impl Make {
         let download = download?;
         let bytes = part.fill(download.number("content-length"), download).await?;
         part.keep()?;
-        let (saved, authority) = (files::open(&out)?, context.client.ca_text()?);
+
+        let saved = files::open(&out)?;
+        let authority = context.client.ca_text()?;
         let (hash, verified) = blocking(move || {
             let hash = Hashing::new(&saved).finish().map_err(|error| Failure::failed(error.to_string()))?;
             Ok((hash, authority.map(|authority| report::verify_stream(saved, &authority, &[]))))
         })
         .await?;
+
         context.out.one(&json!({"file": out.display().to_string(), "bytes": bytes, "sha256": hex(&hash)}), &SAVED)?;
         // This is only a warning, because the CA for the nodes' TLS certificates may differ from the signing CA.
         match verified {
             Some(Ok(verified)) => say_notes(context, &verified),
-            Some(Err(why)) => context.out.say(&format!("warning: cannot verify the report with the given CA: {why}")),
+            Some(Err(reason)) => {
+                context.out.say(&format!("warning: cannot verify the report with the given CA: {reason}"))
+            }
             None => context.out.say("to verify the report, run: quartermaster report verify FILE --ca ca.pem"),
         }
         Ok(())
@@ -135,10 +144,14 @@ fn open(path: &Path) -> Result<File, Failure> {
         path if path.is_file() => return files::open(path),
         path => Box::new(files::open(path)?),
     };
+
     let temporary = std::env::temp_dir().join(format!("quartermaster-{}", uuid::Uuid::new_v4()));
     let mut copy = || -> io::Result<File> {
         let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&temporary)?;
+        // An unlinked file disappears however the command ends.
         fs::remove_file(&temporary)?;
+
+        // Input that does not start like a report is not copied. The empty file then fails verification.
         let mut start = Vec::new();
         (&mut pipe).take(report::SIGNED.len() as u64).read_to_end(&mut start)?;
         if start == report::SIGNED.as_bytes() {
@@ -155,17 +168,22 @@ fn open(path: &Path) -> Result<File, Failure> {
 async fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Result<(), Failure> {
     let authority = context.client.authority()?;
     let positions = checkpoints.iter().map(|file| position::read(file, &authority)).collect::<Result<Vec<_>, _>>()?;
-    let (file, asked) = (file.to_owned(), positions.clone());
-    let work = move || report::verify_stream(open(&file)?, &authority, &asked).map_err(|why| refused(&file, why));
+
+    let file = file.to_owned();
+    let wanted = positions.clone();
+    let work =
+        move || report::verify_stream(open(&file)?, &authority, &wanted).map_err(|reason| refused(&file, reason));
     let verified = blocking(work).await?;
     for (file, position) in checkpoints.iter().zip(&positions) {
-        verified.compare(position).map_err(|why| refused(file, why))?;
+        verified.compare(position).map_err(|reason| refused(file, reason))?;
     }
+
     let positions: Vec<u64> = positions.iter().map(|position| position.seq).collect();
-    let at = &verified.position;
+    let signed_position = &verified.position;
     let output = json!({
-        "verdict": "good", "sha256": hex(&verified.sha256), "cluster_id": at.cluster, "from": verified.from,
-        "to": verified.to, "time": at.time.to_string(), "seq": at.seq, "digest": hex(&at.digest), "node": verified.node,
+        "verdict": "good", "sha256": hex(&verified.sha256), "cluster_id": signed_position.cluster,
+        "from": verified.from, "to": verified.to, "time": signed_position.time.to_string(),
+        "seq": signed_position.seq, "digest": hex(&signed_position.digest), "node": verified.node,
         "records_shown": verified.records_shown, "records_left_out": verified.records_left_out,
         "rows_proved": verified.rows_proved, "rows_signed": verified.rows_signed, "positions": positions,
         "notes": verified.notes,

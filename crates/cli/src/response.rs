@@ -13,6 +13,7 @@ pub struct Response<T> {
 }
 
 impl<T: DeserializeOwned> Response<T> {
+    /// Sends `request`, and returns the response to it.
     pub(super) async fn to(request: Request, client: &Client) -> Result<Response<T>, ClientError> {
         let reply = client.send(request).await?;
         Ok(Response { body: reply.read()?, json: reply.json()? })
@@ -32,7 +33,9 @@ impl<T> Response<T> {
 
     /// Returns the JSON without `field`, such as a secret that was written to a file instead.
     pub(super) fn without(mut self, field: &str) -> Value {
-        self.json.as_object_mut().and_then(|fields| fields.remove(field));
+        if let Some(fields) = self.json.as_object_mut() {
+            fields.remove(field);
+        }
         self.json
     }
 }

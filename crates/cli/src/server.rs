@@ -30,10 +30,11 @@ pub trait Server: Debug + 'static {
     /// Returns true if the command does not connect to a cluster.
     fn is_offline(command: &Self::Backup) -> bool;
 
-    /// Recomputes a stopped node's journal. `progress` gets the number of records checked so far, and their total.
+    /// Recomputes a stopped node's journal, and the hashes at `requested_seq` if that is given. `progress` gets the
+    /// number of records checked so far, and their total.
     fn verify_journal(
         data_dir: &Path,
-        asked: Option<u64>,
+        requested_seq: Option<u64>,
         progress: impl FnMut(u64, u64),
     ) -> Result<VerifiedJournal, Failure>;
 }
@@ -54,7 +55,7 @@ pub struct VerifiedJournal {
     /// The number of usage records that have expired.
     pub dropped: u64,
     /// The heads of the hash chains at the requested position.
-    pub asked: Option<Found>,
+    pub requested_hashes: Option<Found>,
 }
 
 /// Responds to every server command by naming the package that has it.

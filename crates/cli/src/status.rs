@@ -50,7 +50,7 @@ impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, cluster) = best_informed(&context.client.connect()?).await?;
         let worst = Request::messages().query("sort", "severity").query("limit", MAX_MESSAGES);
-        let all = Overview {
+        let overview = Overview {
             stacks: part(&client, Request::stacks().query("all", true)).await?,
             identity: part(&client, Request::whoami()).await?,
             messages: part(&client, worst.query("plain", !context.out.is_json())).await?,
@@ -59,18 +59,19 @@ impl Status {
             attention: part(&client, Request::attention()).await?,
             cluster,
         };
-        let problems = problems(&all.cluster, |time| time.to_string());
-        let attention = all.attention();
+
+        let problems = problems(&overview.cluster, |time| time.to_string());
+        let attention = overview.attention();
         let status = json!({
-            "healthy": problems.is_empty(), "troubles": problems, "cluster": all.cluster.json,
-            "stacks": all.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
-            "notices": all.identity.as_ref().map(|identity| &identity.notices),
-            "forecast": all.forecast.as_ref().map(|forecast| forecast.part(pointer!(Forecast.items))),
-            "messages": all.messages.as_ref().map(|messages| messages.part(ITEMS)),
+            "healthy": problems.is_empty(), "troubles": problems, "cluster": overview.cluster.json,
+            "stacks": overview.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
+            "notices": overview.identity.as_ref().map(|identity| &identity.notices),
+            "forecast": overview.forecast.as_ref().map(|forecast| forecast.part(pointer!(Forecast.items))),
+            "messages": overview.messages.as_ref().map(|messages| messages.part(ITEMS)),
             "attention": attention,
         });
-        context.out.either(&status, || all.text(problems.is_empty(), &attention, self.all))?;
-        check_health(&all.cluster)
+        context.out.either(&status, || overview.text(problems.is_empty(), &attention, self.all))?;
+        check_health(&overview.cluster)
     }
 }
 
@@ -85,6 +86,7 @@ pub(super) fn check_health(cluster: &Cluster) -> Result<(), Failure> {
     Err(Failure::unhealthy(problem).hint(hint))
 }
 
+/// Requests one part of the status with a stale read. Returns `None` if the node refuses it.
 pub(super) async fn part<T: DeserializeOwned>(
     client: &Client,
     request: Request,
@@ -107,6 +109,7 @@ async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), F
     if !has_leader(&first) && client.answered_as_of().is_none() {
         let given = client.nodes();
         for node in [given.clone(), client.discovered_nodes()].concat() {
+            // A discovered address may belong to another cluster by now.
             let is_given = given.contains(&node);
             let node = client.only(&node)?;
             if let Ok(other) = get_cluster(&node.failing_fast()).await
@@ -130,6 +133,7 @@ impl Overview {
         if let Some(attention) = &self.attention {
             return attention.items.clone();
         }
+
         let mut items = health::attention(&self.cluster, |time| time.to_string());
         items.extend(self.messages.iter().flat_map(|messages| &messages.items).map(|message| {
             let item = health::item(message.severity, Topic::License, &message.category, &message.text);
@@ -181,8 +185,12 @@ pub(super) fn attention_lines(items: &[AttentionItem], now: Timestamp, lists_all
         };
         lines.extend([("", String::new()), (head, times::in_text(&worst.text))]);
         lines.extend(others.iter().map(|other| ("  also", times::in_text(&other.text))));
-        lines.extend((!worst.next_step.is_empty()).then(|| ("  next", worst.next_step.clone())));
-        lines.extend(worst.command.clone().map(|command| ("", command)));
+        if !worst.next_step.is_empty() {
+            lines.push(("  next", worst.next_step.clone()));
+        }
+        if let Some(command) = &worst.command {
+            lines.push(("", command.clone()));
+        }
     }
 
     if omitted > 0 {

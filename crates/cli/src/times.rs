@@ -17,10 +17,18 @@ use quartermaster_system::zone::Zone;
 /// Maximum time to wait for the cluster's time zone.
 const MAX_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
-type Connection = (ClientConfig, Option<Proxy>, Option<String>, Option<IdToken>, Option<Discovery>);
+/// The settings for a client that requests the time zone.
+struct Connection {
+    config: ClientConfig,
+    proxy: Option<Proxy>,
+    server_name: Option<String>,
+    id_token: Option<IdToken>,
+    discovery: Option<Discovery>,
+}
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static CLUSTER: Mutex<Option<Connection>> = Mutex::new(None);
+/// The zone that times are shown in, with its IANA name.
 static ZONE: OnceLock<(String, Zone)> = OnceLock::new();
 
 /// Switches from RFC 3339, which JSON and CSV output keep, to short times.
@@ -36,8 +44,13 @@ pub(super) fn set_cluster(
     id_token: Option<&IdToken>,
     discovery: Option<&Discovery>,
 ) {
-    *CLUSTER.lock() =
-        Some((config.clone(), proxy.cloned(), server_name.map(str::to_owned), id_token.cloned(), discovery.cloned()));
+    *CLUSTER.lock() = Some(Connection {
+        config: config.clone(),
+        proxy: proxy.cloned(),
+        server_name: server_name.map(str::to_owned),
+        id_token: id_token.cloned(),
+        discovery: discovery.cloned(),
+    });
 }
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
@@ -96,11 +109,12 @@ fn known_or_utc(name: Option<String>) -> (String, Zone) {
 
 /// Requests the cluster's time zone. The caller blocks the command's runtime, so this needs its own thread and client.
 fn look_up() -> Option<String> {
-    let (mut config, proxy, server_name, id_token, discovery) = CLUSTER.lock().take()?;
+    let Connection { mut config, proxy, server_name, id_token, discovery } = CLUSTER.lock().take()?;
     if let Some(id_token) = id_token {
         config.credential = Credential::Bearer(id_token.current_login()?);
     }
     config.timeout = Some(config.timeout.map_or(MAX_LOOKUP_TIME, |timeout| timeout.min(MAX_LOOKUP_TIME)));
+
     let request = async move {
         // A stale read also works without a quorum, when `status` is needed most.
         let request = Request::settings().query("consistency", "stale");
@@ -112,6 +126,7 @@ fn look_up() -> Option<String> {
         let settings = client.send(request).await.ok()?.json().ok()?;
         settings[name!(Settings.zone)].as_str().map(str::to_owned)
     };
+
     let thread = std::thread::Builder::new().spawn(|| {
         let runtime = super::runtime().ok()?;
         let name = runtime.block_on(request);

@@ -18,7 +18,7 @@ const MAX_TABLES: usize = 200_000;
 /// Reads a file, or standard input for `-`, and checks it against the limits.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
     let text = files::read_text(path, files::MAX_INPUT_BYTES)?;
-    check(&text).map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?;
+    check(&text).map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?;
     Ok(text)
 }
 

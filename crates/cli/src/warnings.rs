@@ -45,22 +45,27 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, quantity::QuantityError> {
 /// Warns about a settings file without any content, such as a failed download leaves. Comments count as content, because
 /// the packaged files consist of them.
 pub fn empty_file(path: Option<&Path>) {
+    let Some(path) = path else { return };
     // A pipe cannot be read twice.
-    if let Some(path) = path.filter(|path| path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty()))
-    {
+    if path.is_file() && text::read(path).is_ok_and(|text| text.trim().is_empty()) {
         warn(&format!("{} is empty", path.display()));
     }
 }
 
-/// Warns about names that look like patterns or lists. `what` is the kind of object that they name.
-pub(crate) fn literal_names<'a>(what: &str, names: impl IntoIterator<Item = &'a String>) {
-    names.into_iter().filter_map(|name| text::literal_name_warning(what, name)).for_each(|warning| warn(&warning));
+/// Warns about names that look like patterns or lists. `noun` is the kind of object that they name.
+pub(crate) fn literal_names<'a>(noun: &str, names: impl IntoIterator<Item = &'a String>) {
+    for warning in names.into_iter().filter_map(|name| text::literal_name_warning(noun, name)) {
+        warn(&warning);
+    }
 }
 
 /// Warns about slave names that look like lists or unsupported patterns, and about patterns that the cluster does not
 /// support yet. A caller who may not view the cluster gets no warning about the latter.
 pub(crate) async fn slave_names(client: &Client, names: &[String]) {
-    names.iter().filter_map(|name| text::slave_name_warning(name)).for_each(|warning| warn(&warning));
+    for warning in names.iter().filter_map(|name| text::slave_name_warning(name)) {
+        warn(&warning);
+    }
+
     if let Some(pattern) = names.iter().find(|name| *name != "*" && name.ends_with('*'))
         && client.cluster().await.is_ok_and(|cluster| !cluster.rules.has_slave_patterns())
     {
@@ -84,7 +89,7 @@ pub(crate) fn stored_literals<'a>(names: impl IntoIterator<Item = &'a String>) {
 /// Returns the value of a filter in the case of the `known` values, because older nodes compare it exactly. Warns if it
 /// is not one of them, and therefore matches nothing.
 pub(crate) fn filter_value(
-    what: &str,
+    noun: &str,
     given: Option<String>,
     known: impl IntoIterator<Item = &'static str>,
 ) -> Option<String> {
@@ -94,7 +99,7 @@ pub(crate) fn filter_value(
         return Some((*value).to_owned());
     }
 
-    warn(&format!("unknown {what} `{given}`; expected one of {}", Vec::from_iter(known).join(", ")));
+    warn(&format!("unknown {noun} `{given}`; expected one of {}", Vec::from_iter(known).join(", ")));
     Some(given)
 }
 
@@ -116,7 +121,7 @@ pub(crate) enum Object {
 /// Warns if a name was given but no such object exists. A caller who may not look the object up gets no warning.
 pub(crate) async fn unknown(client: &Client, object: Object, name: Option<&str>) {
     let Some(name) = name else { return };
-    let (what, request) = match object {
+    let (noun, request) = match object {
         Object::Pool => ("pool", Request::pool(name)),
         Object::Stack => ("stack", Request::stack(name)),
         Object::SeatType => ("seat type", Request::seat_type(name)),
@@ -124,7 +129,7 @@ pub(crate) async fn unknown(client: &Client, object: Object, name: Option<&str>)
         Object::UserGroup => ("user group", Request::user_group(name)),
     };
     if matches!(client.send(request).await, Err(ClientError::Refused { status: 404, .. })) {
-        warn(&format!("{what} `{name}` does not exist"));
+        warn(&format!("{noun} `{name}` does not exist"));
     }
 }
 
@@ -138,20 +143,20 @@ pub(crate) async fn unknown_principals(client: &Client, principals: BTreeSet<Str
 
 /// Warns if backups are scheduled but no node can make them.
 pub(crate) async fn backup_schedule(client: &Client) {
-    if let Some(warning) = of_attention_item(client, "no_backup_folder").await {
+    if let Some(warning) = attention_warning(client, "no_backup_folder").await {
         warn(&warning);
     }
 }
 
 /// Warns if the cluster knows of agents that ignore the settings of gates.
 pub(crate) async fn old_agents(client: &Client) {
-    if let Some(warning) = of_attention_item(client, OLD_AGENTS).await {
+    if let Some(warning) = attention_warning(client, OLD_AGENTS).await {
         warn(&warning);
     }
 }
 
 /// Returns the attention item of this kind as a warning, if there is one and the caller may see it.
-pub(crate) async fn of_attention_item(client: &Client, kind: &str) -> Option<String> {
+pub(crate) async fn attention_warning(client: &Client, kind: &str) -> Option<String> {
     let item = client.attention().await.ok()?.items.into_iter().find(|item| item.kind == kind)?;
     Some(format!("{}; {}", item.text, item.next_step))
 }

@@ -30,8 +30,12 @@ pub(super) fn message(error: &ClientError) -> String {
         && let Some(flag) = flag_of(error)
         && let Some((_, problem)) = error.message.split_once(": ")
     {
-        let with_flag = |text: String, name: &&str| text.replace(&format!("`{name}`"), &as_flag(name));
-        return format!("invalid {flag}: {}", PARAMETERS_WITH_FLAGS.iter().fold(problem.to_owned(), with_flag));
+        // The problem may mention other parameters.
+        let mut problem = problem.to_owned();
+        for name in PARAMETERS_WITH_FLAGS {
+            problem = problem.replace(&format!("`{name}`"), &as_flag(name));
+        }
+        return format!("invalid {flag}: {problem}");
     }
     for_command_line(error.refusal(), &error.to_string())
 }

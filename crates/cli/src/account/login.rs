@@ -9,7 +9,7 @@ use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
 use super::token;
-use crate::contexts::{CONTEXT_VARIABLE, Contexts, Stored, is_shell_pinned, missing, variable};
+use crate::contexts::{CONTEXT_VARIABLE, Contexts, SavedLogin, is_shell_pinned, missing, variable};
 use crate::print::{Field, Kind, plain};
 use crate::{Context, Failure, new_credential, now};
 
@@ -82,12 +82,16 @@ impl Login {
         let client = options.connect()?;
         let identity = client.whoami().await.map_err(|error| options.explain(error.into()))?;
         let user = identity.username.clone();
+
+        // A token for another user, or from a dry run, is printed but not saved.
         if self.token.owner.as_ref().is_some_and(|owner| *owner != user) || context.client.is_dry_run() {
             return self.token.hand_over(context, &client, self.token.request(context, &client).await?).await;
         }
+
         if self.token.label.is_empty() {
             LABEL.clone_into(&mut self.token.label);
         }
+
         // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
         // because a user who only takes seats may not read the cluster.
         let cluster = client.cluster().await.ok();
@@ -95,7 +99,8 @@ impl Login {
             complete_discovery(context, &client, discovery, cluster.as_ref());
         }
         let cluster = cluster.map(|cluster| cluster.name);
-        let login = Stored {
+
+        let login = SavedLogin {
             addr: client.nodes(),
             user: user.clone(),
             ca: context.client.ca_text()?,
@@ -103,7 +108,7 @@ impl Login {
             proxy: context.client.proxy_url().map(str::to_owned),
             discovery: context.client.discovery_setting(),
             members: options.members().and_then(Discovery::members),
-            ..Stored::default()
+            ..SavedLogin::default()
         };
 
         // A restricted token cannot create another one.
@@ -111,31 +116,60 @@ impl Login {
             && let Ok(Some(given)) = own_restricted_token(&client, &identity).await
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
-            let login = Stored { token, expires: given.expires, ..login };
+            let login = SavedLogin { token, expires: given.expires, ..login };
             announce(context, &user, store(context, login, cluster)?).await;
             return self.describe_given_token(context, &given);
         }
 
-        let made = self.token.request(context, &client).await?;
+        self.create_and_store_token(context, &client, login, cluster).await
+    }
+
+    /// Creates a token for `login` and stores both. A token that neither the user nor the file has received is revoked.
+    async fn create_and_store_token(
+        &self,
+        context: &Context,
+        client: &Client,
+        login: SavedLogin,
+        cluster: Option<String>,
+    ) -> Result<(), Failure> {
+        let user = login.user.clone();
+        let created = self.token.request(context, client).await?;
+        let id = created.facts.id;
+
+        // A person at a terminal does not need to see the token, so it stays private to the contexts file.
         let is_private = std::io::stdout().is_terminal() && context.out.is_table() && self.token.out.is_none();
-        let (id, token, expires) = (made.facts.id, Some(made.token.clone()), made.facts.expires);
-        let login = Stored { token, expires, is_private, is_created: true, ..login };
+        let login = SavedLogin {
+            token: Some(created.token.clone()),
+            expires: created.facts.expires,
+            is_private,
+            is_created: true,
+            ..login
+        };
+
         // The token is printed before it is stored, so that a failure leaves the previous login as it was.
-        let (shown, unshown) = if is_private { (Ok(()), Some(made)) } else { (self.token.show(context, made), None) };
-        let is_unread = shown == Err(Failure::broken_pipe());
-        if !is_unread && let Err(failure) = shown {
-            return Err(new_credential::revoke_token(&client, id, failure).await);
+        let mut print_result = Ok(());
+        let mut unprinted = None;
+        if is_private {
+            unprinted = Some(created);
+        } else {
+            print_result = self.token.show(context, created);
         }
+
+        let is_stdout_closed = print_result == Err(Failure::broken_pipe());
+        if !is_stdout_closed && let Err(failure) = print_result {
+            return Err(new_credential::revoke_token(client, id, failure).await);
+        }
+
         match store(context, login, cluster) {
-            Ok(stored) => {
-                announce(context, &user, stored).await;
+            Ok(outcome) => {
+                announce(context, &user, outcome).await;
                 Ok(())
             }
-            Err(failure) if is_unread => Err(new_credential::revoke_token(&client, id, failure).await),
+            Err(failure) if is_stdout_closed => Err(new_credential::revoke_token(client, id, failure).await),
             Err(failure) => {
                 context.out.say(&format!("warning: the login was not saved: {}", failure.message));
-                let Some(made) = unshown else { return Ok(()) };
-                self.token.hand_over(context, &client, made).await
+                let Some(created) = unprinted else { return Ok(()) };
+                self.token.hand_over(context, client, created).await
             }
         }
     }
@@ -182,7 +216,8 @@ async fn own_restricted_token(client: &Client, identity: &Identity) -> Result<Op
 }
 
 /// Prints the result of [`store`], and revokes the login that it replaced.
-async fn announce(context: &Context, user: &str, (mut lines, replaced): (Vec<String>, Option<Stored>)) {
+async fn announce(context: &Context, user: &str, outcome: StoreOutcome) {
+    let StoreOutcome { mut lines, replaced } = outcome;
     lines[0].insert_str(0, &format!("signed in as {user}; "));
     lines.iter().for_each(|line| context.out.say(line));
     revoke_replaced(context, replaced).await;
@@ -196,37 +231,48 @@ async fn check_reachable(context: &Context) -> Result<(), Failure> {
     }
 }
 
-/// Stores a login. Returns the lines to tell the user, and the login that it replaces.
-fn store(
-    context: &Context,
-    mut login: Stored,
-    cluster: Option<String>,
-) -> Result<(Vec<String>, Option<Stored>), Failure> {
+/// The result of [`store`].
+struct StoreOutcome {
+    /// A summary for the user, followed by any warnings.
+    lines: Vec<String>,
+    /// The context's previous login, if it had another token.
+    replaced: Option<SavedLogin>,
+}
+
+/// Stores a login in the context that the user has named, or else in the one that has its addresses. Otherwise the
+/// context is named after the cluster, with `@HOST` appended if another cluster has taken that name.
+fn store(context: &Context, mut login: SavedLogin, cluster: Option<String>) -> Result<StoreOutcome, Failure> {
     let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
     let cluster = cluster.unwrap_or_else(|| host.clone());
     Contexts::change(|contexts| {
-        let asked = context.client.context_name();
-        let known = contexts.name_for(&login.addr).filter(|name| contexts.by_name[*name].was_given_all(&login.addr));
-        let is_same_cluster = |other: &Stored| login.ca.is_some() && other.ca == login.ca;
-        let name = match asked.or(known.map(String::as_str)) {
+        let requested_name = context.client.context_name();
+        let existing_name =
+            contexts.name_for(&login.addr).filter(|name| contexts.by_name[*name].was_given_all(&login.addr));
+        let is_same_cluster = |other: &SavedLogin| login.ca.is_some() && other.ca == login.ca;
+        let name = match requested_name.or(existing_name.map(String::as_str)) {
             Some(name) => name.to_owned(),
             None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
             None => format!("{cluster}@{host}"),
         };
+
         // Signing in at one of a context's nodes keeps the addresses of the others.
-        let before =
-            contexts.by_name.get(&name).filter(|before| before.was_given_all(&login.addr) && before.ca == login.ca);
-        if let Some(before) = before {
-            login.addr.clone_from(&before.addr);
+        let previous = contexts
+            .by_name
+            .get(&name)
+            .filter(|previous| previous.was_given_all(&login.addr) && previous.ca == login.ca);
+        if let Some(previous) = previous {
+            login.addr.clone_from(&previous.addr);
         }
+
         let token = login.token.clone();
         let replaced = contexts.by_name.insert(name.clone(), login).filter(|replaced| replaced.token != token);
+
         // A shell that has selected its own cluster must not redirect the commands of all other shells.
         let summary = match contexts.current.as_ref().filter(|current| is_shell_pinned() && **current != name) {
             Some(current) => format!("saved as context {name}; other shells still use context {current}"),
             None => switch(contexts, &name),
         };
-        Ok(([vec![summary], contexts.override_warnings(&name)].concat(), replaced))
+        Ok(StoreOutcome { lines: [vec![summary], contexts.override_warnings(&name)].concat(), replaced })
     })
 }
 
@@ -242,9 +288,9 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 
 /// Revokes the token of a replaced login, unless a script may have a copy. The request goes only to the token's
 /// own addresses, which may be those of another cluster.
-async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
+async fn revoke_replaced(context: &Context, replaced: Option<SavedLogin>) {
     const SEE: &str = "see quartermaster token list";
-    let Some(Stored { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, members, .. }) =
+    let Some(SavedLogin { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, members, .. }) =
         replaced
     else {
         return;
@@ -255,6 +301,7 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
     if !is_private {
         return context.out.say(&format!("the previous token stays valid, because it may be in use elsewhere; {SEE}"));
     }
+
     let config = ClientConfig {
         nodes: addr,
         ca_pem: ca.map(String::into_bytes),
@@ -262,9 +309,12 @@ async fn revoke_replaced(context: &Context, replaced: Option<Stored>) {
         timeout: Some(context.client.timeout()),
         ..ClientConfig::default()
     };
-    let connect =
-        || Client::with_server_name(config, proxy.as_deref().map(Proxy::new).transpose()?, tls_server_name.as_deref());
-    match async { revoke_own(&connect()?.with_discovery(Discovery::new(members))).await }.await {
+    let revoke = async {
+        let proxy = proxy.as_deref().map(Proxy::new).transpose()?;
+        let client = Client::with_server_name(config, proxy, tls_server_name.as_deref())?;
+        revoke_own(&client.with_discovery(Discovery::new(members))).await
+    };
+    match revoke.await {
         Ok(()) => context.out.say("the previous token was revoked"),
         Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),
     }
@@ -306,23 +356,26 @@ pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
         context.out.say("you are not signed in");
         return Ok(());
     };
+
     let is_created = Contexts::read()?.by_name.get(&name).is_some_and(|stored| {
         // Another command may have replaced the login since the client was created.
         let is_same = stored.token == client.bearer().map(|token| token.expose().to_owned());
         is_same && (stored.is_created || stored.is_private)
     });
-    let kept = revoke_unless_shared(&client, is_created).await.map_err(|error| {
+    let shared_token = revoke_unless_shared(&client, is_created).await.map_err(|error| {
         let forget = with_name("context delete", &name, "");
         Failure::from(error).hint(format!(
             "the token is still valid: try again, or delete the context without revoking it: quartermaster {forget}"
         ))
     })?;
+
     Contexts::change(|contexts| {
         contexts.by_name.entry(name.clone()).and_modify(|stored| (stored.token, stored.expires) = (None, None));
         Ok(())
     })?;
+
     context.out.say(&format!("signed out of {name}"));
-    if let Some(Token { id, .. }) = kept {
+    if let Some(Token { id, .. }) = shared_token {
         context.out.say(&format!(
             "token {id} stays valid, because it may be in use elsewhere; to revoke it: quartermaster token revoke {id}"
         ));
@@ -332,7 +385,7 @@ pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
 
 impl ContextCommand {
     pub(crate) fn run(self, context: &Context) -> Result<(), Failure> {
-        let done = match self {
+        let lines = match self {
             ContextCommand::List => return list(context),
             ContextCommand::Use { name } => Contexts::change(|contexts| {
                 contexts.by_name.get(&name).ok_or_else(|| missing(&name))?;
@@ -346,15 +399,18 @@ impl ContextCommand {
                 Ok(vec![format!("deleted context {name}{note}")])
             }),
         };
-        done.map(|lines| lines.iter().for_each(|line| context.out.say(line)))
+        for line in lines? {
+            context.out.say(&line);
+        }
+        Ok(())
     }
 }
 
 fn list(context: &Context) -> Result<(), Failure> {
     let contexts = Contexts::read()?;
     let out = context.out.if_empty("no contexts yet; sign in with: quartermaster login --addr URL --ca FILE");
-    let row = |(name, stored): (&String, &Stored)| {
-        let Stored { addr, user, expires, .. } = stored;
+    let row = |(name, stored): (&String, &SavedLogin)| {
+        let SavedLogin { addr, user, expires, .. } = stored;
         let members = stored.members.as_ref().map(|members| &members.nodes);
         let current = contexts.in_effect() == Some(name);
         json!({ "current": current, "name": name, "user": user, "signed_in": stored.is_signed_in(), "expires": expires, "addr": addr, "members": members })

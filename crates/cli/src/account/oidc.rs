@@ -72,45 +72,53 @@ impl OidcCommand {
     }
 }
 
+/// Asks every node about its providers. Fails if a node is unreachable, has a problem or differs from the others.
 async fn check_nodes(context: &Context, client: &Client) -> Result<(), Failure> {
     let first = client.check_oidc(None).await?;
     first.warnings.iter().for_each(|warning| warnings::warn(&plain(warning)));
+
     // Listing the members requires the `view` right.
     let members = client.cluster().await.map(|cluster| cluster.members).unwrap_or_default();
     let listed: Vec<String> = members.iter().map(|member| member.api.clone()).collect();
     let mut nodes = client.nodes();
     nodes.extend(client.with_other_nodes(&listed).iter().flat_map(Client::nodes));
-    let mut found = BTreeMap::from([(first.node, first)]);
+
+    // Several addresses may lead to the same node, so the responses are indexed by node id.
+    let mut statuses = BTreeMap::from([(first.node, first)]);
     let ask = |node: &String| {
         let only = client.only(node);
         async move { only?.check_oidc(None).await }
     };
     let answers: Vec<Result<OidcStatus, ClientError>> =
         if members.len() == 1 { Vec::new() } else { join_all(nodes.iter().map(ask)).await };
-    found.extend(answers.into_iter().flatten().map(|status| (status.node, status)));
+    statuses.extend(answers.into_iter().flatten().map(|status| (status.node, status)));
 
     let mut problems = Vec::new();
-    let unchecked = members.iter().filter(|member| !found.contains_key(&member.id));
-    problems
-        .extend(unchecked.map(|member| format!("node {} was not checked: start it, or add it to --addr", member.id)));
-    if found.values().map(|status| &status.settings_hash).collect::<BTreeSet<_>>().len() > 1 {
-        let hashes: Vec<_> = found.values().map(|one| format!("node {} has {}", one.node, one.settings_hash)).collect();
+    for member in members.iter().filter(|member| !statuses.contains_key(&member.id)) {
+        problems.push(format!("node {} was not checked: start it, or add it to --addr", member.id));
+    }
+    if statuses.values().map(|status| &status.settings_hash).collect::<BTreeSet<_>>().len() > 1 {
+        let hashes: Vec<_> =
+            statuses.values().map(|one| format!("node {} has {}", one.node, one.settings_hash)).collect();
         problems.push(format!("the nodes have different [[oidc]] settings: {}", hashes.join(", ")));
     }
+
     let mut rows = Vec::new();
-    for OidcStatus { node, providers, problems: unusable, .. } in found.values() {
+    for OidcStatus { node, providers, problems: unusable, .. } in statuses.values() {
         problems.extend(unusable.iter().map(|problem| format!("node {node}: {problem}")));
         for provider in providers {
-            problems.extend(
-                provider.problem.iter().map(|cause| format!("node {node}: provider {}: {cause}", provider.name)),
-            );
+            if let Some(cause) = &provider.problem {
+                problems.push(format!("node {node}: provider {}: {cause}", provider.name));
+            }
             let mut row = json!(provider);
             row["node"] = json!(node);
             rows.push(row);
         }
     }
-    let all = json!({"nodes": found.values().collect::<Vec<_>>(), "problems": problems});
-    context.out.either(&all, || context.out.table(&rows, &PROVIDERS))?;
+
+    let output = json!({"nodes": statuses.values().collect::<Vec<_>>(), "problems": problems});
+    context.out.either(&output, || context.out.table(&rows, &PROVIDERS))?;
+
     if rows.is_empty() {
         problems.push("no provider is configured: add an [[oidc]] table to each node's configuration".to_owned());
     }
@@ -122,9 +130,11 @@ async fn check_token(context: &Context, client: &Client, file: &Path) -> Result<
     let token = prompt::read_secret(file, "ID token")?;
     let status = client.check_oidc(Some(&IdTokenRequest::new(token.expose()))).await?;
     let checked = status.token.ok_or_else(|| Failure::failed("the node did not check the ID token"))?;
+
     let rows: Vec<Value> =
         checked.claims.iter().map(|(claim, value)| json!({"claim": claim, "value": value})).collect();
     context.out.either(&json!(checked), || context.out.table(&rows, &CLAIMS))?;
+
     let CheckedIdToken { user, problem, .. } = checked;
     let user = user.ok_or_else(|| Failure::refused(plain(&problem.unwrap_or_default())))?;
     context.out.say(&format!("the ID token signs in as user {}", plain(&user)));
@@ -162,26 +172,33 @@ impl Trust {
     /// Adds the rule or removes it. Without claims, removes all of the provider's rules.
     pub(crate) async fn run(self, context: &Context, client: &Client, change: TrustChange) -> Result<(), Failure> {
         let add = change != TrustChange::Remove;
-        let (name, count) = (self.name, self.claims.len());
+        let name = self.name;
+        let claim_count = self.claims.len();
         let rule = TrustRule { provider: self.provider, claims: BTreeMap::from_iter(self.claims) };
-        if rule.claims.len() < count {
+        if rule.claims.len() < claim_count {
             return Err(Failure::usage("a claim is specified more than once").hint("add one rule for each value"));
         }
+
         let User { trust: mut rules, intended_trust, etag, .. } = client.user(&name).await?;
-        let before = rules.len();
-        rules.retain(|other| *other != rule && (add || count > 0 || other.provider != rule.provider));
+        let count_before = rules.len();
+        if !add && claim_count == 0 {
+            rules.retain(|other| other.provider != rule.provider);
+        } else {
+            rules.retain(|other| *other != rule);
+        }
         let intended = (change == TrustChange::AddBroad).then(|| [intended_trust, vec![rule.clone()]].concat());
         if add {
             warn_about(client, [&rule], []).await;
             rules.push(rule);
-        } else if rules.len() == before {
+        } else if rules.len() == count_before {
             return Err(Failure::not_found(format!("user {} has no such trust rule", plain(&name))));
         }
+
         let reply =
             client.send(Request::set_trust(&name, &TrustRules { rules, intended }).if_match(etag.as_deref())).await?;
         let user: User = reply.read()?;
 
-        if before > 0 && user.trust.len() > before {
+        if count_before > 0 && user.trust.len() > count_before {
             warnings::warn(
                 "this rule widens access, because a token has to match only one rule; to require several claims, \
                  give them all in one command, and remove the other rules with `user untrust`",
@@ -208,16 +225,19 @@ pub(crate) struct Link {
 impl Link {
     /// Adds the link or removes it.
     pub(crate) async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
-        let (name, link) = (self.name, GroupLink { provider: self.provider, group: self.group });
+        let name = self.name;
+        let link = GroupLink { provider: self.provider, group: self.group };
+
         let UserGroup { mut links, etag, .. } = client.user_group(&name).await?;
-        let before = links.len();
+        let count_before = links.len();
         links.retain(|other| *other != link);
         if add {
             warn_about(client, [], [&link]).await;
             links.push(link);
-        } else if links.len() == before {
+        } else if links.len() == count_before {
             return Err(Failure::not_found(format!("user group {} has no such link", plain(&name))));
         }
+
         let reply = client.send(Request::set_links(&name, &GroupLinks { links }).if_match(etag.as_deref())).await?;
         let group: UserGroup = reply.read()?;
         if !group.left.is_empty() {
@@ -288,22 +308,23 @@ pub(crate) async fn warn_about<'a>(
     rules: impl IntoIterator<Item = &'a TrustRule>,
     links: impl IntoIterator<Item = &'a GroupLink>,
 ) {
-    let mut named = BTreeSet::new();
+    let mut required_providers = BTreeSet::new();
     for rule in rules {
-        named.insert((&rule.provider, OidcProviderKind::Jobs.as_str()));
+        required_providers.insert((&rule.provider, OidcProviderKind::Jobs.as_str()));
         if rule.claims.values().any(|value| value.contains('*')) {
             warnings::warn(&format!("claims match exactly, so * is not a wildcard in {}", plain(&rule.to_string())));
         }
     }
-    named.extend(links.into_iter().map(|link| (&link.provider, OidcProviderKind::People.as_str())));
-    if named.is_empty() {
+    required_providers.extend(links.into_iter().map(|link| (&link.provider, OidcProviderKind::People.as_str())));
+
+    if required_providers.is_empty() {
         return;
     }
     let Ok(status) = client.oidc().await else {
         return;
     };
-    for (name, kind) in named {
-        if !status.providers.iter().any(|known| known.name == *name && known.kind.as_str() == kind) {
+    for (name, kind) in required_providers {
+        if !status.providers.iter().any(|provider| provider.name == *name && provider.kind.as_str() == kind) {
             warnings::warn(&format!("node {} has no provider for {kind} named {}", status.node, plain(name)));
         }
     }

@@ -73,6 +73,8 @@ impl RoleCommand {
             RoleCommand::Put { name, rights, mode, yes } => {
                 let target = Target { kind: "role", name: &name, command: "role put" };
                 let mut editor = Editor::new(context, &client, target, mode);
+
+                // The edit starts over if someone else changes the role between the read and the write.
                 loop {
                     // The cluster refuses to change a built-in role, so it loses nothing.
                     let role: Option<Role> = editor.read(Request::role(&name)).await?;
@@ -96,8 +98,9 @@ impl RoleCommand {
 }
 
 pub(crate) fn right(text: &str) -> Result<String, String> {
-    let known = Right::ALL.iter().map(|right| right.name()).find(|name| *name == text);
-    known
-        .map(str::to_owned)
-        .ok_or_else(|| format!("unknown permission; expected one of: {}", Right::ALL.map(Right::name).join(", ")))
+    let names = Right::ALL.map(Right::name);
+    if !names.contains(&text) {
+        return Err(format!("unknown permission; expected one of: {}", names.join(", ")));
+    }
+    Ok(text.to_owned())
 }

@@ -93,8 +93,15 @@ impl TokenCommand {
 }
 
 impl Create {
+    /// Asks the cluster for a token.
     pub(crate) async fn request(&self, context: &Context, client: &Client) -> Result<Response<TokenAnswer>, Failure> {
-        self.out.as_deref().filter(|_| !context.client.is_dry_run()).map(new_credential::check_writable).transpose()?;
+        // The token is shown only once, so its file is checked before it is created.
+        if let Some(path) = &self.out
+            && !context.client.is_dry_run()
+        {
+            new_credential::check_writable(path)?;
+        }
+
         let token = NewToken {
             user: self.owner.clone(),
             label: self.label.clone(),
@@ -115,13 +122,13 @@ impl Create {
         &self,
         context: &Context,
         client: &Client,
-        made: Response<TokenAnswer>,
+        created: Response<TokenAnswer>,
     ) -> Result<(), Failure> {
-        let id = made.facts.id;
-        match self.show(context, made) {
+        let id = created.facts.id;
+        match self.show(context, created) {
             Err(failure) if !context.client.is_dry_run() => {
-                let is_unread = failure == Failure::broken_pipe();
-                let failure = if is_unread { Failure::failed("standard output is closed") } else { failure };
+                let is_stdout_closed = failure == Failure::broken_pipe();
+                let failure = if is_stdout_closed { Failure::failed("standard output is closed") } else { failure };
                 Err(new_credential::revoke_token(client, id, failure).await)
             }
             shown => shown,
@@ -129,15 +136,16 @@ impl Create {
     }
 
     /// Prints the token, or writes it to its file.
-    pub(crate) fn show(&self, context: &Context, made: Response<TokenAnswer>) -> Result<(), Failure> {
-        let line = format!("{}\n", made.token);
-        context.out.say(&format!("created token {}; it is shown only once", made.facts.id));
-        let Some(path) = &self.out else { return context.out.either(&made.json, || line) };
-        let facts = made.without(name!(TokenAnswer.token));
+    pub(crate) fn show(&self, context: &Context, created: Response<TokenAnswer>) -> Result<(), Failure> {
+        let line = format!("{}\n", created.token);
+        context.out.say(&format!("created token {}; it is shown only once", created.facts.id));
+        let Some(path) = &self.out else { return context.out.either(&created.json, || line) };
+
+        let metadata = created.without(name!(TokenAnswer.token));
         if context.client.is_dry_run() {
-            return context.out.one(&facts, &COLUMNS);
+            return context.out.one(&metadata, &COLUMNS);
         }
         files::write_new(path, line.as_bytes(), true)?;
-        new_credential::keep_if_shown(path, context.out.one(&facts, &COLUMNS))
+        new_credential::keep_if_shown(path, context.out.one(&metadata, &COLUMNS))
     }
 }

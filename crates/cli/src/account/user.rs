@@ -192,6 +192,7 @@ impl UserCommand {
                 let changes = UserChanges {
                     roles: (!roles.is_empty()).then(|| list::all(roles)),
                     disabled: (disable || enable).then_some(disable),
+                    // `None` leaves a restriction unchanged, and `Some(None)` removes it.
                     slave: (any_slave || slave.is_some()).then_some(slave),
                     source: (no_source || source.is_some()).then_some(source),
                 };
@@ -223,6 +224,7 @@ impl UserCommand {
     }
 }
 
+/// Applies the changes. An edit of the roles starts over if someone else changes the user at the same time.
 async fn edit(
     context: &Context,
     client: &Client,
@@ -268,18 +270,21 @@ fn warn_before_deletion(user: &User) {
 }
 
 fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
-    warnings::stored_literals(user.slave.iter().filter(|_| user.literal_slave));
+    if user.literal_slave {
+        warnings::stored_literals(user.slave.iter());
+    }
     if out.is_csv() {
         return out.one(&user.json, &COLUMNS);
     }
+
     oidc::warn_if_broad(&user.trust, &user.intended_trust, "repeat `user trust` with --broad");
     let sign_in = oidc::sign_in_lines(user);
-    let lock_outs: String = user.lock_outs.iter().map(lock_out).collect();
+    let lock_outs: String = user.lock_outs.iter().map(format_lock_out).collect();
     out.either(&user.json, || lines(&user.json, &COLUMNS) + &sign_in + &lock_outs)
 }
 
-fn first_password(file: Option<&Path>, is_unknown: bool) -> Result<Secret, Failure> {
-    if is_unknown {
+fn first_password(file: Option<&Path>, is_random: bool) -> Result<Secret, Failure> {
+    if is_random {
         return Ok(prompt::unknown_password());
     }
     prompt::new_secret(file, "password", "--new-password-file FILE, or --no-password")
@@ -289,7 +294,7 @@ async fn slave_id(client: &Client, slave: Option<String>) -> Result<Option<Strin
     Ok(labels::slaves(client, slave.into_iter().collect()).await?.pop())
 }
 
-fn lock_out(lock: &LockOut) -> String {
+fn format_lock_out(lock: &LockOut) -> String {
     let address = format_cell(&lock.address, Kind::Plain);
     let since = format_cell(lock.since, Kind::ExactTime);
     let until = format_cell(lock.until, Kind::ExactTime);
@@ -305,7 +310,7 @@ async fn show_rights(out: Output, client: &Client, name: Option<String>) -> Resu
 
     let reply = Response::<Rights>::to(Request::user_rights(&name), client).await?;
     let is_shown = shown_vendors(out, client).await;
-    out.either(&reply.json, || rights(&reply, is_shown))
+    out.either(&reply.json, || format_rights(&reply, is_shown))
 }
 
 /// Returns a filter for the vendors to show. A caller who may not list the licenses sees all of them.
@@ -315,15 +320,16 @@ async fn shown_vendors(out: Output, client: &Client) -> impl Fn(&str) -> bool {
 }
 
 /// Formats a user's permissions, one per line, followed by their names in each vendor's API.
-fn rights(all: &Rights, is_shown: impl Fn(&str) -> bool) -> String {
-    let ours: String = all.rights.iter().map(|right| format!("{right}\n")).collect();
-    let products = all.dialects.iter().filter(|(product, _)| is_shown(product)).map(|(product, its)| {
-        [("privileges", &its.privileges), ("roles", &its.roles)]
-            .map(|(what, names)| format!("{product:<8} {what:<10}  {}\n", format_cell(names, Kind::Plain)))
-            .concat()
-    });
-    let theirs: String = products.collect();
-    if theirs.is_empty() { ours } else { format!("{ours}\n{theirs}") }
+fn format_rights(rights: &Rights, is_shown: impl Fn(&str) -> bool) -> String {
+    let native: String = rights.rights.iter().map(|right| format!("{right}\n")).collect();
+
+    let mut by_vendor = String::new();
+    for (product, dialect) in rights.dialects.iter().filter(|(product, _)| is_shown(product)) {
+        for (label, names) in [("privileges", &dialect.privileges), ("roles", &dialect.roles)] {
+            by_vendor += &format!("{product:<8} {label:<10}  {}\n", format_cell(names, Kind::Plain));
+        }
+    }
+    if by_vendor.is_empty() { native } else { format!("{native}\n{by_vendor}") }
 }
 
 /// Formats all permissions, with a column for each vendor's names.

@@ -140,6 +140,7 @@ impl Put {
         let target = Target { kind: "user group", name, command: "user-group put" };
         let mut editor = Editor::new(context, client, target, self.mode);
 
+        // The edit starts over if someone else changes the group between the read and the write.
         loop {
             let mut new = given.clone();
             if let Some(old) = editor.read::<UserGroup>(Request::user_group(name)).await? {

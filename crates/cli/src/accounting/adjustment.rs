@@ -57,9 +57,10 @@ impl Adjust {
         let mut adjustment = NewAdjustment::new(self.day, self.pool, bytes);
         adjustment.index = self.index;
 
+        // The statement is read first, because it shows what the adjustment is about to replace or settle.
         let client = context.client.connect()?;
         let statement = statement_of(&client, self.day).await?;
-        let before = statement.as_ref().and_then(|statement| replaced_by(statement, &adjustment));
+        let replaced = statement.as_ref().and_then(|statement| replaced_by(statement, &adjustment));
         client.adjust_usage(&adjustment).await?;
 
         for refused in statement.iter().flat_map(|statement| &statement.excluded_adjustments) {
@@ -74,7 +75,7 @@ impl Adjust {
             }
         }
 
-        let done = match (before.as_deref(), bytes) {
+        let summary = match (replaced.as_deref(), bytes) {
             (Some([]), 0) => "there was no adjustment to remove".to_owned(),
             (Some([]), _) => "set the adjustment".to_owned(),
             (Some([old, ..]), 0) => format!("removed the adjustment of {} ({})", old.change(), plain(&old.reason)),
@@ -83,7 +84,7 @@ impl Adjust {
             (None, _) => "set the adjustment, in place of any earlier one".to_owned(),
         };
         let day = self.day;
-        context.out.say(&format!("{done}; see quartermaster statement --from {day} --to {day}"));
+        context.out.say(&format!("{summary}; see quartermaster statement --from {day} --to {day}"));
         context.out.say("note: warnings and true-up reports still follow the reported usage");
         Ok(())
     }

@@ -27,6 +27,7 @@ pub(crate) fn parse_date(text: &str) -> Result<Date, &'static str> {
 }
 
 impl PeriodOptions {
+    /// Returns the period that the options select, or `default` if none was given.
     pub(crate) fn or(&self, default: PeriodPreset) -> Result<Period, Failure> {
         match (self.from, self.to) {
             (Some(from), Some(to)) => Ok(Period::Between(from, to)),
@@ -62,6 +63,8 @@ impl PeriodOptions {
 }
 
 /// Prints a response in the chosen format. Its notes go to standard error, so that they are also seen with CSV.
+///
+/// `is_supported` returns false if the response shows that an older node has ignored some of the options.
 pub(crate) async fn show<T: DeserializeOwned>(
     context: &Context,
     request: Request,
@@ -69,7 +72,8 @@ pub(crate) async fn show<T: DeserializeOwned>(
     notes: fn(&T) -> &[String],
     tables: fn(&T) -> Vec<String>,
 ) -> Result<(), Failure> {
-    let (client, out) = (context.client.connect()?, context.out);
+    let client = context.client.connect()?;
+    let out = context.out;
     let response = Response::<T>::to(request.clone(), &client).await?;
     if !is_supported(&response) {
         return Err(Failure::refused("these options require version 0.5 on the node").hint("upgrade the cluster"));

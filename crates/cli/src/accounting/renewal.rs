@@ -42,88 +42,104 @@ impl RenewalsCommand {
     }
 }
 
+/// Returns the sections of the output. Empty ones are not printed.
 fn tables(renewals: &Renewals) -> Vec<String> {
     let Renewals { within_days, from, to, .. } = renewals;
+
     let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "PEAK USE", "DAYS ABOVE", "WITHOUT RENEWAL"];
     let licenses = grid(&heads, renewals.separate_licenses().iter().flat_map(license_rows).collect(), &[4, 5]);
+    let contracts = contracts_table(&renewals.contracts);
     let none = if renewals.licenses.is_empty() { ": none" } else { "" };
+
     let heads = ["STACK", "QUOTA", "MEDIAN", "P90", "P95", "P99", "PEAK", "IDLE DAYS", "DAYS OVER"];
-    let mut all = vec![
-        format!("Licenses that expire within {within_days} days{none}\n{licenses}{}", contracts(&renewals.contracts)),
+    let stacks = grid(&heads, renewals.stacks.iter().map(stack_row).collect(), &[1, 2, 3, 4, 5, 6, 7, 8]);
+    let mut stack_verdicts = String::new();
+    for stack in &renewals.stacks {
+        stack_verdicts += &verdict_line(&format!("Today's quota of {}", stack.stack), stack.verdict.as_ref());
+    }
+
+    let mut sections = vec![
+        format!("Licenses that expire within {within_days} days{none}\n{licenses}{contracts}"),
         reasons(renewals),
         format!("Usage from {from} to {to}\n"),
-        grid(&heads, renewals.stacks.iter().map(stack_row).collect(), &[1, 2, 3, 4, 5, 6, 7, 8]),
-        renewals
-            .stacks
-            .iter()
-            .map(|it| verdict(&format!("Today's quota of {}", it.stack), it.verdict.as_ref()))
-            .collect(),
+        stacks,
+        stack_verdicts,
+        super::missing_data::table(&renewals.missing_data),
     ];
-    all.push(super::missing_data::table(&renewals.missing_data));
-    all.extend(renewals.seat_types.iter().map(seats));
-    all
+    sections.extend(renewals.seat_types.iter().map(seat_type_section));
+    sections
 }
 
-fn verdict(subject: &str, verdict: Option<&Verdict>) -> String {
-    verdict.map(|it| format!("{}: {}. {}\n", plain(subject), it.result, plain(&it.explanation()))).unwrap_or_default()
+fn verdict_line(subject: &str, verdict: Option<&Verdict>) -> String {
+    let Some(verdict) = verdict else { return String::new() };
+    format!("{}: {}. {}\n", plain(subject), verdict.result, plain(&verdict.explanation()))
 }
 
 /// Explains the verdict on each license and contract.
 fn reasons(renewals: &Renewals) -> String {
-    let licenses = renewals.separate_licenses().into_iter().map(|it| (it.label, it.verdict));
-    let contracts = renewals
-        .contracts
-        .iter()
-        .map(|it| (format!("{} ({})", it.source, format_cell(it.expires, Kind::Time)), it.verdict.clone()));
-    licenses.chain(contracts).map(|(name, its)| verdict(&format!("Without {name}"), its.as_ref())).collect()
+    let mut lines = String::new();
+    for license in renewals.separate_licenses() {
+        lines += &verdict_line(&format!("Without {}", license.label), license.verdict.as_ref());
+    }
+    for contract in &renewals.contracts {
+        let subject = format!("Without {} ({})", contract.source, format_cell(contract.expires, Kind::Time));
+        lines += &verdict_line(&subject, contract.verdict.as_ref());
+    }
+    lines
 }
 
-fn contracts(all: &[ExpiringContract]) -> String {
-    let row = |one: &ExpiringContract| {
+fn contracts_table(contracts: &[ExpiringContract]) -> String {
+    let row = |contract: &ExpiringContract| {
         vec![
-            plain(&one.source),
-            format_cell(one.expires, Kind::Time),
-            one.features.to_string(),
-            one.reduced.to_string(),
-            format_cell(one.waited_ms, Kind::Wait),
-            plain(&one.shortfalls()),
+            plain(&contract.source),
+            format_cell(contract.expires, Kind::Time),
+            contract.features.to_string(),
+            contract.reduced.to_string(),
+            format_cell(contract.waited_ms, Kind::Wait),
+            plain(&contract.shortfalls()),
         ]
     };
     grid(
         &["SOURCE", "EXPIRES", "FEATURES", "REDUCED FEATURES", "JOBS WAITED", "SHORT WITHOUT RENEWAL"],
-        all.iter().map(row).collect(),
+        contracts.iter().map(row).collect(),
         &[2, 3],
     )
 }
 
+/// Returns one row for each thing that is lost when the license expires.
 fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
-    let head = [plain(&license.label), format_cell(license.expires, Kind::Time)];
+    let license_cells = [plain(&license.label), format_cell(license.expires, Kind::Time)];
     if license.losses.is_empty() {
-        return vec![[&head[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
+        return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
     }
+
     let rows = license.losses.iter().map(|loss| {
         let used = loss.peak.map(|peak| loss.needed(peak)).or(loss.current.map(|now| loss.amount(now) + " now"));
         let days = format_cell(loss.days_above, Kind::Plain);
         let result = format_cell(loss.verdict.as_ref().map(|verdict| verdict.result), Kind::Plain);
-        [&head[..], &[plain(&loss.what), plain(&loss.change()), format_cell(used, Kind::Plain), days, result]].concat()
+        [&license_cells[..], &[plain(&loss.what), plain(&loss.change()), format_cell(used, Kind::Plain), days, result]]
+            .concat()
     });
     rows.collect()
 }
 
 fn stack_row(stack: &VolumeDemand) -> Vec<String> {
-    let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes].map(at_least));
+    let daily = stack
+        .percentiles
+        .as_ref()
+        .map(|daily| [daily.p50, daily.p90, daily.p95, daily.p99, stack.peak_bytes].map(at_least));
     let mut row = vec![plain(&stack.stack), exact(stack.quota_bytes)];
     row.extend(daily.unwrap_or_else(|| ["-"; 5].map(str::to_owned)));
     row.extend([stack.idle_days, stack.days_over].map(|days| days.to_string()));
     row
 }
 
-fn seats(seats: &SeatDemand) -> String {
+fn seat_type_section(seats: &SeatDemand) -> String {
     let SeatDemand { text, true_denials, served, .. } = seats;
     let levels = seats.levels.iter();
     let rows = levels.map(|level| vec![level.seats.to_string(), hours_text(level.ms), percent_text(level.covered_ppm)]);
 
-    let mut lines = verdict(&format!("Seat type {}", seats.product), seats.verdict.as_ref());
+    let mut lines = verdict_line(&format!("Seat type {}", seats.product), seats.verdict.as_ref());
     match &seats.verdict {
         Some(verdict) if verdict.reason == *text => {}
         Some(_) => lines += &format!("{}\n", plain(text)),

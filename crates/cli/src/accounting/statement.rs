@@ -50,36 +50,41 @@ impl StatementCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let scope = self.stack.map(StatementScope::Stack).or(self.seat_type.map(StatementScope::SeatType));
         let period = self.period.or(PeriodPreset::LastMonth)?;
-        let request = Request::statement(period, &scope.unwrap_or(StatementScope::All), self.cost);
-        let request = self
-            .group
-            .iter()
-            .fold(request.maybe("by", self.by.as_ref()), |request, group| request.query("group", group));
+        let mut request =
+            Request::statement(period, &scope.unwrap_or(StatementScope::All), self.cost).maybe("by", self.by.as_ref());
+        for group in &self.group {
+            request = request.query("group", group);
+        }
 
         // An older node ignores these parameters, and would return another bill.
-        let is_supported = |it: &Statement| it.by == self.by && it.paying_groups.is_empty() == self.group.is_empty();
+        let is_supported = |statement: &Statement| {
+            statement.by == self.by && statement.paying_groups.is_empty() == self.group.is_empty()
+        };
         period::show(context, request, is_supported, |statement: &Statement| &statement.notes, tables).await
     }
 }
 
+/// Returns the sections of the output. Empty ones are not printed.
 fn tables(statement: &Statement) -> Vec<String> {
-    let mut all = vec![format!("Statement for {} to {}\n", statement.from, statement.to)];
+    let mut sections = vec![format!("Statement for {} to {}\n", statement.from, statement.to)];
     if !statement.pools.is_empty() {
-        all.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
+        sections.push(format!("Volume: {}\n{}", human(statement.used_bytes), pools(statement)));
     }
     if !statement.indexes.is_empty() {
-        all.push(format!("Volume: {}\n{}", human(statement.used_bytes), indexes(statement)));
+        sections.push(format!("Volume: {}\n{}", human(statement.used_bytes), indexes(statement)));
     }
-    all.push(adjustments("ADJUSTMENT", &statement.adjustments));
-    all.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
-    all.push(missing_data::table(&statement.missing_data));
-    all.push(missing_data::overlaps(&statement.possible_overlaps));
+
+    sections.push(adjustments("ADJUSTMENT", &statement.adjustments));
+    sections.push(adjustments("NOT INCLUDED", &statement.excluded_adjustments));
+    sections.push(missing_data::table(&statement.missing_data));
+    sections.push(missing_data::overlaps(&statement.possible_overlaps));
+
     for seats in &statement.seat_types {
         let title = format!("Seat type {}: {}\n", plain(&seats.product), seats.summary());
-        all.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
-        all.push(holders("USER", Statement::OTHER_USERS, &seats.users));
+        sections.push(title + &holders("GROUP", Statement::NO_GROUP, &seats.groups));
+        sections.push(holders("USER", Statement::OTHER_USERS, &seats.users));
     }
-    all
+    sections
 }
 
 fn pools(statement: &Statement) -> String {
@@ -95,7 +100,7 @@ fn pools(statement: &Statement) -> String {
             format_cell(pool.peak_day, Kind::Plain),
             pool.days_over.to_string(),
         ];
-        (cells, pool.cost_cents)
+        CostRow { cells, cost_cents: pool.cost_cents }
     });
     with_cost(
         &["POOL", "STACK", "OWNER", "USED", "SHARE", "PEAK", "PEAK DAY", "DAYS OVER"],
@@ -107,15 +112,21 @@ fn pools(statement: &Statement) -> String {
 fn indexes(statement: &Statement) -> String {
     let rows = statement.indexes.iter().map(|index| {
         let used = with_reported(index.used_bytes, index.reported_bytes);
-        (vec![plain(index.label()), used, percent_text(index.share_ppm)], index.cost_cents)
+        CostRow { cells: vec![plain(index.label()), used, percent_text(index.share_ppm)], cost_cents: index.cost_cents }
     });
     with_cost(&["INDEX", "USED", "SHARE"], rows.collect(), &[1, 2])
 }
 
-fn adjustments(head: &str, all: &[UsageAdjustment]) -> String {
-    let rows = all.iter().map(|one| {
-        let pool = plain(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
-        vec![one.day.to_string(), pool, format_cell(&one.index, Kind::Plain), one.change(), plain(&one.reason)]
+fn adjustments(head: &str, adjustments: &[UsageAdjustment]) -> String {
+    let rows = adjustments.iter().map(|adjustment| {
+        let pool = plain(adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL));
+        vec![
+            adjustment.day.to_string(),
+            pool,
+            format_cell(&adjustment.index, Kind::Plain),
+            adjustment.change(),
+            plain(&adjustment.reason),
+        ]
     });
     grid(&["DAY", "POOL", "INDEX", head, "REASON"], rows.collect(), &[3])
 }
@@ -123,22 +134,31 @@ fn adjustments(head: &str, all: &[UsageAdjustment]) -> String {
 fn holders(head: &str, unnamed: &str, holders: &[StatementHolder]) -> String {
     let rows = holders.iter().map(|holder| {
         let name = plain(holder.name.as_deref().unwrap_or(unnamed));
-        (
-            vec![name, hours_text(holder.worker_ms.unwrap_or(holder.held_ms)), percent_text(holder.share_ppm)],
-            holder.cost_cents,
-        )
+        let hours = hours_text(holder.worker_ms.unwrap_or(holder.held_ms));
+        CostRow { cells: vec![name, hours, percent_text(holder.share_ppm)], cost_cents: holder.cost_cents }
     });
     let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "WORKER-HOURS" } else { "SEAT-HOURS" };
     with_cost(&[head, hours, "SHARE"], rows.collect(), &[1, 2])
 }
 
+/// A table row, and its share of the cost.
+struct CostRow {
+    cells: Vec<String>,
+    cost_cents: Option<u64>,
+}
+
 /// Formats a table, with a last column for the cost if it was split among these rows.
-fn with_cost(heads: &[&str], rows: Vec<(Vec<String>, Option<u64>)>, right: &[usize]) -> String {
-    let cost = rows.iter().any(|(_, cost)| cost.is_some()).then_some("COST");
-    let right = [right, cost.map(|_| heads.len()).as_slice()].concat();
-    let rows = rows.into_iter().map(|(mut cells, cost)| {
-        cells.extend(cost.map(|cost| Cents(cost).to_string()));
+fn with_cost(heads: &[&str], rows: Vec<CostRow>, right_aligned: &[usize]) -> String {
+    let mut heads = heads.to_vec();
+    let mut right_aligned = right_aligned.to_vec();
+    if rows.iter().any(|row| row.cost_cents.is_some()) {
+        right_aligned.push(heads.len());
+        heads.push("COST");
+    }
+
+    let rows = rows.into_iter().map(|CostRow { mut cells, cost_cents }| {
+        cells.extend(cost_cents.map(|cost| Cents(cost).to_string()));
         cells
     });
-    grid(&[heads, cost.as_slice()].concat(), rows.collect(), &right)
+    grid(&heads, rows.collect(), &right_aligned)
 }

@@ -36,8 +36,15 @@ const COLUMNS: [Field; 5] = [
     ("NOTE", "/note", Kind::Plain),
 ];
 
-/// The pool of each slave, and anything that the operator should know about it.
-type Placements = BTreeMap<String, (Option<String>, Option<&'static str>)>;
+/// The pool of a slave, and anything that the operator should know about it.
+#[derive(Clone)]
+struct Placement {
+    pool: Option<String>,
+    note: Option<&'static str>,
+}
+
+/// The placement of each slave.
+type Placements = BTreeMap<String, Placement>;
 
 const DENIED: &str = "this user may not report for the team";
 
@@ -54,8 +61,12 @@ impl Check {
 
         let mut items = Vec::new();
         for series in &checked.series {
-            let found = placements.as_ref().ok().zip(series.slave.as_ref()).and_then(|(all, slave)| all.get(slave));
-            let (pool, note) = found.cloned().unwrap_or((None, Some("the pool is unknown")));
+            let placement = match (&placements, &series.slave) {
+                (Ok(placements), Some(slave)) => placements.get(slave).cloned(),
+                _ => None,
+            };
+            let Placement { pool, note } =
+                placement.unwrap_or(Placement { pool: None, note: Some("the pool is unknown") });
             if note == Some(DENIED) {
                 checked.problems.push(format!("{}: {DENIED}", series.series));
             }
@@ -66,12 +77,14 @@ impl Check {
                 if series.samples > 1 { json!(format!("duplicate: {} samples", series.samples)) } else { json!(note) };
             items.push(item);
         }
+
         context
             .out
             .if_empty("no series found")
             .list(&json!({"items": items, "problems": checked.problems}), &COLUMNS)?;
         checked.problems.iter().for_each(|problem| warnings::warn(problem));
 
+        // This error is returned last, so that the series are listed even if the cluster is unreachable.
         placements?;
         match checked.problems.len() {
             0 => Ok(()),
@@ -85,13 +98,16 @@ async fn placements(options: &ClientOptions, slaves: &[String]) -> Result<Placem
     let mut placements = Placements::new();
     for slaves in slaves.chunks(MAX_HEADROOM_SLAVES) {
         let headroom = client.headroom(slaves).await?;
-        placements.extend(headroom.denied.into_iter().map(|slave| (slave, (None, Some(DENIED)))));
+        for slave in headroom.denied {
+            placements.insert(slave, Placement { pool: None, note: Some(DENIED) });
+        }
         for (slave, pool) in headroom.slaves {
             let note = match pool.as_ref().and_then(|pool| headroom.pools.get(pool)) {
-                Some(pool) => pool.gate.filter(|gate| gate.budget_bytes.is_none()).map(|_| "no budget"),
+                Some(pool) if pool.gate.is_some_and(|gate| gate.budget_bytes.is_none()) => Some("no budget"),
+                Some(_) => None,
                 None => Some("not in any pool"),
             };
-            placements.insert(slave, (pool, note));
+            placements.insert(slave, Placement { pool, note });
         }
     }
     Ok(placements)

@@ -215,18 +215,25 @@ impl Run {
         let watch = self.watch.iter().map(|path| watch(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;
         let mut config = AgentSettings { watch, ..self.settings }.over(file).decide()?;
         config.credential_files = options.credential_files();
+
         logging::start(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
-        self.config.as_deref().into_iter().for_each(quartermaster_system::durable::sync_foreign);
+        if let Some(path) = &self.config {
+            quartermaster_system::durable::sync_foreign(path);
+        }
+
         // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
         let signed_in = options.clone();
         let connect = move || -> Result<Client, ClientError> {
-            options.ca.as_deref().into_iter().for_each(quartermaster_system::durable::sync_foreign);
+            if let Some(path) = &options.ca {
+                quartermaster_system::durable::sync_foreign(path);
+            }
             options.connect().map_err(|failure| ClientError::Config(failure.into_line()))
         };
         let agent = Agent::open(config, connect)?;
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-        let ended = runtime.block_on(async {
+        let result = runtime.block_on(async {
             let failed = |error: std::io::Error| Failure::failed(format!("cannot install a signal handler: {error}"));
             let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
             let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
@@ -236,6 +243,7 @@ impl Run {
                     _ = interrupt.recv() => {}
                 }
             };
+
             systemd::notify_ready();
             if self.once {
                 tokio::select! {
@@ -247,7 +255,7 @@ impl Run {
             }
         });
         runtime.block_on(signed_in.sign_out());
-        ended
+        result
     }
 }
 

@@ -86,6 +86,7 @@ impl Bench {
             watch: self.watch,
             trace: self.trace,
         };
+
         let outcome = bench::run(plan).await.map_err(|error| Failure::failed(error.to_string()))?;
         let value = serde_json::to_value(&outcome).map_err(|error| Failure::failed(error.to_string()))?;
         context.out.stream(&value, || summary(&outcome))?;

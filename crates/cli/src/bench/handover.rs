@@ -21,7 +21,7 @@ impl LockClient {
     pub(super) async fn new(caller: &Caller, plan: &Plan, number: u64) -> Result<LockClient, BenchError> {
         let lease = u64::from(plan.run) << 24 | (number + 1);
 
-        // LeaseGrantRequest: TTL = 1, ID = 2
+        // In a `LeaseGrantRequest`, field 1 is the TTL and field 2 is the ID.
         let request = framed(|message| {
             integer_field(message, 1, (plan.warm_up + plan.measured).as_secs() + LEASE_MARGIN_SECONDS);
             integer_field(message, 2, lease);
@@ -36,7 +36,7 @@ impl LockClient {
     }
 
     pub(super) fn lock_request(&self) -> Vec<u8> {
-        // LockRequest: name = 1, lease = 2
+        // In a `LockRequest`, field 1 is the name and field 2 is the lease.
         framed(|message| {
             field(message, 1, LOCK_NAME.as_bytes());
             integer_field(message, 2, self.lease);

@@ -176,7 +176,8 @@ pub(super) const CHECKOUT: &str = r#"{"type":"bench","token":true}"#;
 pub(super) fn put(text: &mut String, run: u32, slave: u64, sequence: u64) {
     let mut value = String::new();
     report(&mut value, run, slave, sequence);
-    let (key, value) = (STANDARD.encode(guid(run, slave)), STANDARD.encode(value));
+    let key = STANDARD.encode(guid(run, slave));
+    let value = STANDARD.encode(value);
     write!(text, "{{\"key\":\"{key}\",\"value\":\"{value}\"}}").expect("writing to a string cannot fail");
 }
 

@@ -63,8 +63,8 @@ pub(crate) struct Plan {
 pub(crate) struct BenchError(pub String);
 
 impl BenchError {
-    fn new(what: &str, error: impl std::fmt::Display) -> BenchError {
-        BenchError(format!("{what}: {error}"))
+    fn new(action: &str, error: impl std::fmt::Display) -> BenchError {
+        BenchError(format!("{action}: {error}"))
     }
 }
 
@@ -128,9 +128,10 @@ pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
     let plan = Arc::new(plan);
     let mut workers = connect(&plan).await?;
     if plan.fill {
-        workers = all(workers, |mut worker| async move { worker.fill().await.map(|()| worker) }).await?;
+        workers = on_all_workers(workers, |mut worker| async move { worker.fill().await.map(|()| worker) }).await?;
         // Reconnect, because writing a million slaves takes longer than a node's idle timeout.
-        workers = all(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
+        workers =
+            on_all_workers(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
     }
 
     let start = Instant::now() + plan.warm_up;
@@ -142,7 +143,7 @@ pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
         Ok((cpu_of(&plan.watch), own_cpu()))
     };
     let (tallies, (before, own_before), (after, own_after)) =
-        tokio::try_join!(all(workers, move |worker| worker.run(start, end)), cpu_at(start), cpu_at(end))?;
+        tokio::try_join!(on_all_workers(workers, move |worker| worker.run(start, end)), cpu_at(start), cpu_at(end))?;
 
     let cpu: Vec<u64> = before.iter().zip(after).map(|(before, after)| after.saturating_sub(*before)).collect();
     outcome(&plan, tallies, &cpu, own_after.saturating_sub(own_before))
@@ -165,16 +166,16 @@ async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
 }
 
 /// Runs a function on all workers concurrently; the results are in no particular order.
-async fn all<T: Send + 'static, F: Future<Output = Result<T, BenchError>> + Send + 'static>(
+async fn on_all_workers<T: Send + 'static, F: Future<Output = Result<T, BenchError>> + Send + 'static>(
     workers: Vec<Worker>,
-    each: impl Fn(Worker) -> F,
+    task: impl Fn(Worker) -> F,
 ) -> Result<Vec<T>, BenchError> {
-    let mut tasks: JoinSet<Result<T, BenchError>> = workers.into_iter().map(each).collect();
-    let mut done = Vec::new();
-    while let Some(one) = tasks.join_next().await {
-        done.push(one.map_err(|error| BenchError::new("a worker", error))??);
+    let mut tasks: JoinSet<Result<T, BenchError>> = workers.into_iter().map(task).collect();
+    let mut results = Vec::new();
+    while let Some(joined) = tasks.join_next().await {
+        results.push(joined.map_err(|error| BenchError::new("a worker", error))??);
     }
-    Ok(done)
+    Ok(results)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "rates and means of far fewer than 2^53 requests")]
@@ -183,14 +184,22 @@ fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Res
     for tally in tallies {
         sum.add(tally);
     }
+
     if let Some(path) = &plan.trace {
         let lines: String = sum.trace.iter().map(|(begin, end)| format!("{begin} {end}\n")).collect();
         std::fs::write(path, lines).map_err(|error| BenchError::new(&path.display().to_string(), error))?;
     }
+
     let requests = sum.latencies.0.len();
-    let each = |ns: u64| ns as f64 / 1e3 / requests.max(1) as f64;
-    let at = |share: f64| sum.latencies.0.value_at_quantile(share) as f64 / 1e3;
-    let latency_us = Latency { p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: at(1.0) };
+    let us_per_request = |ns: u64| ns as f64 / 1e3 / requests.max(1) as f64;
+    let quantile_us = |share: f64| sum.latencies.0.value_at_quantile(share) as f64 / 1e3;
+    let latency_us = Latency {
+        p50: quantile_us(0.5),
+        p90: quantile_us(0.9),
+        p99: quantile_us(0.99),
+        p999: quantile_us(0.999),
+        max: quantile_us(1.0),
+    };
     let seconds = plan.measured.as_secs_f64();
     Ok(Outcome {
         work: plan.work,
@@ -203,8 +212,8 @@ fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Res
         first_odd: sum.first_odd,
         acknowledged: sum.acknowledged,
         acknowledged_bytes: sum.acknowledged_bytes,
-        cpu_us: cpu_ns.iter().map(|ns| each(*ns)).collect(),
-        own_cpu_us: each(own_ns),
+        cpu_us: cpu_ns.iter().map(|ns| us_per_request(*ns)).collect(),
+        own_cpu_us: us_per_request(own_ns),
     })
 }
 

@@ -46,10 +46,12 @@ impl Caller {
         let request = request.body(()).expect("constant headers are valid");
         let (response, mut stream) = self.requests.clone().ready().await?.send_request(request, false)?;
         stream.send_data(Bytes::copy_from_slice(message), true)?;
+
         let (head, mut body) = response.await?.into_parts();
         while let Some(data) = body.data().await {
             body.flow_control().release_capacity(data?.len())?;
         }
+
         // A call that fails immediately has its status in the headers instead of the trailers.
         let end = body.trailers().await?.unwrap_or(head.headers);
         Ok(match end.get("grpc-status") {
@@ -65,35 +67,37 @@ fn method_uri(plan: &Plan, path: &str) -> Result<Uri, BenchError> {
 }
 
 /// Writes a request with its prefix. `next` returns the slave and the sequence of each key.
-pub(super) fn message(to: &mut Vec<u8>, work: Work, run: u32, mut next: impl FnMut() -> (u64, u64)) {
+pub(super) fn message(request: &mut Vec<u8>, work: Work, run: u32, mut next: impl FnMut() -> (u64, u64)) {
     let mut text = String::new();
-    // PutRequest and RangeRequest: key = 1, value = 2
-    let mut key = |to: &mut Vec<u8>| {
+    // In a `PutRequest` and a `RangeRequest`, field 1 is the key. Field 2 of a `PutRequest` is the value.
+    let mut write_entry = |request: &mut Vec<u8>| {
         let (slave, sequence) = next();
         text.clear();
         write_guid(&mut text, run, slave);
-        field(to, 1, text.as_bytes());
+        field(request, 1, text.as_bytes());
         if work != Work::NativeRange {
             text.clear();
             report(&mut text, run, slave, sequence);
-            field(to, 2, text.as_bytes());
+            field(request, 2, text.as_bytes());
         }
     };
-    to.resize(PREFIX_BYTES, 0);
+
+    request.resize(PREFIX_BYTES, 0);
     if work == Work::NativeTxn {
-        // TxnRequest: success = 2, each a RequestOp: request_put = 2
-        let (mut put, mut operation) = (Vec::new(), Vec::new());
+        // Field 2 of a `TxnRequest` is the list of operations, and field 2 of an operation is a `PutRequest`.
+        let mut put = Vec::new();
+        let mut operation = Vec::new();
         for _ in 0..work.writes() {
             put.clear();
             operation.clear();
-            key(&mut put);
+            write_entry(&mut put);
             field(&mut operation, 2, &put);
-            field(to, 2, &operation);
+            field(request, 2, &operation);
         }
     } else {
-        key(to);
+        write_entry(request);
     }
-    write_prefix(to);
+    write_prefix(request);
 }
 
 /// Returns a request with its prefix and the fields that `write` appends.

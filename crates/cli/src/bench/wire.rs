@@ -22,7 +22,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Channel for T {}
 /// One connection.
 pub(super) struct Connection {
     channel: Box<dyn Channel>,
+    /// The current response as it was received.
     buffer: Vec<u8>,
+    /// The decoded body, if the response is chunked.
     body: Vec<u8>,
 }
 
@@ -45,6 +47,7 @@ pub(super) async fn connect(plan: &Plan, protocol: &[u8]) -> Result<Box<dyn Chan
     if !tls {
         return Ok(Box::new(stream));
     }
+
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let name = ServerName::try_from(host.to_owned()).map_err(|error| BenchError::new(host, error))?;
     Ok(Box::new(connector(plan, protocol)?.connect(name, stream).await.map_err(broken)?))
@@ -59,24 +62,26 @@ impl Connection {
     /// Sends a request and reads the response.
     pub(super) async fn exchange(&mut self, request: &[u8]) -> std::io::Result<(u16, &[u8])> {
         self.channel.write_all(request).await?;
+
         self.buffer.clear();
-        let head = loop {
+        let body_start = loop {
             if let Some(at) = find(&self.buffer, b"\r\n\r\n") {
                 break at + 4;
             }
             self.read_more().await?;
         };
-        let (status, length) = head_of(&self.buffer[..head])?;
+        let (status, length) = parse_head(&self.buffer[..body_start])?;
+
         self.body.clear();
         match length {
             Some(length) => {
-                while self.buffer.len() < head + length {
+                while self.buffer.len() < body_start + length {
                     self.read_more().await?;
                 }
-                Ok((status, &self.buffer[head..head + length]))
+                Ok((status, &self.buffer[body_start..body_start + length]))
             }
             None => {
-                self.chunks(head).await?;
+                self.read_chunks(body_start).await?;
                 Ok((status, &self.body))
             }
         }
@@ -92,18 +97,21 @@ impl Connection {
         }
     }
 
-    async fn chunks(&mut self, mut at: usize) -> std::io::Result<()> {
+    /// Decodes the chunked body that starts at offset `at` of the buffer. Each chunk is a line with its size in
+    /// hexadecimal, followed by the data and CRLF. An empty chunk ends the body.
+    async fn read_chunks(&mut self, mut at: usize) -> std::io::Result<()> {
         loop {
-            let line = loop {
+            let line_length = loop {
                 if let Some(end) = find(&self.buffer[at..], b"\r\n") {
                     break end;
                 }
                 self.read_more().await?;
             };
-            let size = std::str::from_utf8(&self.buffer[at..at + line]).ok();
+            let size = std::str::from_utf8(&self.buffer[at..at + line_length]).ok();
             let size = size.and_then(|size| usize::from_str_radix(size.trim(), 16).ok());
             let size = size.ok_or_else(|| std::io::Error::other("missing chunk size"))?;
-            let begin = at + line + 2;
+
+            let begin = at + line_length + 2;
             while self.buffer.len() < begin + size + 2 {
                 self.read_more().await?;
             }
@@ -122,10 +130,11 @@ pub(super) fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
 }
 
 /// The status and the body's length; `None` means that the body is chunked.
-fn head_of(head: &[u8]) -> std::io::Result<(u16, Option<usize>)> {
+fn parse_head(head: &[u8]) -> std::io::Result<(u16, Option<usize>)> {
     let bad = || std::io::Error::other("the response is not HTTP/1.1");
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.trim().parse::<usize>().ok();
     let status = head.get(9..12).and_then(number).and_then(|status| u16::try_from(status).ok()).ok_or_else(bad)?;
+
     let mut length = if status == 204 { Some(0) } else { None };
     for end in memchr::memchr_iter(b'\n', head) {
         if let Some((name, rest)) = head[end + 1..].split_at_checked(LENGTH.len())
@@ -145,6 +154,7 @@ fn connector(plan: &Plan, protocol: &[u8]) -> Result<tokio_rustls::TlsConnector,
         let certificate = certificate.map_err(|_quotes| BenchError("the CA file is not valid PEM".to_owned()))?;
         roots.add(certificate).map_err(|error| BenchError::new("the CA file", error))?;
     }
+
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -161,11 +171,11 @@ mod tests {
 
     #[test]
     fn status_and_length_are_parsed() {
-        let (status, length) = head_of(b"HTTP/1.1 200 OK\r\ncontent-Length: 12\r\n\r\n").expect("a head");
+        let (status, length) = parse_head(b"HTTP/1.1 200 OK\r\ncontent-Length: 12\r\n\r\n").expect("a head");
         assert_eq!((status, length), (200, Some(12)));
-        let (status, length) = head_of(b"HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n").expect("a head");
+        let (status, length) = parse_head(b"HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n").expect("a head");
         assert_eq!((status, length), (503, None));
-        assert!(head_of(b"SSH-2.0-x\r\n\r\n").is_err());
+        assert!(parse_head(b"SSH-2.0-x\r\n\r\n").is_err());
         assert_eq!(authority("https://[::1]:8089/").expect("an address"), (true, "[::1]:8089"));
         assert!(authority("127.0.0.1:8089").is_err());
     }

@@ -34,10 +34,12 @@ impl Default for Latencies {
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     pub(super) latencies: Latencies,
+    /// The number of unsuccessful responses.
     pub(super) odd: u64,
     pub(super) first_odd: Option<String>,
     pub(super) acknowledged: u64,
     pub(super) acknowledged_bytes: u64,
+    /// The start and end of each request, in microseconds of the wall clock.
     pub(super) trace: Vec<(u128, u128)>,
 }
 
@@ -52,7 +54,7 @@ impl Tally {
     }
 
     fn record_response(&mut self, work: Work, writes: u64, status: u16, body: &[u8]) {
-        let accepted = if work.reports() { count(body) } else { writes };
+        let accepted = if work.reports() { count_accepted(body) } else { writes };
         if status != work.success() || accepted != writes {
             self.odd += 1;
             let text = String::from_utf8_lossy(body);
@@ -67,15 +69,18 @@ impl Tally {
 }
 
 /// How many reports were accepted, according to a response.
-fn count(body: &[u8]) -> u64 {
+fn count_accepted(body: &[u8]) -> u64 {
     memchr::memmem::find_iter(body, ACCEPTED).count() as u64
 }
 
-/// One caller with its own share of the slaves.
+/// One client with its own share of the slaves.
+///
+/// The slaves are dealt out in turn: with 4 connections, worker 1 has the slaves 1, 5, 9 and so on. No two workers
+/// report for the same slave, so each can count its sequences alone.
 pub(super) struct Worker {
     plan: Arc<Plan>,
     number: u64,
-    /// Its own connection. Calls of gRPC use `caller` instead.
+    /// The worker's HTTP/1.1 connection. gRPC calls use `caller` instead.
     connection: Option<Connection>,
     caller: Option<Caller>,
     lock: Option<LockClient>,
@@ -85,8 +90,10 @@ pub(super) struct Worker {
     tail: String,
     /// The next sequence of each slave of this worker.
     sequences: Vec<u64>,
+    /// The state of a xorshift generator.
     random: u64,
     requests: u64,
+    /// This buffer and the next two are reused, so that a request needs no allocation.
     body: String,
     head_buffer: String,
     request: Vec<u8>,
@@ -95,12 +102,14 @@ pub(super) struct Worker {
 
 impl Worker {
     pub(super) async fn connect(plan: Arc<Plan>, number: usize, caller: Option<Caller>) -> Result<Worker, BenchError> {
-        let ((method, path), (_, host)) = (plan.work.target(), authority(&plan.url)?);
+        let (method, path) = plan.work.target();
+        let (_, host) = authority(&plan.url)?;
         let token = plan.token.as_ref().map(|token| format!("Authorization: Bearer {token}\r\n")).unwrap_or_default();
         let tail = format!(" HTTP/1.1\r\nHost: {host}\r\n{token}Content-Type: application/json\r\nContent-Length: ");
+
         let number = number as u64;
-        let own = (plan.slaves - number).div_ceil(plan.connections as u64);
-        let sequences = vec![0; usize::try_from(own).map_err(|error| BenchError::new("slaves", error))?];
+        let slave_count = (plan.slaves - number).div_ceil(plan.connections as u64);
+        let sequences = vec![0; usize::try_from(slave_count).map_err(|error| BenchError::new("slaves", error))?];
         let lock = match &caller {
             Some(caller) if plan.work == Work::NativeLock => Some(LockClient::new(caller, &plan, number).await?),
             _ => None,
@@ -133,16 +142,17 @@ impl Worker {
 
     /// Writes each slave, or key, of this worker once.
     pub(super) async fn fill(&mut self) -> Result<(), BenchError> {
-        let own = self.sequences.len() as u64;
-        let mut at = 0;
-        let ours = !matches!(self.plan.work, Work::Put | Work::Range) && self.caller.is_none();
+        let slave_count = self.sequences.len() as u64;
+        let mut first = 0;
+        let is_quartermaster = !matches!(self.plan.work, Work::Put | Work::Range) && self.caller.is_none();
         self.connection = Some(Connection::open(&self.plan).await?);
-        let work = if ours { Work::Batch } else { Work::Put };
-        while at < own {
-            let (first, count) = (at, if ours { FILL.min(own - at) } else { 1 });
+        let work = if is_quartermaster { Work::Batch } else { Work::Put };
+
+        while first < slave_count {
+            let count = if is_quartermaster { FILL.min(slave_count - first) } else { 1 };
             let slave = |index: u64| self.number + index * self.plan.connections as u64;
             self.body.clear();
-            if ours {
+            if is_quartermaster {
                 let mut index = first;
                 message::reports(&mut self.body, self.plan.run, count, || {
                     index += 1;
@@ -151,14 +161,16 @@ impl Worker {
             } else {
                 message::put(&mut self.body, self.plan.run, slave(first), 0);
             }
+
             let (method, path) = work.target();
             self.request.clear();
             let head = format!("{method} {path}{}{}\r\n\r\n", self.tail, self.body.len());
             self.request.extend_from_slice(head.as_bytes());
             self.request.extend_from_slice(self.body.as_bytes());
+
             let (mut status, mut body) =
                 exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
-            // a node cannot accept a million new slaves at once, so wait and try again, as any client would
+            // A node cannot accept a million new slaves at once, so wait and try again, as any client would.
             for _ in 1..MAX_FILL_ATTEMPTS {
                 if status != 503 {
                     break;
@@ -167,8 +179,9 @@ impl Worker {
                 self.connection = Some(Connection::open(&self.plan).await?);
                 (status, body) = exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             }
+
             self.tally.record_response(work, count, status, &body);
-            at += count;
+            first += count;
         }
         self.sequences.fill(1);
         Ok(())
@@ -179,8 +192,9 @@ impl Worker {
         let work = self.plan.work;
         loop {
             self.prepare();
-            let (begun, wall) = (Instant::now(), self.wall());
-            if begun >= end {
+            let started = Instant::now();
+            let wall_start = self.wall_micros();
+            if started >= end {
                 return Ok(self.tally);
             }
 
@@ -207,17 +221,17 @@ impl Worker {
             // Counting only requests that also began in time would miss one pass through a long queue.
             let ended = Instant::now();
             if (start..=end).contains(&ended) {
-                self.tally.latencies.0 += u64::try_from((ended - begun).as_nanos()).unwrap_or(u64::MAX);
+                self.tally.latencies.0 += u64::try_from((ended - started).as_nanos()).unwrap_or(u64::MAX);
             }
             self.tally.record_response(work, work.writes(), status, &body);
-            if let (Some(begin), Some(end)) = (wall, self.wall()) {
+            if let (Some(begin), Some(end)) = (wall_start, self.wall_micros()) {
                 self.tally.trace.push((begin, end));
             }
         }
     }
 
     #[expect(clippy::disallowed_methods, reason = "compared with the kernel's own wall clock, of this machine and run")]
-    fn wall(&self) -> Option<u128> {
+    fn wall_micros(&self) -> Option<u128> {
         self.plan.trace.as_ref()?;
         std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).ok().map(|since| since.as_micros())
     }
@@ -238,15 +252,20 @@ impl Worker {
         (self.number + index as u64 * self.plan.connections as u64, sequence)
     }
 
+    /// Writes the next request to `self.request`.
     fn prepare(&mut self) {
-        let (run, work) = (self.plan.run, self.plan.work);
+        let run = self.plan.run;
+        let work = self.plan.work;
         self.requests += 1;
         self.request.clear();
+
+        // The buffers are moved out, so that `self.next()` can be called while they are written.
         let mut body = std::mem::take(&mut self.body);
         body.clear();
         let mut head = std::mem::take(&mut self.head_buffer);
         head.clear();
         head.push_str(&self.head);
+
         match work {
             Work::Report | Work::Connect => {
                 let (slave, sequence) = self.next();
@@ -277,14 +296,18 @@ impl Worker {
                     number += 1;
                     if work == Work::NativeTxn { self.take(number) } else { self.next() }
                 });
-                (self.request, self.body, self.head_buffer) = (request, body, head);
+                self.request = request;
+                self.body = body;
+                self.head_buffer = head;
                 return;
             }
         }
+
         write!(head, "{}{}\r\n\r\n", self.tail, body.len()).expect("writing to a string cannot fail");
         self.request.extend_from_slice(head.as_bytes());
         self.request.extend_from_slice(body.as_bytes());
-        (self.body, self.head_buffer) = (body, head);
+        self.body = body;
+        self.head_buffer = head;
     }
 }
 

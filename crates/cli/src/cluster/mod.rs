@@ -159,8 +159,13 @@ impl<S: Server> ClusterCommand<S> {
             ClusterCommand::Rollout(rollout) => rollout.run(context).await,
             ClusterCommand::Time(time) => time.run(context).await,
             ClusterCommand::Update { node, peer, api } => {
-                peer.as_deref().map(check_peer).transpose().map_err(Failure::usage)?;
-                api.as_deref().map(api_host).transpose().map_err(|message| Failure::usage(message).hint(API_HINT))?;
+                if let Some(peer) = &peer {
+                    check_peer(peer).map_err(Failure::usage)?;
+                }
+                if let Some(api) = &api {
+                    api_host(api).map_err(|message| Failure::usage(message).hint(API_HINT))?;
+                }
+
                 let client = context.client.connect()?;
                 let request = Request::update_member(node_id(&client, &node).await?, &MemberAddresses { peer, api });
                 list_members(context, &Response::to(request, &client).await?)
@@ -223,11 +228,12 @@ async fn node_id(client: &Client, node: &str) -> Result<u64, Failure> {
         return Ok(id);
     }
     let cluster = status::cluster(client).await?;
-    let found = cluster.members.iter().find(|member| member.name == node).map(|member| member.id);
+    let id = cluster.members.iter().find(|member| member.name == node).map(|member| member.id);
     let names = || cluster.members.iter().map(|member| member.name.as_str()).collect::<Vec<_>>().join(", ");
-    found.ok_or_else(|| Failure::not_found(format!("node {node} not found; the members are {}", names())))
+    id.ok_or_else(|| Failure::not_found(format!("node {node} not found; the members are {}", names())))
 }
 
+/// Promotes a learner. The cluster refuses until the node has caught up, so the request is repeated for up to `wait`.
 async fn promote(context: &Context, node: &str, wait: Duration) -> Result<(), Failure> {
     let client = context.client.connect()?;
     let node = node_id(&client, node).await?;
@@ -259,6 +265,6 @@ async fn is_learner(client: &Client, node: u64) -> bool {
 /// Returns the number of records by which a member lags behind the most advanced member.
 async fn lag(client: &Client, node: u64) -> Option<u64> {
     let cluster = status::cluster(client).await.ok()?;
-    let own = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
-    Some(furthest(&cluster) - own.unwrap_or(0))
+    let applied = cluster.members.iter().find(|member| member.id == node).and_then(|member| member.applied_seq);
+    Some(furthest(&cluster) - applied.unwrap_or(0))
 }

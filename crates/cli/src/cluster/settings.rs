@@ -99,6 +99,7 @@ impl SettingsCommand {
             SettingsCommand::Show => vec![Request::settings()],
             SettingsCommand::Set(set) => set.requests(),
         };
+
         let client = context.client.connect()?;
         let mut settings = None;
         for request in requests {
@@ -111,13 +112,14 @@ impl SettingsCommand {
         let settings: Value = settings.ok_or_else(nothing)?;
 
         let mut fields = fields();
+        // The table omits the policies of vendors whose licenses are not in use.
         if context.out.is_table()
             && !sets_policy
             && let Ok(licenses) = client.licenses().await
         {
-            fields.retain(|(_, at, _)| {
-                let choice = settings.pointer(at).and_then(Value::as_str).unwrap_or_default();
-                at.strip_prefix("/policies/").is_none_or(|name| vendors::is_policy_used(name, choice, &licenses))
+            fields.retain(|(_, path, _)| {
+                let choice = settings.pointer(path).and_then(Value::as_str).unwrap_or_default();
+                path.strip_prefix("/policies/").is_none_or(|name| vendors::is_policy_used(name, choice, &licenses))
             });
         }
         context.out.one(&settings, &fields)

@@ -42,6 +42,7 @@ impl Time {
                 .out
                 .either(&cluster.json, || format!("cluster time is {}\n", crate::times::seconds(cluster.time)));
         }
+
         let clock = |member: &Member| json!({"id": member.id, "name": member.name, "clock": member.clock_ahead_ms.map(to_cluster_time)});
         let nodes: Vec<Value> = cluster.members.iter().map(clock).collect();
         let output = json!({
@@ -75,12 +76,14 @@ pub(crate) fn difference(cluster: &Cluster) -> String {
         }
         return "the nodes' clocks disagree, and no majority has the same time".to_owned();
     };
-    let all = from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |far| format!("it is {far}"));
-    let wrong = cluster.members.iter().filter_map(|member| {
-        let own = member.clock_ahead_ms.filter(|own| own.abs_diff(ahead) > MAX_SKEW_MS)?;
-        Some(format!(", but {} is {}", member.name, to_cluster_time(own)))
+
+    let summary =
+        from_clocks(ahead).map_or("the nodes' clocks agree with it".to_owned(), |offset| format!("it is {offset}"));
+    let wrong_clocks = cluster.members.iter().filter_map(|member| {
+        let member_ahead = member.clock_ahead_ms.filter(|member_ahead| member_ahead.abs_diff(ahead) > MAX_SKEW_MS)?;
+        Some(format!(", but {} is {}", member.name, to_cluster_time(member_ahead)))
     });
-    all + &wrong.collect::<String>()
+    summary + &wrong_clocks.collect::<String>()
 }
 
 #[cfg(test)]
@@ -101,7 +104,9 @@ mod tests {
     fn a_wrong_cluster_time_names_the_command_that_helps() {
         let day = 86_400_000_i64;
         let off = |ms, must_set_time| Cluster { clocks_ahead_ms: Some(ms), must_set_time, ..Cluster::default() };
-        let (behind, ahead, well) = (off(50 * day, true), off(-1800 * day, true), off(3, false));
+        let behind = off(50 * day, true);
+        let ahead = off(-1800 * day, true);
+        let well = off(3, false);
         assert!(time_problem(&behind).unwrap().starts_with("cluster time is 50d behind the nodes' clocks"));
         assert!(time_problem(&ahead).unwrap().starts_with("cluster time is 1800d ahead of the nodes' clocks"));
         assert_eq!(difference(&ahead), "it is 1800d ahead of the nodes' clocks");

@@ -45,6 +45,7 @@ impl Upgrade {
             let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), &client).await?;
             return context.out.either(&cluster.json, || format!("rules version {} is now active\n", cluster.rules));
         }
+
         let cluster = status::cluster(&client).await?;
         let next_step = next_upgrade_step(&cluster);
         let members = cluster.rows(pointer!(Cluster.members));

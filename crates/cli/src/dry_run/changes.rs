@@ -24,13 +24,14 @@ pub(crate) fn show(reply: &Reply) {
 
 fn row(change: &Change) -> Vec<String> {
     let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| format_cell(text, Kind::Plain));
-    let (before, after) = (&change.before, &change.after);
+    let Change { before, after, .. } = change;
     let unit = match field.as_str() {
         name if name.ends_with("_bytes") => Kind::ExactBytes,
         "label" | "description" => Kind::Plain,
         // A value that is not a time is left unchanged.
         _ => Kind::Time,
     };
+
     let [before, after] = match (before.as_u64(), after.as_u64()) {
         // Show the difference too, because the sizes may have different units.
         (Some(old), Some(new)) if unit == Kind::ExactBytes => {
@@ -40,6 +41,7 @@ fn row(change: &Change) -> Vec<String> {
         _ if before.is_array() || after.is_array() => [only_in(before, after), only_in(after, before)],
         _ => [before, after].map(|value| cell(Some(value), unit)),
     };
+
     let after = match change.from {
         Some(from) => format!("{after} from {}", format_cell(from, Kind::Time)),
         None => after,

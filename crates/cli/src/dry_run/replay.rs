@@ -43,15 +43,15 @@ impl Replay {
         self.replay.is_some()
     }
 
-    /// Makes a change and passes the response to `done`. With `--replay`, only shows the replay.
+    /// Makes a change and passes the response to `on_response`. With `--replay`, only shows the replay.
     pub(crate) async fn send(
         self,
         context: &Context,
         client: Client,
         change: Request,
-        done: impl FnOnce(Value) -> Result<(), Failure>,
+        on_response: impl FnOnce(Value) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let Some(days) = self.replay else { return done(client.send(change).await?.json()?) };
+        let Some(days) = self.replay else { return on_response(client.send(change).await?.json()?) };
         // Dry runs use a separate path, so a node without replay support cannot mistake this for the real change.
         let request = change.query("replay", format!("{days}d")).waiting(TIMEOUT);
         match Response::to(request, &client.with_dry_run()).await {
@@ -63,16 +63,16 @@ impl Replay {
         }
     }
 
-    /// Like [`Replay::send`], but prints the message `done` instead of the response.
+    /// Like [`Replay::send`], but prints `message` instead of the response.
     pub(crate) async fn send_and_say(
         self,
         context: &Context,
         client: Client,
         change: Request,
-        done: &str,
+        message: &str,
     ) -> Result<(), Failure> {
         let say = |_| {
-            context.out.say(done);
+            context.out.say(message);
             Ok(())
         };
         self.send(context, client, change, say).await
@@ -89,6 +89,7 @@ fn show(context: &Context, response: &Response<DryRunReplay>) -> Result<(), Fail
         let tables = [(days, &DAYS[..]), (seats, &SEATS)].into_iter();
         tables.filter(|(rows, _)| !rows.is_empty()).map(|(rows, columns)| print::table(rows, columns) + "\n").collect()
     })?;
+
     let replay = &response.replay;
     replay.notes.iter().for_each(|note| context.out.say(&print::plain(note)));
     context.out.say(&format!("Replayed {} to {}. Nothing was changed.", replay.from, replay.to));

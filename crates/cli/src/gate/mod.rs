@@ -22,13 +22,21 @@ pub(super) struct GateArgs {
     enforce: bool,
 }
 
+/// The settings of a gate in a request. Those that were not given are `None`.
+pub(super) struct GateSettings {
+    pub(super) near_at: Option<Percent>,
+    pub(super) close_at: Option<Percent>,
+    pub(super) warn_only: Option<bool>,
+}
+
 impl GateArgs {
-    /// Returns `near_at`, `close_at` and `warn_only` for a request, and warns about agents that would ignore the last.
-    pub(super) async fn into_fields(self, client: &Client) -> (Option<Percent>, Option<Percent>, Option<bool>) {
+    /// Returns the settings for a request, and warns about agents that would ignore `--warn-only`.
+    pub(super) async fn into_settings(self, client: &Client) -> GateSettings {
         if self.warn_only {
             warnings::old_agents(client).await;
         }
-        (self.near_at, self.close_at, (self.warn_only || self.enforce).then_some(self.warn_only))
+        let warn_only = (self.warn_only || self.enforce).then_some(self.warn_only);
+        GateSettings { near_at: self.near_at, close_at: self.close_at, warn_only }
     }
 }
 

@@ -41,7 +41,9 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     let members = &cluster.members;
     let positions = join_all(members.iter().map(|member| position(client, member))).await;
     let seq = positions.iter().filter_map(|position| position.as_ref().ok()).min().copied().unwrap_or_default();
-    let (mut nodes, mut problems) = (Vec::new(), Vec::new());
+
+    let mut nodes = Vec::new();
+    let mut problems = Vec::new();
     for (member, position) in members.iter().zip(positions) {
         let name = &member.name;
         let mut node = Finding { node: member.id, name: name.clone(), ..Finding::default() };
@@ -50,6 +52,7 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
         } else if let Err(error) = examine(client, member, seq, &mut node).await {
             problems.push(format!("node {name} could not be checked: {error}"));
         } else if node.damaged_files.as_ref().is_some_and(|files| !files.is_empty()) {
+            // Damage is the most serious problem, so it is listed first.
             problems.insert(0, format!("node {name} has damaged files: replace it"));
         }
         nodes.push(node);
@@ -79,21 +82,24 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
             format!("{}{summary}{extent}\n", print::table(&nodes, &NODES))
         }
     })?;
-    match (same, problems.is_empty()) {
-        (true, true) => Ok(()),
-        (true, false) => Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster members")),
-        (false, _) => {
-            Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operate/rollback.md"))
-        }
+
+    if !same {
+        return Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operate/rollback.md"));
     }
+    if !problems.is_empty() {
+        return Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster members"));
+    }
+    Ok(())
 }
 
 /// Returns the sequence number of a member's latest record, or a description of its problem.
 async fn position(client: &Client, member: &Member) -> Result<u64, String> {
-    let asked = async { client.only(&member.api)?.send(stale(Request::journal_digest())).await?.read::<Digest>() };
+    let request_digest =
+        async { client.only(&member.api)?.send(stale(Request::journal_digest())).await?.read::<Digest>() };
     // The last poll may be out of date, so it only decides how long to wait.
-    let answer = if is_up(member) { Ok(asked.await) } else { tokio::time::timeout(DOWN_TIMEOUT, asked).await };
-    match answer {
+    let response =
+        if is_up(member) { Ok(request_digest.await) } else { tokio::time::timeout(DOWN_TIMEOUT, request_digest).await };
+    match response {
         Ok(Ok(digest)) => Ok(digest.seq),
         Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("not responding".to_owned()),
         Ok(Err(error)) => Err(format!("could not be checked: {error}")),
@@ -107,17 +113,20 @@ fn stale(request: Request) -> Request {
 /// Has a member verify its files, and stores the result and its digest at `seq` in `node`.
 async fn examine(client: &Client, member: &Member, seq: u64, node: &mut Finding) -> Result<(), ClientError> {
     let client = client.only(&member.api)?;
+
+    // The node verifies some of its files with each request, and says where to continue.
     let mut request = Some(stale(Request::journal_checksums()));
     while let Some(next) = request {
-        let found: Checksums = match client.send(next).await {
+        let checksums: Checksums = match client.send(next).await {
             // Versions 0.1 and 0.2 lack this route, and reject `checksums` as an invalid record number.
             Err(ClientError::Refused { status: 400 | 404, .. }) if node.checked_bytes.is_none() => break,
             response => response?.read()?,
         };
-        *node.checked_bytes.get_or_insert(0) += found.bytes;
-        node.damaged_files = Some(found.damaged_files.into_keys().collect());
-        request = found.next.map(|after| stale(Request::journal_checksums()).query("after", after));
+        *node.checked_bytes.get_or_insert(0) += checksums.bytes;
+        node.damaged_files = Some(checksums.damaged_files.into_keys().collect());
+        request = checksums.next.map(|after| stale(Request::journal_checksums()).query("after", after));
     }
+
     node.digest = Some(client.send(stale(Request::journal_digest()).query("seq", seq)).await?.read::<Digest>()?.digest);
     Ok(())
 }

@@ -31,26 +31,31 @@ pub(crate) async fn run(context: &Context, client: &Client, seq: u64) -> Result<
         let failure = Failure::failed(format!("node {} runs a version that cannot explain records", reply.node));
         return Err(failure.hint("upgrade the node, or select another one with --addr"));
     };
+
+    // Text output rewords the refusal for people. JSON output stays as the node sent it.
     let record = reply.json()?;
-    let mut worded = record.clone();
+    let mut reworded = record.clone();
     if let Some(refusal) = refusal {
-        worded[name!(JournalRecord.refusal)][name!(RecordedRefusal.message)] =
+        reworded[name!(JournalRecord.refusal)][name!(RecordedRefusal.message)] =
             for_people(refusal.refusal(), &refusal.message).into();
     }
-    context.out.either(&record, || print::lines(&worded, &RECORD) + &text(&explanation))
+    context.out.either(&record, || print::lines(&reworded, &RECORD) + &text(&explanation))
 }
 
 fn text(explanation: &Explanation) -> String {
-    let width = explanation.numbers.keys().map(|name| words(name).len()).max().unwrap_or_default();
-    let number = |(name, value): (&String, &u64)| format!("{:width$}  {}\n", words(name), cell(name, &(*value).into()));
-    let sentences =
-        |all: &[String]| all.iter().map(|one| print::plain(&times::in_text(one)) + "\n").collect::<String>();
-    let mut text = section("Numbers", &explanation.numbers.iter().map(number).collect::<String>());
+    let width = explanation.numbers.keys().map(|name| heading(name).len()).max().unwrap_or_default();
+    let number_line =
+        |(name, value): (&String, &u64)| format!("{:width$}  {}\n", heading(name), cell(name, &(*value).into()));
+    let paragraph = |sentences: &[String]| -> String {
+        sentences.iter().map(|sentence| print::plain(&times::in_text(sentence)) + "\n").collect()
+    };
+
+    let mut text = section("Numbers", &explanation.numbers.iter().map(number_line).collect::<String>());
     for (name, rows) in &explanation.then {
-        text += &section(&format!("At that time: {}", words(name)), &table(rows));
+        text += &section(&format!("At that time: {}", heading(name)), &table(rows));
     }
-    text += &section("It would have succeeded", &sentences(&explanation.would_pass_if));
-    text + &section("Since then", &sentences(&explanation.since))
+    text += &section("It would have succeeded", &paragraph(&explanation.would_pass_if));
+    text + &section("Since then", &paragraph(&explanation.since))
 }
 
 fn section(title: &str, body: &str) -> String {
@@ -58,10 +63,11 @@ fn section(title: &str, body: &str) -> String {
     if lines.is_empty() { lines } else { format!("\n{title}\n{lines}") }
 }
 
+/// Formats objects of any shape as a table, whose columns are the fields of the first one.
 fn table(rows: &[Value]) -> String {
     let mut columns: Vec<&str> = rows.iter().take(1).flat_map(fields).map(|(name, _)| name.as_str()).collect();
     columns.sort_by_key(|name| NAMING.iter().position(|naming| naming == name).unwrap_or(NAMING.len()));
-    let heads: Vec<String> = columns.iter().map(|name| words(name).to_uppercase()).collect();
+    let heads: Vec<String> = columns.iter().map(|name| heading(name).to_uppercase()).collect();
     let cells = rows.iter().map(|row| columns.iter().map(|name| cell(name, &row[name])).collect());
     print::grid(&heads.iter().map(String::as_str).collect::<Vec<_>>(), cells.collect(), &[])
 }
@@ -71,10 +77,11 @@ fn fields(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
 }
 
 /// Converts a field name to a heading. The unit is dropped, because it is shown with the value.
-fn words(name: &str) -> String {
+fn heading(name: &str) -> String {
     print::plain(name.trim_end_matches("_bytes").trim_end_matches("_ms")).replace('_', " ")
 }
 
+/// Formats a value in the unit that the end of its field name implies.
 fn cell(name: &str, value: &Value) -> String {
     let kind = match name.rsplit('_').next() {
         Some("bytes") if name.ends_with("quota_bytes") => Kind::ExactBytes,

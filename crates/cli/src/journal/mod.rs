@@ -66,6 +66,7 @@ impl JournalCommand {
         if let JournalCommand::Verify { data_dir: Some(dir), .. } = self {
             return recompute::<S>(context, &dir);
         }
+
         let client = context.client.connect()?;
         match self {
             JournalCommand::Tail(tail) => tail.run(context, &client).await,
@@ -83,12 +84,13 @@ impl JournalCommand {
 /// Recomputes both hash chains of a stopped node's journal.
 fn recompute<S: Server>(context: &Context, data_dir: &Path) -> Result<(), Failure> {
     let bar = print::bar(u64::MAX, "checking records");
-    let verified = S::verify_journal(data_dir, None, |done, all| {
-        bar.set_length(all);
+    let verified = S::verify_journal(data_dir, None, |done, total| {
+        bar.set_length(total);
         bar.set_position(done);
     });
     bar.finish_and_clear();
     let verified = verified?;
+
     let output = json!({
         "seq": verified.seq,
         "digest": hex(&verified.digest),

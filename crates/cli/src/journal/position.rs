@@ -34,27 +34,28 @@ pub(crate) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
     let text = files::read_text(file, MAX_POSITION_BYTES)?;
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
     Position::verify(json[name!(SignedPosition.text)].as_str().unwrap_or(&text), authority)
-        .map_err(|why| refused(file, why))
+        .map_err(|reason| refused(file, reason))
 }
 
 /// Returns the failure for a file that does not verify. The reason is sanitized, because it may quote the file.
-pub(crate) fn refused(file: &Path, why: impl ToString) -> Failure {
-    Failure::refused(format!("{}: {}", file.display(), print::plain(&why.to_string())))
+pub(crate) fn refused(file: &Path, reason: impl ToString) -> Failure {
+    Failure::refused(format!("{}: {}", file.display(), print::plain(&reason.to_string())))
 }
 
 /// Checks the journal of the cluster, or of a stopped node, against a signed position.
 pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: Option<&Path>) -> Result<(), Failure> {
     let position = read(file, &context.client.authority()?)?;
     let seq = position.seq;
-    let found = match data_dir {
+    let hashes = match data_dir {
         Some(dir) => in_files::<S>(dir, seq).await?,
         None => in_cluster(context, &position).await?,
     };
-    position.compare(found).map_err(|why| {
-        refused(file, why)
+    position.compare(hashes).map_err(|reason| {
+        refused(file, reason)
             .hint("either history was rewritten, a restore lost records, or this is a different or older journal")
     })?;
-    let checked = match (data_dir, found.and_then(|found| found.digest)) {
+
+    let checked = match (data_dir, hashes.and_then(|hashes| hashes.digest)) {
         (Some(_), Some(_)) => "all retained records, recomputed from their contents",
         (Some(_), None) => {
             "audit records, recomputed from their contents; the usage records of the position's day were deleted"
@@ -64,6 +65,7 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
             "audit records, as reported by the responding node; the usage records of the position's day were deleted"
         }
     };
+
     let output = json!({
         "verdict": format!("unchanged up to record {seq}"), "cluster_id": position.cluster, "seq": seq,
         "time": position.time.to_string(), "digest": hex(&position.digest), "checked": checked,
@@ -71,19 +73,22 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
     context.out.one(&output, &FIELDS)
 }
 
+/// Recomputes the hashes at record `seq` from the files of a stopped node.
 async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
-    let (dir, bar) = (data_dir.to_owned(), print::bar(u64::MAX, "checking records"));
+    let dir = data_dir.to_owned();
+    let bar = print::bar(u64::MAX, "checking records");
     blocking(move || {
-        let verified = S::verify_journal(&dir, Some(seq), |done, all| {
-            bar.set_length(all);
+        let verified = S::verify_journal(&dir, Some(seq), |done, total| {
+            bar.set_length(total);
             bar.set_position(done);
         });
         bar.finish_and_clear();
-        Ok(verified?.asked)
+        Ok(verified?.requested_hashes)
     })
     .await
 }
 
+/// Asks the cluster for its hashes at a position. Returns `None` if its journal does not have that record.
 async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
     let request = Request::journal_chain().query("seq", position.seq).waiting(TIMEOUT);
     let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
@@ -93,6 +98,7 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Fou
             "note: this is cluster {id}; the position was signed before a restore, or by another cluster"
         ));
     }
+
     let audit = from_hex(&chain.audit)
         .ok_or_else(|| Failure::failed("invalid response: the head of the audit chain is missing"))?;
     Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))

@@ -77,22 +77,23 @@ impl Tail {
         let filters = self.filters();
         let is_filtered = filters.iter().any(|(_, value)| value.is_some());
         let journal = |after| {
-            let all = client.journal(after, PAGE_SIZE);
-            filters.iter().fold(all, |journal, (field, value)| journal.only(field, value.as_deref()))
+            let unfiltered = client.journal(after, PAGE_SIZE);
+            filters.iter().fold(unfiltered, |journal, (field, value)| journal.only(field, value.as_deref()))
         };
 
         let reads_reports = !self.audit && self.kind.is_none();
-        let mut printer = Printer { context, reads_reports, needs_header: true, contents: Contents::default() };
+        let mut printer = Printer { context, reads_reports, needs_header: true, listed: ListedKinds::default() };
         match (self.after, self.before) {
             (Some(after), _) => printer.tail(journal(after), self.follow).await?,
             (None, None) if !is_filtered => {
-                let after = applied(client).await?.saturating_sub(self.lines);
+                // Every record matches, so the first one to list is known without a search.
+                let after = latest_seq(client).await?.saturating_sub(self.lines);
                 printer.tail(journal(after), self.follow).await?;
             }
             (None, before) => {
                 let before = match before {
                     Some(seq) => seq,
-                    None => applied(client).await?.saturating_add(1),
+                    None => latest_seq(client).await?.saturating_add(1),
                 };
                 let mut journal = journal(0);
                 printer.newest(&mut journal, before, self.lines).await?;
@@ -102,24 +103,24 @@ impl Tail {
             }
         }
 
-        if is_filtered && let Some(advice) = self.advice(&printer.contents) {
+        if is_filtered && let Some(advice) = self.advice(&printer.listed) {
             context.out.say(advice);
         }
         Ok(())
     }
 
     /// Says how to find changes, if routine records have crowded them out.
-    const fn advice(&self, contents: &Contents) -> Option<&'static str> {
-        if contents.has_others || self.kind.is_some() {
+    const fn advice(&self, listed: &ListedKinds) -> Option<&'static str> {
+        if listed.has_others || self.kind.is_some() {
             return None;
         }
-        if contents.has_jobs && self.outcome.is_none() {
+        if listed.has_jobs && self.outcome.is_none() {
             return Some(
                 "note: these records come from jobs; to find a change, add --kind, such as --kind set_seat_rules or \
                  --kind edit_user",
             );
         }
-        if contents.has_reports && !contents.has_jobs {
+        if listed.has_reports && !listed.has_jobs {
             return Some("note: these are all usage reports or other routine records; to find a change, add --audit");
         }
         None
@@ -140,19 +141,19 @@ impl Tail {
     }
 }
 
-async fn applied(client: &Client) -> Result<u64, Failure> {
+async fn latest_seq(client: &Client) -> Result<u64, Failure> {
     Ok(client.cluster().await?.applied_seq)
 }
 
 /// Which sorts of records have been listed.
 #[derive(Default)]
-struct Contents {
+struct ListedKinds {
     has_reports: bool,
     has_jobs: bool,
     has_others: bool,
 }
 
-impl Contents {
+impl ListedKinds {
     fn add(&mut self, record: &Value) {
         let command = record.pointer(pointer!(JournalRecord.command)).and_then(Value::as_str);
         match CommandKind::ALL.iter().find(|kind| Some(kind.name()) == command) {
@@ -191,14 +192,14 @@ struct Printer<'a> {
     /// True if the search has to read all usage reports.
     reads_reports: bool,
     needs_header: bool,
-    contents: Contents,
+    listed: ListedKinds,
 }
 
 impl Printer<'_> {
     fn print(&mut self, records: &[Value]) -> Result<(), Failure> {
         let is_csv = self.context.out.is_csv();
         for record in records {
-            self.contents.add(record);
+            self.listed.add(record);
             let with_header = std::mem::take(&mut self.needs_header);
             self.context.out.stream(record, || match (is_csv, with_header) {
                 (true, true) => csv::csv(std::slice::from_ref(record), &COLUMNS),
@@ -258,6 +259,7 @@ fn record_row(record: &Value, with_header: bool) -> String {
             None => format!("{}\n", line.trim_end()),
         }
     };
+
     let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
     let head =
         if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };

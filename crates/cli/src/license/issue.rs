@@ -87,7 +87,7 @@ struct Target<'a> {
 }
 
 /// A signed license that is ready to be installed.
-struct Signed<'a> {
+struct SignedLicense<'a> {
     document: String,
     /// The ids of the licenses that are removed by the same write.
     replaced: Vec<String>,
@@ -117,6 +117,7 @@ impl Issue {
         if let Some(Amount::Seats(name, _)) = amounts.iter().find(|amount| !labels.insert(amount.label())) {
             return Err(Failure::usage(format!("seat type {name} is specified more than once")));
         }
+
         let client = context.client.connect()?;
         let _lock =
             if self.key.is_none() && !context.client.is_dry_run() { Some(lock_config_dir().await?) } else { None };
@@ -124,6 +125,7 @@ impl Issue {
         let targets = amounts.into_iter().map(|amount| Target::new(amount, self.expires, &installed.items));
         let targets = targets.collect::<Result<Vec<_>, Failure>>()?;
 
+        // The key is only needed, and only created, if a license has to change.
         let mut issuer = None;
         let mut signed = Vec::new();
         if targets.iter().any(|target| target.current().is_none()) {
@@ -153,13 +155,13 @@ impl Issue {
             target.note_other_licenses(context, &installed.items);
             items.push(json!({ "action": action, "label": target.amount.label(), "license": license }));
         }
+
         if !context.client.is_dry_run() && targets.iter().any(|target| matches!(target.amount, Amount::Quota(_))) {
             warn_if_inactive(context, &client).await;
         }
         let output = json!({ "key": issuer.as_ref().map(Issuer::json), "items": items });
-        context
-            .out
-            .either(&output, || if context.out.is_csv() { context.out.table(&items, &COLUMNS) } else { String::new() })
+        let csv = || if context.out.is_csv() { context.out.table(&items, &COLUMNS) } else { String::new() };
+        context.out.either(&output, csv)
     }
 }
 
@@ -227,19 +229,14 @@ impl<'a> Target<'a> {
 
     /// Returns the installed license if it already grants exactly the requested amount, with the same expiry.
     fn current(&self) -> Option<&'a License> {
-        match self.previous[..] {
-            [license]
-                if self.amount.granted_by([license]) == self.amount.number() && license.expires == self.expires =>
-            {
-                Some(license)
-            }
-            _ => None,
-        }
+        let [license] = self.previous[..] else { return None };
+        let is_unchanged = self.amount.granted_by([license]) == self.amount.number() && license.expires == self.expires;
+        is_unchanged.then_some(license)
     }
 
     /// Signs the new license. If possible, it is the next issue in the series of a previous license, which the cluster
     /// then replaces atomically. A series belongs to one key, and clusters before 0.3 have no issue numbers.
-    fn sign(&self, issuer: &Issuer, cluster: &Cluster) -> Result<Signed<'a>, Failure> {
+    fn sign(&self, issuer: &Issuer, cluster: &Cluster) -> Result<SignedLicense<'a>, Failure> {
         let has_series = cluster.rules.has_extended_licenses();
         let key_id = issuer.public.id();
         let predecessor = self.previous.iter().find(|license| has_series && license.key.as_deref() == Some(&key_id));
@@ -265,11 +262,12 @@ impl<'a> Target<'a> {
 
         if cluster.rules.replaces_licenses() {
             let replaced = self.previous.iter().map(|license| license.id.clone()).collect();
-            return Ok(Signed { document, replaced, to_remove: Vec::new() });
+            return Ok(SignedLicense { document, replaced, to_remove: Vec::new() });
         }
+
         let is_superseded = |license: &License| predecessor.is_some_and(|predecessor| predecessor.id == license.id);
         let to_remove = self.previous.iter().copied().filter(|license| !is_superseded(license)).collect();
-        Ok(Signed { document, replaced: Vec::new(), to_remove })
+        Ok(SignedLicense { document, replaced: Vec::new(), to_remove })
     }
 
     /// Installs the license and returns the node's response, which is null if a dry run cannot be sent.
@@ -277,7 +275,7 @@ impl<'a> Target<'a> {
         &self,
         context: &Context,
         client: &Client,
-        signed: Signed<'_>,
+        signed: SignedLicense<'_>,
         was_trusted: bool,
     ) -> Result<Value, Failure> {
         let request = install_request(signed.document.into_bytes(), &signed.replaced);
@@ -304,6 +302,7 @@ impl<'a> Target<'a> {
             context.out.say(&format!("would issue {summary}"));
             return Ok(preview);
         }
+
         // Installing before removing keeps seats and pools licensed throughout.
         let license = client.send(request).await?.json()?;
         for old in signed.to_remove {
@@ -346,7 +345,11 @@ impl Issuer {
     /// Reads the key, or generates one in memory if the default key file does not exist.
     async fn load(client: &Client, given: Option<PathBuf>) -> Result<Issuer, Failure> {
         let is_default = given.is_none();
-        let path = given.map_or_else(|| config_dir().map(|dir| dir.join(KEY_FILE)), Ok)?;
+        let path = match given {
+            Some(path) => path,
+            None => config_dir()?.join(KEY_FILE),
+        };
+
         // Any other problem, including a dangling symlink, is reported below. An existing key is never overwritten.
         let is_new =
             is_default && path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
@@ -356,11 +359,12 @@ impl Issuer {
             SigningKey::from_pem(&files::read_text(&path, MAX_KEY_BYTES)?)
                 .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?
         };
+
         let public = key.public()?;
         let id = public.id();
-        let known = client.issuer_keys().await?.into_iter().find(|key| *key.id == *id);
+        let in_cluster = client.issuer_keys().await?.into_iter().find(|key| *key.id == *id);
         // The key may have been distrusted because it was stolen, so it is never trusted again implicitly.
-        if known.as_ref().is_some_and(|key| key.distrusted_since.is_some()) {
+        if in_cluster.as_ref().is_some_and(|key| key.distrusted_since.is_some()) {
             let hint = if is_default {
                 "move that file aside, and the next run will create a new key"
             } else {
@@ -368,7 +372,7 @@ impl Issuer {
             };
             return Err(Failure::refused(format!("key {id} in {} is no longer trusted", path.display())).hint(hint));
         }
-        Ok(Issuer { key, public, path, is_new, was_trusted: known.is_some() })
+        Ok(Issuer { key, public, path, is_new, was_trusted: in_cluster.is_some() })
     }
 
     /// Checks the caller's rights, saves a new key, and makes the cluster trust the key.
@@ -381,6 +385,7 @@ impl Issuer {
             Err(Failure::new(Exit::NotAllowed, format!("{action} requires the `{}` permission", right.name())))
         };
         require(Right::InstallLicenses, "issuing a license")?;
+
         let dry_run = context.client.is_dry_run();
         let public_path = self.path.with_added_extension("pub");
         // The key is on disk before it is trusted, so that the cluster never trusts a key that nobody has.
@@ -391,6 +396,7 @@ impl Issuer {
             files::write_whole(&self.path, self.key.to_pem()?.as_bytes())?;
             context.out.say(&format!("created signing key {}", self.path.display()));
         }
+
         if self.was_trusted {
             return Ok(());
         }

@@ -49,6 +49,7 @@ impl MessageCommand {
         let request = request.maybe("plain", context.out.is_table().then_some(true));
         let client = warnings::for_checked_filters(&context.client.connect()?);
         let messages = Response::<Page<Message>>::to(request, &client).await?;
+
         if !context.out.is_table() {
             return context.out.list(&messages.json, &COLUMNS);
         }

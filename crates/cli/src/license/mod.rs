@@ -145,6 +145,7 @@ pub(super) enum LicenseCommand {
 /// Returns the JSON pointer to a field of a license's first term, assuming that it is a volume.
 macro_rules! volume {
     ($field:ident) => {{
+        // This stops the build if a volume has no such field.
         const _: fn(&types::Term) -> bool = |term| matches!(term, types::Term::Volume { $field: _, .. });
         concat!("/terms/0/", stringify!($field))
     }};
@@ -218,14 +219,14 @@ impl LicenseCommand {
             }
             LicenseCommand::List => {
                 let request = Request::licenses().query("all", true);
-                let all = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
+                let page = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
                     context
                         .out
                         .if_empty("no licenses found")
-                        .either(&all.json, || table(all.items.iter().filter(|license| !license.unused)))
+                        .either(&page.json, || table(page.items.iter().filter(|license| !license.unused)))
                 } else {
-                    context.out.list(&all.json, &COLUMNS)
+                    context.out.list(&page.json, &COLUMNS)
                 }
             }
             LicenseCommand::Show { id } => {
@@ -264,13 +265,16 @@ fn print_license(
     mut fields: Vec<Field>,
     terms: &[types::Term],
 ) -> Result<(), Failure> {
-    for term in terms.iter().filter(|_| context.out.is_table()) {
-        if let types::Term::Issue { number, .. } = term {
+    for term in terms {
+        if context.out.is_table()
+            && let types::Term::Issue { number, .. } = term
+        {
             license["issue_number"] = json!(number);
             let series = fields.iter().position(|(_, at, _)| *at == pointer!(License.issue));
             fields.insert(series.map_or(0, |index| index + 1), ("Issue", "/issue_number", Kind::Plain));
         }
     }
+
     if context.out.is_table() && vendors::hides_features(license["format"].as_str().unwrap_or_default(), terms) {
         fields.retain(|(_, at, _)| *at != volume!(features));
     }
@@ -330,6 +334,8 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     let text = files::read_text(&file, MAX_DOCUMENT_BYTES)?;
     let keys = key_files.iter().map(|path| key::read_public(path, None)).collect::<Result<Vec<_>, Failure>>()?;
     let keys: Map<_, _> = keys.into_iter().map(|key| (key.id.clone(), key)).collect();
+
+    // A file that is not valid here may be a vendor's own license, whose signature cannot be checked.
     let verdict = match (signing::inspect(&text, &keys), VendorLicense::recognize(&text)) {
         (Err(_), Some(license)) => return vendor::inspect(context, &file.display().to_string(), &license),
         (Ok(verdict), Some(license)) if !verdict.is_valid() => {
@@ -339,12 +345,14 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
         }
         (verdict, _) => verdict?,
     };
+
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());
     let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
     if is_foreign {
         output["signature"] = format!("not signed by any of the given keys: the stated key is {}", verdict.key).into();
         output["verdict"] = "license is not valid with the given keys".into();
     }
+
     const HEAD: [Field; 5] = [
         ("Source", "/source", Kind::Plain),
         ("Format", "/format", Kind::Plain),
@@ -356,6 +364,7 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     fields.extend(FIELDS.iter().filter(|(head, ..)| !matches!(*head, "Key" | "Format")));
     fields.push(("Verdict", "/verdict", Kind::Plain));
     print_license(context, output, fields, &verdict.license.as_ref().map(terms).unwrap_or_default())?;
+
     match verdict.signature {
         Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
         _ => Err(Failure::refused("a cluster would reject this license")),
@@ -437,9 +446,10 @@ async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) ->
         bar.inc(1);
     }
     bar.finish_and_clear();
+
     let rows: Vec<Value> = added.iter().map(|license| license.json.clone()).collect();
     let output = match rows.as_slice() {
-        [one] if failed.is_empty() => one.clone(),
+        [row] if failed.is_empty() => row.clone(),
         _ => json!({ "items": rows }),
     };
     if !added.is_empty() {
@@ -455,6 +465,7 @@ async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) ->
             context.out.say(&format!("{} license {id}", if dry_run { "would remove" } else { "removed" }));
         }
     }
+
     if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
         // The licenses are already installed, so do not fail if this user may not list the others.
         let mut installed = client.licenses().await.unwrap_or_default();
@@ -462,17 +473,21 @@ async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) ->
         let warnings: BTreeSet<String> = added.iter().flat_map(|new| mix::warnings(new, &installed)).collect();
         warnings.iter().for_each(|warning| print::say(warning));
     }
-    let several = failed.len() > 1;
-    match failed.pop() {
-        None => Ok(()),
-        Some((_, failure)) if !several && added.is_empty() => Err(failure),
-        Some((file, last)) => {
-            for (file, failure) in failed.into_iter().chain([(file, last.clone())]) {
-                context.out.say(&format!("{}: {}", file.display(), failure.to_string().trim_end()));
-            }
-            Err(Failure { exit: last.exit, ..Failure::refused("some licenses could not be added") })
-        }
+    report_failures(context, &failed, !added.is_empty())
+}
+
+/// Returns the result of `license add`. If the only file failed, that is its failure. Otherwise, each failure is
+/// printed with its file name, and the last one determines the exit code.
+fn report_failures(context: &Context, failed: &[(PathBuf, Failure)], has_added_any: bool) -> Result<(), Failure> {
+    let Some((_, last)) = failed.last() else { return Ok(()) };
+    if failed.len() == 1 && !has_added_any {
+        return Err(last.clone());
     }
+
+    for (file, failure) in failed {
+        context.out.say(&format!("{}: {}", file.display(), failure.to_string().trim_end()));
+    }
+    Err(Failure { exit: last.exit, ..Failure::refused("some licenses could not be added") })
 }
 
 /// Resolves the values of `--instead-of`, and checks that the cluster can replace licenses.

@@ -24,7 +24,11 @@ pub(super) async fn warn_about_pools(client: &Client, stack: &str, total: u64) {
 
     for pool in &pools {
         let before = pool.effective_quota_bytes;
-        let after = pool.quota_bytes.map_or(total.saturating_sub(allocated), |quota| quota.min(total));
+        let after = match pool.quota_bytes {
+            Some(quota) => quota.min(total),
+            // A pool without a size is a MAX pool, which gets what the others leave.
+            None => total.saturating_sub(allocated),
+        };
         // A MAX pool is meant to follow the license, so it is mentioned only if it has nothing left for today.
         if after < before && (pool.quota_bytes.is_some() || after <= pool.used_bytes) {
             warn(&format!(

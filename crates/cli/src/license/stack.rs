@@ -63,6 +63,7 @@ impl StackCommand {
             StackCommand::Show { id } => {
                 let stack = Response::<Stack>::to(Request::stack(&id), &client).await?;
                 let mut fields = FIELDS.to_vec();
+                // The default features are Splunk's, and mean nothing to a site that does not use it.
                 if context.out.is_table()
                     && vendors::are_default_features(&stack.features)
                     && client.licenses().await.is_ok_and(|licenses| !vendors::is_used("splunk", &licenses))

@@ -12,10 +12,9 @@ use crate::times;
 /// Describes what a license grants, and when it starts if it is not yet valid.
 pub(crate) fn summary(license: &License) -> String {
     let mut parts = grants(license);
-    parts.extend(
-        (license.state == LicenseState::NotYetValid)
-            .then(|| format!("valid only from {}", times::minutes(license.starts))),
-    );
+    if license.state == LicenseState::NotYetValid {
+        parts.push(format!("valid only from {}", times::minutes(license.starts)));
+    }
     plain(&parts.join(", "))
 }
 
@@ -37,7 +36,8 @@ pub(crate) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
             LicenseState::Valid if license.format == format_name(Format::Builtin) => "built-in".to_owned(),
             _ => license.state.to_string(),
         };
-        let (id, label) = (format_cell(&license.id, Kind::Short), format_cell(&license.label, Kind::Plain));
+        let id = format_cell(&license.id, Kind::Short);
+        let label = format_cell(&license.label, Kind::Plain);
         vec![id, label, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", "))]
     };
     grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
@@ -64,9 +64,15 @@ fn grant(term: &Term) -> Option<String> {
         Term::Program { sites, releases_until, grace_ms, borrow_ms } => {
             let sites: Vec<String> = sites.iter().map(|site| format_cell(site, Kind::Short)).collect();
             let mut parts = vec![format!("at site {}", sites.join(" or "))];
-            parts.extend(releases_until.map(|until| format!("releases until {}", until.0.date_naive())));
-            parts.extend((*grace_ms > 0).then(|| format!("grace {}", duration::format(*grace_ms))));
-            parts.extend((*borrow_ms > 0).then(|| format!("borrowing for up to {}", duration::format(*borrow_ms))));
+            if let Some(until) = releases_until {
+                parts.push(format!("releases until {}", until.0.date_naive()));
+            }
+            if *grace_ms > 0 {
+                parts.push(format!("grace {}", duration::format(*grace_ms)));
+            }
+            if *borrow_ms > 0 {
+                parts.push(format!("borrowing for up to {}", duration::format(*borrow_ms)));
+            }
             parts.join(", ")
         }
         _ => return None,

@@ -44,23 +44,26 @@ pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
     let Some(license) = VendorLicense::recognize(text) else {
         return request_body::claims(parse_claims(text)?, format);
     };
-    let what = format!("this is a vendor-issued license for {}", product(license.format));
+
+    let description = format!("this is a vendor-issued license for {}", product(license.format));
     if license.fields.is_empty() {
         let hint = "run `quartermaster source check` to see the terms, then write them to a claims file";
-        return Err(Failure::usage(format!("{what}, and only the vendor's server can read its terms")).hint(hint));
-    }
-    if license.format != format {
         return Err(
-            Failure::usage(what).hint(format!("to sign its terms, add --format {}", format_name(license.format)))
+            Failure::usage(format!("{description}, and only the vendor's server can read its terms")).hint(hint)
         );
     }
-    let (claims, others) = license.claims(crate::now())?;
+    if license.format != format {
+        return Err(Failure::usage(description)
+            .hint(format!("to sign its terms, add --format {}", format_name(license.format))));
+    }
+
+    let (claims, unsupported) = license.claims(crate::now())?;
     if license.fields.get("relative_expiration_interval").and_then(Value::as_u64).is_some_and(|seconds| seconds > 0) {
         let end = claims.0.get("expiration_time").map(|end| format_field("expiration_time", end)).unwrap_or_default();
         print::say(&format!("note: this is a trial license; the signed license expires at {end}"));
     }
-    if !others.is_empty() {
-        print::say(&plain(&format!("warning: ignoring unsupported fields: {}", others.join(", "))));
+    if !unsupported.is_empty() {
+        print::say(&plain(&format!("warning: ignoring unsupported fields: {}", unsupported.join(", "))));
     }
     Ok(claims)
 }

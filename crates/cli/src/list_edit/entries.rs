@@ -30,10 +30,13 @@ pub(crate) enum Syntax {
 
 impl List {
     /// Returns `current` followed by `given`, without the entries that those supersede.
+    ///
+    /// For example, `ann=9 bob=3` with `ann=5 bob=3 cid=1` gives `bob=3 ann=5 cid=1`.
     pub(super) fn with(&self, current: &[String], given: &[String]) -> Vec<String> {
-        let superseded = self.lost(&self.select(current, given, true), given);
+        let mentioned = self.select(current, given, true);
+        let superseded = self.lost(&mentioned, given);
         let mut entries: Vec<String> = current.iter().filter(|entry| !superseded.contains(entry)).cloned().collect();
-        entries.extend(self.select(given, &entries, false));
+        entries.extend(self.without(given, &entries));
         entries
     }
 

@@ -200,6 +200,7 @@ impl<'a> Editor<'a> {
                 return Ok(None);
             }
             Err(error) if !error.may_have_been_done() => {}
+            // A write with an unknown outcome may have removed the entries too.
             Ok(_) | Err(_) => self.report(),
         }
         Ok(Some(result?))

@@ -15,7 +15,7 @@ use selection::Selection;
 use slaves::SlavesEdit;
 
 use super::dry_run::replay::Replay;
-use super::gate::{GateArgs, Open};
+use super::gate::{GateArgs, GateSettings, Open};
 use super::list::{self, Names};
 use super::print::{self, Field, Kind, format_cell};
 use super::search::Search;
@@ -192,7 +192,7 @@ impl PoolCommand {
             }
             PoolCommand::Show { name } => show(context, &client, &name).await,
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
-                let (near_at, close_at, warn_only) = gate.into_fields(&client).await;
+                let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
                 let description = description.unwrap_or_default();
                 let slaves = members(&client, slaves).await?;
                 let request = Request::create_pool(&NewPool {
@@ -209,7 +209,7 @@ impl PoolCommand {
                 replay.send(context, client, request, |pool| context.out.one(&pool, &FIELDS)).await
             }
             PoolCommand::Edit { name, quota, slaves, mode, no_slaves, description, owner, no_owner, gate, replay } => {
-                let (near_at, close_at, warn_only) = gate.into_fields(&client).await;
+                let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
                 let owner = (no_owner || owner.is_some()).then_some(owner);
                 let mut changes = PoolChanges {
                     quota,
@@ -227,6 +227,7 @@ impl PoolCommand {
                 if changes == PoolChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
                 }
+
                 // The cluster appends by itself, which needs no permission to read the pool.
                 if changes.slaves.is_some() && !mode.append {
                     return SlavesEdit { pool: &name, changes, mode, replay }.run(context, &client).await;
@@ -258,15 +259,20 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
     if !context.out.is_table() {
         return Ok(());
     }
+
+    // The labels of the slaves that match a pattern have to be requested separately.
     let mut labels = pool.slave_labels.clone();
     if pool.slaves.iter().any(|slave| slave.ends_with('*')) {
         let members = client.send(Request::slaves().query("pool", name).query("all", true)).await?;
         labels.extend(members.read::<Page<Slave>>()?.items.into_iter().map(|slave| (slave.slave, slave.label)));
     }
+
+    // A slave that the pool lists by name is shown even if it has no usage.
     let named = pool.slaves.iter().filter(|slave| !slave.ends_with('*')).map(|slave| (slave, &0));
     let used: BTreeMap<&String, &u64> = named.chain(pool.slaves_used_bytes.iter().flatten()).collect();
     let mut used: Vec<_> = used.into_iter().collect();
     used.sort_by_key(|(_, bytes)| Reverse(**bytes));
+
     let row = |(slave, bytes): (&String, &u64)| {
         let share = format!("{} %", u128::from(*bytes) * 100 / u128::from(pool.used_bytes.max(1)));
         vec![

@@ -28,7 +28,9 @@ impl SlavesEdit<'_> {
             let pool: Option<Pool> = editor.read(Request::pool(self.pool)).await?;
             let current = pool.as_ref().map_or(&[][..], |pool| &pool.slaves);
             let slaves = editor.apply(&SLAVES, current, &given);
-            if let Some(pool) = pool.as_ref().filter(|_| self.mode.remove) {
+            if self.mode.remove
+                && let Some(pool) = &pool
+            {
                 check_no_literals(pool, &slaves)?;
             }
 

@@ -82,8 +82,8 @@ impl Bind {
             None => client.send(Request::bind_seats(&self.name, &binding)).await?,
         };
 
-        if let Some(why) = obstacle(&client, &binding).await {
-            print::say(&format!("warning: no seats can be granted yet: {why}"));
+        if let Some(reason) = obstacle(&client, &binding).await {
+            print::say(&format!("warning: no seats can be granted yet: {reason}"));
         }
         warn_of_unknown_reservations(&client, &binding).await;
         show(context, &reply.json()?)
@@ -105,7 +105,9 @@ impl Bind {
         loop {
             let seat_type: Option<SeatType> = editor.read(Request::seat_type(&self.name)).await?;
             let current = seat_type.and_then(|seat_type| seat_type.binding);
-            if let Some(current) = current.as_ref().filter(|_| !self.mode.replaces()) {
+            if !self.mode.replaces()
+                && let Some(current) = &current
+            {
                 binding.spare = self.spare.unwrap_or(current.spare);
             }
 
@@ -125,12 +127,10 @@ async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding)
     else {
         return;
     };
+
     for name in names {
-        if !page
-            .items
-            .iter()
-            .any(|one| one.holder.state == Holding::Reserved && one.holder.name.eq_ignore_ascii_case(name))
-        {
+        let mut holders = page.items.iter().map(|item| &item.holder);
+        if !holders.any(|holder| holder.state == Holding::Reserved && holder.name.eq_ignore_ascii_case(name)) {
             print::say(&format!("warning: the server lists no idle reservation {name:?}; see `source holders`"));
         }
     }
@@ -139,11 +139,11 @@ async fn warn_of_unknown_reservations(client: &Client, binding: &NewSeatBinding)
 /// Returns the reason why a binding cannot grant seats, if there is one and the caller may view the source.
 pub(crate) async fn obstacle(client: &Client, binding: &NewSeatBinding) -> Option<String> {
     let NewSeatBinding { source, feature, spare, .. } = binding;
-    let found: Source = match client.send(Request::source(source)).await {
+    let reading: Source = match client.send(Request::source(source)).await {
         Err(ClientError::Refused { status: 404, .. }) => return Some(format!("no agent has read source {source}")),
         reply => reply.ok()?.read().ok()?,
     };
-    match found.meters.iter().find(|meter| meter.name == *feature && meter.unit == UNIT) {
+    match reading.meters.iter().find(|meter| meter.name == *feature && meter.unit == UNIT) {
         None => Some(format!("source {source} has no feature {feature}")),
         Some(meter) if meter.limit.is_some_and(|issued| issued <= *spare) => {
             Some(format!("all seats of {feature} are spare"))

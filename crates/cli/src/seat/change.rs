@@ -51,6 +51,7 @@ impl Rules {
         if lists.is_empty() && changes == SeatRulesChanges::default() {
             return Err(Failure::usage("nothing to change").hint("see quartermaster seat rules --help"));
         }
+
         let client = context.client.connect()?;
         let reply = if lists.is_empty() {
             client.send(Request::set_seat_rules(&name, &changes)).await?

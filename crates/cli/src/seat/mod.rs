@@ -315,7 +315,10 @@ impl SeatCommand {
                 let (client, id) = session(context, id).await?;
                 let request = Request::seat_proof(id).maybe("nonce", nonce);
                 let proof = as_holder(context, &client, request).await?.text() + "\n";
-                file.map_or_else(|| out.text(&proof), |file| files::write(&file, proof.as_bytes()))
+                match file {
+                    Some(file) => files::write(&file, proof.as_bytes()),
+                    None => out.text(&proof),
+                }
             }
             SeatCommand::History { name, period } => history(context, &name, &period).await,
         }
@@ -359,6 +362,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
         Some(("group", group)) => Request::user_group(group),
         _ => return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}"))),
     };
+
     let client = context.client.connect()?;
     let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
     let seat_type = client.send(request).await?.json()?;
@@ -370,6 +374,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     bind::show(context, &seat_type)
 }
 
+/// Connects to the cluster, and resolves `name` to the id of a session.
 async fn session(context: &Context, name: String) -> Result<(Client, u64), Failure> {
     let client = context.client.connect()?;
     labels::own_seat(&client, name).await.map(|id| (client, id))

@@ -58,12 +58,14 @@ impl Verify {
         if let Some(program) = self.vendor.program()? {
             return self.run_for(&program, context);
         }
+
         let authority = context.client.authority()?;
         let text = files::read_text(&self.file, MAX_BORROW_PROOF_BYTES)?;
         let output = verdict(&authority, &text, crate::now())?;
         context.out.one(&output, &FIELDS)
     }
 
+    /// Verifies a proof as the vendor's program would.
     fn run_for(self, program: &Program, context: &Context) -> Result<(), Failure> {
         let (Some(seat_type), Some(client)) = (self.seat_type, self.client) else {
             return Err(Failure::usage("--issuer requires --type and --client"));
@@ -83,18 +85,24 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     if proof.format != FORMAT {
         return Err(invalid(format!("its format is not {FORMAT}")));
     }
-    let bytes = |field: &str, text: &str| STANDARD.decode(text).map_err(|error| invalid(format!("{field}: {error}")));
-    let (payload, signature) = (bytes("payload", &proof.payload)?, bytes("signature", &proof.signature)?);
+
+    let decode = |field: &str, text: &str| STANDARD.decode(text).map_err(|error| invalid(format!("{field}: {error}")));
+    let payload = decode("payload", &proof.payload)?;
+    let signature = decode("signature", &proof.signature)?;
     let borrowed: Borrowed = serde_json::from_slice(&payload).map_err(invalid)?;
-    let (issued, until) = (Moment(borrowed.issued_ms), Moment(borrowed.until_ms));
+    let issued = Moment(borrowed.issued_ms);
+    let until = Moment(borrowed.until_ms);
+
     let node = identity::verify_by_node(authority, &proof.certificate, &payload, &signature, issued.seconds())
         .map_err(invalid)?;
+
     if borrowed.cluster != node.cluster {
         return Err(invalid("its cluster id does not match its certificate"));
     }
     if until <= now {
         return Err(invalid(format!("it expired at {}", print::moment(until))));
     }
+
     Ok(json!({
         "verdict": format!("good, ends in {}", print::duration_text(now, until)), "seat": borrowed.seat,
         "type": borrowed.seat_type, "user": borrowed.user, "workers": borrowed.workers, "cluster": node.cluster,
@@ -102,8 +110,8 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     }))
 }
 
-fn invalid(why: impl std::fmt::Display) -> Failure {
-    Failure::refused(format!("invalid proof: {why}"))
+fn invalid(reason: impl std::fmt::Display) -> Failure {
+    Failure::refused(format!("invalid proof: {reason}"))
 }
 
 /// Writes the proof to `file`, if there is one, and prints the rest of the response.
@@ -111,8 +119,10 @@ pub(super) fn save(context: &Context, response: Response<BorrowAnswer>, file: Op
     if response.shortened {
         context.out.say("warning: the borrowing period was shortened, because no license covers all of it");
     }
-    let Some(file) = file.filter(|_| !context.client.is_dry_run()) else {
-        return context.out.one(&response.json, &SESSION);
+
+    let file = match file {
+        Some(file) if !context.client.is_dry_run() => file,
+        _ => return context.out.one(&response.json, &SESSION),
     };
     if response.proof.is_none() {
         return Err(Failure::failed("the node that responded does not sign proofs"));

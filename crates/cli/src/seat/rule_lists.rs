@@ -76,7 +76,8 @@ impl RuleLists {
         }
     }
 
-    /// Returns the value of [`SeatRulesChanges::allow`]. Having no list allows everyone, and an empty one nobody.
+    /// Returns the value of [`SeatRulesChanges::allow`]: `None` leaves the list unchanged, and `Some(None)` removes it.
+    /// Having no list allows everyone, and an empty one allows nobody.
     fn new_allow_list(
         &self,
         editor: &mut Editor<'_>,

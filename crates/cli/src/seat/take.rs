@@ -71,7 +71,7 @@ impl Take {
             client = client.with_random_start();
             // Fail immediately on a wrong address. The checkout would keep waiting for the cluster instead.
             tokio::select! {
-                known = client.whoami() => match known {
+                identity = client.whoami() => match identity {
                     Ok(_) | Err(ClientError::NotServed { .. }) => {}
                     Err(error) => return Err(error.into()),
                 },

@@ -172,12 +172,14 @@ async fn forget_silent(context: &Context, client: &Client, span: Duration, yes: 
         context.out.say("no slaves have been inactive for that long");
         return Ok(());
     }
+
     let question = format!(
         "forget {} slaves that have not reported for {}?",
         silent.len(),
         duration::format(duration::millis(span))
     );
     context.client.confirm(&question, yes)?;
+
     let mut refused = None;
     for slave in &silent {
         match forget(context, client, &slave.slave).await {

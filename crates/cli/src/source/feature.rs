@@ -54,12 +54,12 @@ impl Selection {
         self,
         context: &Context,
         request: Request,
-        empty: &'static str,
+        if_empty: &'static str,
         columns: &[Field],
     ) -> Result<(), Failure> {
         let request = request.query("all", true).maybe("feature", self.feature).maybe("source", self.source);
         let reply = context.client.connect()?.send(request.maybe("search", self.search)).await?;
-        context.out.if_empty(empty).list(&reply.json()?, columns)
+        context.out.if_empty(if_empty).list(&reply.json()?, columns)
     }
 }
 
@@ -67,12 +67,10 @@ impl Selection {
 pub(crate) fn checked_holders(checked: &Checked) -> String {
     let mut rows = Vec::new();
     for (feature, holders) in checked.report.survey.iter().flat_map(|survey| &survey.holders) {
-        for one in holders {
-            rows.push(
-                [feature, &one.name, &one.user, &one.seats.to_string(), one.state.as_str(), &one.since]
-                    .map(plain)
-                    .into(),
-            );
+        for holder in holders {
+            let seats = holder.seats.to_string();
+            let cells: [&str; 6] = [feature, &holder.name, &holder.user, &seats, holder.state.as_str(), &holder.since];
+            rows.push(cells.map(plain).into());
         }
     }
 

@@ -136,23 +136,24 @@ impl SourceCommand {
                 context
                     .out
                     .if_empty("no sources found")
-                    .list(&search.list(&client()?, request, |one: &Source| vec![&one.name]).await?, &COLUMNS)
+                    .list(&search.list(&client()?, request, |source: &Source| vec![&source.name]).await?, &COLUMNS)
             }
             SourceCommand::Licenses => {
                 let request = Request::source_licenses().query("all", true);
-                let all = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
+                let page = Response::<Page<WatchedLicense>>::to(request, &client()?).await?;
                 if context.out.is_table() {
-                    context.out.if_empty("no source licenses found").either(&all.json, || watched(&all.items))
+                    context.out.if_empty("no source licenses found").either(&page.json, || licenses_table(&page.items))
                 } else {
-                    context.out.list(&all.json, &LICENSES)
+                    context.out.list(&page.json, &LICENSES)
                 }
             }
             SourceCommand::Features(selection) => selection.features(context).await,
             SourceCommand::Holders(selection) => selection.holders(context).await,
             SourceCommand::Show { name } => {
-                let one = Response::<Source>::to(Request::source(&name), &client()?).await?;
-                context.out.either(&one.json, || {
-                    print::lines(&one.json, &FIELDS) + &tables(&one.licenses, &one.meters, one.verdict.as_ref())
+                let source = Response::<Source>::to(Request::source(&name), &client()?).await?;
+                context.out.either(&source.json, || {
+                    print::lines(&source.json, &FIELDS)
+                        + &tables(&source.licenses, &source.meters, source.verdict.as_ref())
                 })
             }
             SourceCommand::History { name, meter, period } => {
@@ -162,11 +163,11 @@ impl SourceCommand {
                 if !context.out.is_table() {
                     return context.out.list(&days.json, &DAYS);
                 }
-                let row = |one: &SourceDay| {
+                let row = |day: &SourceDay| {
                     vec![
-                        one.day.to_string(),
-                        plain(&one.meter),
-                        usage(Some(one.used), one.limit, &one.unit, one.estimated),
+                        day.day.to_string(),
+                        plain(&day.meter),
+                        usage(Some(day.used), day.limit, &day.unit, day.estimated),
                     ]
                 };
                 let table = || grid(&["DAY", "METER", "USED"], days.items.iter().map(row).collect(), &[]);
@@ -191,21 +192,19 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
             Failure::usage(format!("the configuration has no [[source]]{named}")).hint("see docs/guides/sources.md")
         );
     }
+
     let checked = quartermaster_agent::check_sources(settings.source).await?;
-    let items: Vec<_> = checked
-        .iter()
-        .map(|one| json!({ "name": one.name, "state": one.state(), "report": one.report, "why": one.why, "unclear": one.unclear }))
-        .collect();
-    let text = |one: &quartermaster_agent::Checked| {
-        let outcome = one.report.problem.map_or(one.state().to_string(), |problem| format!("{problem}: {}", one.why));
-        let (licenses, meters) = (one.report.licenses.as_deref(), one.report.meters.as_deref());
-        plain(&format!("{} ({}): {outcome}", one.name, one.report.kind))
-            + "\n"
-            + &tables(licenses.unwrap_or(&[]), meters.unwrap_or(&[]), one.report.verdict.as_ref())
-            + &checked_holders(one)
+    let to_json = |source: &quartermaster_agent::Checked| {
+        json!({
+            "name": source.name, "state": source.state(), "report": source.report, "why": source.why,
+            "unclear": source.unclear,
+        })
     };
-    context.out.either(&json!({ "items": items }), || checked.iter().map(text).collect::<Vec<_>>().join("\n"))?;
-    match checked.iter().filter(|one| one.report.problem.is_some()).count() {
+    let items: Vec<_> = checked.iter().map(to_json).collect();
+    let text = || checked.iter().map(describe_check).collect::<Vec<_>>().join("\n");
+    context.out.either(&json!({ "items": items }), text)?;
+
+    match checked.iter().filter(|source| source.report.problem.is_some()).count() {
         0 => Ok(()),
         failed => {
             Err(Failure::new(Exit::Unhealthy, format!("{failed} of {} sources could not be fully read", checked.len())))
@@ -213,32 +212,45 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     }
 }
 
+/// Formats what `source check` has read from one source.
+fn describe_check(source: &quartermaster_agent::Checked) -> String {
+    let report = &source.report;
+    let outcome = report.problem.map_or(source.state().to_string(), |problem| format!("{problem}: {}", source.why));
+    let title = plain(&format!("{} ({}): {outcome}", source.name, report.kind));
+
+    let licenses = report.licenses.as_deref().unwrap_or(&[]);
+    let meters = report.meters.as_deref().unwrap_or(&[]);
+    format!("{title}\n{}{}", tables(licenses, meters, report.verdict.as_ref()), checked_holders(source))
+}
+
 fn tables(licenses: &[SourceLicense], meters: &[SourceMeter], verdict: Option<&SourceVerdict>) -> String {
     let verdict = verdict.cloned().unwrap_or_default();
-    let license = |one: &SourceLicense| vec![plain(&one.label), plain(&one.kind), grants(one), expiry(one)];
-    let meter = |one: &SourceMeter| {
-        vec![plain(&one.name), usage(one.used, one.limit, &one.unit, verdict.estimated.contains(&one.name))]
+    let license_row =
+        |license: &SourceLicense| vec![plain(&license.label), plain(&license.kind), grants(license), expiry(license)];
+    let meter_row = |meter: &SourceMeter| {
+        vec![plain(&meter.name), usage(meter.used, meter.limit, &meter.unit, verdict.estimated.contains(&meter.name))]
     };
-    let warnings = verdict.warnings.iter().map(|one| vec![plain(&one.meter), one.to_string()]);
-    let messages = verdict.messages.iter().map(|one| vec![one.severity.to_string(), plain(&one.text)]);
+    let warnings = verdict.warnings.iter().map(|warning| vec![plain(&warning.meter), warning.to_string()]);
+    let messages = verdict.messages.iter().map(|message| vec![message.severity.to_string(), plain(&message.text)]);
+
     let table = |heads: &[&str], rows: Vec<_>| {
         if rows.is_empty() { String::new() } else { format!("\n{}", grid(heads, rows, &[])) }
     };
-    table(&["LICENSE", "KIND", "GRANTS", "EXPIRES"], licenses.iter().map(license).collect())
-        + &table(&["METER", "IN USE"], meters.iter().map(meter).collect())
+    table(&["LICENSE", "KIND", "GRANTS", "EXPIRES"], licenses.iter().map(license_row).collect())
+        + &table(&["METER", "IN USE"], meters.iter().map(meter_row).collect())
         + &table(&["METER", "WARNINGS"], warnings.collect())
         + &table(&["SEVERITY", "MESSAGE"], messages.collect())
 }
 
 /// Formats the licenses of all sources, ordered by expiry.
-fn watched(all: &[WatchedLicense]) -> String {
-    let mut all: Vec<_> = all.iter().collect();
-    all.sort_by_key(|one| (one.license.expires.is_none(), one.license.expires));
+fn licenses_table(licenses: &[WatchedLicense]) -> String {
+    let mut licenses: Vec<_> = licenses.iter().collect();
+    licenses.sort_by_key(|watched| (watched.license.expires.is_none(), watched.license.expires));
     let row = |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
         let used = usage(*used, *limit, &license.unit, *estimated);
         vec![plain(&license.label), format_cell(sources, Kind::InlineVec), grants(license), used, expiry(license)]
     };
-    grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], all.into_iter().map(row).collect(), &[])
+    grid(&["LICENSE", "SOURCES", "GRANTS", "IN USE", "EXPIRES"], licenses.into_iter().map(row).collect(), &[])
 }
 
 fn grants(license: &SourceLicense) -> String {
@@ -257,11 +269,14 @@ fn usage(used: Option<u64>, limit: Option<u64>, unit: &str, is_estimate: bool) -
 }
 
 fn expiry(license: &SourceLicense) -> String {
-    let without_date = if license.kind == SourceLicense::UNKNOWN_EXPIRY { "unknown" } else { "never" };
-    license.expires.map_or(without_date.to_owned(), |time| {
-        let (day, now, then) = (times::minutes(time), super::now(), Moment(time.millis()));
-        if then > now { format!("{day}, in {}", print::duration_text(now, then)) } else { format!("{day}, expired") }
-    })
+    let Some(time) = license.expires else {
+        return if license.kind == SourceLicense::UNKNOWN_EXPIRY { "unknown" } else { "never" }.to_owned();
+    };
+
+    let day = times::minutes(time);
+    let now = super::now();
+    let expires = Moment(time.millis());
+    if expires > now { format!("{day}, in {}", print::duration_text(now, expires)) } else { format!("{day}, expired") }
 }
 
 #[cfg(test)]

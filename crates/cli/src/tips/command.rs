@@ -1,6 +1,6 @@
-//! Leads from a command that does not exist to the one that was meant.
+//! Suggests the command that was meant in place of one that does not exist.
 //!
-//! Meaning comes before spelling, because `get` is spelled almost like `set`.
+//! A synonym is preferred to a similar spelling: someone who types `settings get` wants `show`, and not `set`.
 
 use clap::Command;
 use clap::error::{ContextKind, ContextValue};
@@ -74,6 +74,7 @@ const SYNONYMS: [(&[&str], &[&str]); 4] = [
     (&["change", "configure", "edit", "modify", "set", "update"], &["edit", "set", "rules", "put", "apply"]),
 ];
 
+/// Replaces clap's suggestions with a specific tip or a synonym. Without either, it removes those that are unsafe.
 pub(super) fn correct(mut error: clap::Error, root: &Command, arguments: &[String]) -> clap::Error {
     let verb = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
     let before = arguments.iter().skip(1).take_while(|argument| **argument != verb);

@@ -48,15 +48,17 @@ fn correct_flag(mut error: clap::Error, root: &clap::Command, arguments: &[Strin
     else {
         return error;
     };
-    let known = known_mistake(flag).or_else(|| list_tip(flag, root, arguments));
-    let mut tips = [ContextKind::SuggestedArg, ContextKind::Suggested].into_iter().filter_map(|kind| error.get(kind));
-    if known.is_some() || tips.any(|tip| tip.to_string().split([' ', '\'']).any(is_destructive)) {
+
+    let own_tip = known_mistake(flag).or_else(|| list_tip(flag, root, arguments));
+    let mut clap_tips =
+        [ContextKind::SuggestedArg, ContextKind::Suggested].into_iter().filter_map(|kind| error.get(kind));
+    if own_tip.is_some() || clap_tips.any(|tip| tip.to_string().split([' ', '\'']).any(is_destructive)) {
         // The usage line includes the suggested flag too.
         for kind in [ContextKind::SuggestedArg, ContextKind::Suggested, ContextKind::Usage] {
             error.remove(kind);
         }
     }
-    if let Some(tip) = known {
+    if let Some(tip) = own_tip {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error

@@ -36,11 +36,15 @@ impl HeadroomArgs {
             }
             response => response?,
         };
-        let patterns = headroom.patterns.iter().filter(|_| slaves.is_empty()).map(|(name, pool)| (name, Some(pool)));
-        let named = headroom.slaves.iter().map(|(name, pool)| (name, pool.as_ref()));
-        let rows: Vec<Value> = named.chain(patterns).map(|(name, pool)| row(&headroom, name, pool)).collect();
+
+        let mut rows: Vec<Value> =
+            headroom.slaves.iter().map(|(name, pool)| row(&headroom, name, pool.as_ref())).collect();
+        if slaves.is_empty() {
+            rows.extend(headroom.patterns.iter().map(|(pattern, pool)| row(&headroom, pattern, Some(pool))));
+        }
         let out = context.out.if_empty("no pools found");
         out.either(&json!(headroom), || out.table(&rows, &COLUMNS))?;
+
         if headroom.denied.is_empty() {
             return Ok(());
         }

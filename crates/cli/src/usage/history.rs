@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::accounting::adjustment::with_reported;
 use crate::accounting::period::PeriodOptions;
-use crate::print::{Field, Kind, format_cell};
+use crate::print::{Field, Kind, Output, format_cell};
 use crate::{Context, Failure, Response, csv, print};
 
 #[derive(Debug, Args)]
@@ -102,24 +102,43 @@ async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
 
 impl History {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
-        if let Some(limit) = self.top {
-            let request = self.grouping.add_to(Request::usage_top(), &client).await?;
-            let request = request.maybe("day", self.period.to).query("limit", limit);
-            let top = Response::<UsageTop>::to(request, &client).await?;
-            let over = top.quota_bytes.filter(|_| top.over == Some(true));
-            let over = over.map(|quota| format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes)));
-            out.say(&format!("{}: {} total{}", top.day, format_cell(top.bytes, Kind::Bytes), over.unwrap_or_default()));
-            say_if_not_kept(top.day, Some(top.kept_from));
-            say_if_unadjusted(&top.unadjusted_days);
-            let rows = top.rows(pointer!(UsageTop.rows));
-            return out.either(&top.json, || {
-                if out.is_csv() { usage_csv(rows, &TOP, &top.unadjusted_days) } else { top_table(&top) }
-            });
+        let client = context.client.connect()?;
+        let out = context.out.if_empty("no usage found");
+        match self.top {
+            Some(limit) => self.show_top(&client, out, limit).await,
+            None => self.show_days(&client, out).await,
         }
+    }
 
-        let request = self.period.add_to(self.grouping.add_to(Request::usage_days(), &client).await?, &client).await?;
-        let history = Response::<UsageHistory>::to(request, &client).await?;
+    /// Shows the largest consumers of one day.
+    async fn show_top(self, client: &Client, out: Output, limit: u64) -> Result<(), Failure> {
+        let request = self.grouping.add_to(Request::usage_top(), client).await?;
+        let request = request.maybe("day", self.period.to).query("limit", limit);
+        let top = Response::<UsageTop>::to(request, client).await?;
+
+        let mut summary = format!("{}: {} total", top.day, format_cell(top.bytes, Kind::Bytes));
+        if top.over == Some(true)
+            && let Some(quota) = top.quota_bytes
+        {
+            summary += &format!(", over the pool's quota of {}", format_cell(quota, Kind::ExactBytes));
+        }
+        out.say(&summary);
+        say_if_not_kept(top.day, Some(top.kept_from));
+        say_if_unadjusted(&top.unadjusted_days);
+
+        let rows = top.rows(pointer!(UsageTop.rows));
+        out.either(
+            &top.json,
+            || if out.is_csv() { usage_csv(rows, &TOP, &top.unadjusted_days) } else { top_table(&top) },
+        )
+    }
+
+    /// Shows the usage of each day in the period.
+    async fn show_days(self, client: &Client, out: Output) -> Result<(), Failure> {
+        let request = self.grouping.add_to(Request::usage_days(), client).await?;
+        let request = self.period.add_to(request, client).await?;
+        let history = Response::<UsageHistory>::to(request, client).await?;
+
         if self.period.has_start() {
             say_if_not_kept(history.from, history.kept_from);
         }
@@ -130,6 +149,7 @@ impl History {
             ));
         }
         say_if_unadjusted(&history.unadjusted_days);
+
         out.either(&history.json, || {
             if out.is_csv() {
                 usage_csv(&day_rows(&history), &DAY, &history.unadjusted_days)
@@ -142,12 +162,15 @@ impl History {
 
 impl Changes {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let (client, out) = (context.client.connect()?, context.out.if_empty("no usage found"));
+        let client = context.client.connect()?;
+        let out = context.out.if_empty("no usage found");
         let request = self.grouping.add_to(Request::usage_changes(), &client).await?.maybe("day", self.day);
         let changes = Response::<UsageChanges>::to(request.query("limit", self.limit), &client).await?;
+
         out.say(&format!("{} compared with {}", changes.day, changes.against));
         say_if_not_kept(changes.against, Some(changes.kept_from));
         say_if_unadjusted(&changes.unadjusted_days);
+
         let row = |row: &UsageChange| {
             let name = format_cell(row.label.as_ref().unwrap_or(&row.name), Kind::Plain);
             vec![name, format_cell(row.before_bytes, Kind::Bytes), format_cell(row.used_bytes, Kind::Bytes)]
@@ -224,8 +247,10 @@ const DAY: [Field; 10] = [
 fn day_rows(history: &UsageHistory) -> Vec<Value> {
     // Neither an idle day nor an unknown one has a row, so every row says which are unknown.
     let unknown = DayState::Unknown.days_in(&history.states);
-    let rows = history.days.iter().flat_map(|day| {
-        day.rows.iter().map(|row| {
+
+    let mut rows = Vec::new();
+    for day in &history.days {
+        for row in &day.rows {
             let mut row = json!(row);
             row[name!(UsageDay.day)] = json!(day.day);
             row[name!(UsageDay.closed)] = json!(day.closed);
@@ -236,17 +261,18 @@ fn day_rows(history: &UsageHistory) -> Vec<Value> {
                 row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
                 row[name!(UsageRow.over)] = json!(day.over);
             }
-            row
-        })
-    });
-    rows.collect()
+            rows.push(row);
+        }
+    }
+    rows
 }
 
 /// Formats a table with one row per day and name.
 fn history_table(history: &UsageHistory) -> String {
     let mut rows = Vec::new();
     for day in &history.days {
-        let (total, closed) = (with_reported(day.bytes, day.reported_bytes), format_cell(day.closed, Kind::Plain));
+        let total = with_reported(day.bytes, day.reported_bytes);
+        let closed = format_cell(day.closed, Kind::Plain);
         let quota = day.quota_bytes.map(|quota| format_cell(quota, Kind::ExactBytes)).unwrap_or_default();
         let over = day.over.map(|over| format_cell(over, Kind::Plain)).unwrap_or_default();
         rows.push(vec![day.day.to_string(), "(all)".to_owned(), total, quota, over, closed]);

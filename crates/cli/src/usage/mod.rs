@@ -130,24 +130,27 @@ impl ReportArgs {
         let pool = self.pool.clone();
         let reports = match &self.file {
             Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
-                .map_err(|why| Failure::usage(format!("{}: {why}", path.display())))?,
+                .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?,
             None => vec![self.report()],
         };
+
         let client = context.client.connect()?;
         warnings::unknown(&client, Object::Pool, pool.as_deref()).await;
         let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
-        let (mut results, mut next) = (Vec::with_capacity(reports.len()), 0);
+        let mut results = Vec::with_capacity(reports.len());
+        let mut next_report_in_ms = 0;
         for reports in reports.chunks(MAX_REPORTS_PER_REQUEST) {
             let response = client.report(reports).await?;
             results.extend(response.results);
-            next = response.next_report_in_ms;
+            next_report_in_ms = response.next_report_in_ms;
             bar.inc(1);
         }
         bar.finish_and_clear();
+
         let refused = results.iter().filter(|result| !result.is_counted()).count();
         let count = results.len();
         drop(reports);
-        show(context.out, &Results { next_report_in_ms: next, results })?;
+        show(context.out, &Results { next_report_in_ms, results })?;
         if refused > 0 {
             return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
         }
@@ -182,12 +185,14 @@ struct Results {
     results: Vec<ReportResult>,
 }
 
-fn show(out: Output, all: &Results) -> Result<(), Failure> {
+fn show(out: Output, output: &Results) -> Result<(), Failure> {
     if out.is_json() {
-        let text = serde_json::to_string_pretty(all).map_err(|error| Failure::failed(error.to_string()))?;
+        let text = serde_json::to_string_pretty(output).map_err(|error| Failure::failed(error.to_string()))?;
         return out.text(&(text + "\n"));
     }
-    for (index, results) in all.results.chunks(MAX_ROWS_AT_ONCE).enumerate() {
+
+    // Only the first chunk keeps its header.
+    for (index, results) in output.results.chunks(MAX_ROWS_AT_ONCE).enumerate() {
         let table = out.table(&results.iter().map(|result| json!(result)).collect::<Vec<Value>>(), &RESULT);
         let rows = table.split_once('\n').map_or("", |(_head, rows)| rows);
         out.text(if index == 0 { &table } else { rows })?;

@@ -24,9 +24,9 @@ struct Envelope<'a> {
 }
 
 /// Splits a list into raw items. Parsing it into JSON values could take a hundred times the size of the file.
-struct Items;
+struct RawItemsVisitor;
 
-impl<'a> Visitor<'a> for Items {
+impl<'a> Visitor<'a> for RawItemsVisitor {
     type Value = Vec<&'a RawValue>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -52,21 +52,26 @@ fn too_many() -> String {
 /// Formats an error without its position, which would be relative to an item rather than to the file.
 fn message(error: &serde_json::Error) -> String {
     let text = without_values(&error.to_string()).replace("expected u64", "expected a non-negative integer");
-    text.rsplit_once(" at line ").map_or(&*text, |(what, _)| what).to_owned()
+    text.rsplit_once(" at line ").map_or(&*text, |(description, _)| description).to_owned()
 }
 
 pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
-    let (mut reports, mut rows) = (Vec::new(), 0);
+    let mut reports = Vec::new();
+    let mut rows = 0;
     for value in Deserializer::from_str(text).into_iter::<&RawValue>() {
         let mut value = value.map_err(|error| error.to_string())?;
         if value.get().starts_with('{') {
-            value = serde_json::from_str::<Envelope<'_>>(value.get()).ok().and_then(|all| all.reports).unwrap_or(value);
+            value = serde_json::from_str::<Envelope<'_>>(value.get())
+                .ok()
+                .and_then(|envelope| envelope.reports)
+                .unwrap_or(value);
         }
         let items = if value.get().starts_with('[') {
-            Deserializer::from_str(value.get()).deserialize_seq(Items).map_err(|error| message(&error))?
+            Deserializer::from_str(value.get()).deserialize_seq(RawItemsVisitor).map_err(|error| message(&error))?
         } else {
             vec![value]
         };
+
         for item in items {
             if reports.len() == MAX_REPORTS {
                 return Err(too_many());
@@ -74,8 +79,9 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Report>, String> {
             if item.get().len() > MAX_REPORT_BYTES {
                 return Err(format!("report {}: larger than {MAX_REPORT_BYTES} bytes", reports.len() + 1));
             }
-            let wrong = |error| format!("report {}: {}", reports.len() + 1, message(&error));
-            let mut report: Report = serde_json::from_str(item.get()).map_err(wrong)?;
+
+            let invalid = |error| format!("report {}: {}", reports.len() + 1, message(&error));
+            let mut report: Report = serde_json::from_str(item.get()).map_err(invalid)?;
             rows += report.rows.len() + report.levels.len();
             if rows > MAX_ROWS {
                 return Err(format!("more than {MAX_ROWS} rows"));

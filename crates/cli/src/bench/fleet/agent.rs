@@ -32,7 +32,7 @@ pub(super) struct Host {
 }
 
 pub(super) fn read_hosts(path: &Path, agents: u32) -> Result<Vec<Host>, Failure> {
-    let invalid = |why: String| Failure::usage(format!("invalid file {}: {why}", path.display()));
+    let invalid = |reason: String| Failure::usage(format!("invalid file {}: {reason}", path.display()));
 
     let mut hosts = Vec::new();
     for line in files::read_text(path, MAX_HOSTS_BYTES)?.lines() {
@@ -58,6 +58,7 @@ pub(super) struct Agent<'a> {
     client: Client,
     host: String,
     slaves: Vec<String>,
+    /// Whether to behave like version 0.5, whose identifiers are UUIDs.
     is_old: bool,
 }
 
@@ -220,8 +221,11 @@ mod tests {
 
         let hosts = read("a first\nb second\n").unwrap();
         assert_eq!((hosts[1].name.as_str(), hosts[1].token.expose()), ("b", "second"));
-        for (text, why) in [("a secret\n", "expected 2 hosts, found 1"), ("a b\nsecret\n", "in line 2")] {
-            assert!(read(text).is_err_and(|message| message.ends_with(why) && !message.contains("secret")), "{text}");
+        for (text, reason) in [("a secret\n", "expected 2 hosts, found 1"), ("a b\nsecret\n", "in line 2")] {
+            assert!(
+                read(text).is_err_and(|message| message.ends_with(reason) && !message.contains("secret")),
+                "{text}"
+            );
         }
     }
 }

@@ -121,6 +121,7 @@ impl Fleet {
         if self.accounts.is_some() && !matches!(config.credential, Credential::Basic { .. }) {
             return Err(Failure::usage("--accounts requires --user and a password"));
         }
+
         let hosts = match &self.hosts {
             Some(path) => agent::read_hosts(path, self.agents)?,
             None => Vec::new(),
@@ -215,9 +216,10 @@ impl Run {
             self.outcome.borrow_mut().granted_seats += 1;
 
             let id = seat.details().seat;
+            // A random byte divided by 128 spreads the durations evenly between zero and twice the average.
             let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
-            let done = self.options.job_time.map_or(end, |average| end.min(Instant::now() + average * random / 128));
-            let was_stopped = tokio::time::timeout_at(done, seat.lost()).await.is_ok();
+            let job_end = self.options.job_time.map_or(end, |average| end.min(Instant::now() + average * random / 128));
+            let was_stopped = tokio::time::timeout_at(job_end, seat.lost()).await.is_ok();
             self.outcome.borrow_mut().lost_seats += u64::from(was_stopped || seat.details().seat != id);
             seat.release().await?;
         }

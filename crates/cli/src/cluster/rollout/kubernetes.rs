@@ -54,13 +54,14 @@ impl Kubernetes {
     pub(super) async fn stateful_set(&self, name: &str) -> Result<StatefulSet, String> {
         let set = self.send(Method::GET, &self.set_path(name), None).await?;
         let set = set.ok_or_else(|| format!("StatefulSet {name} not found"))?;
-        let (about, status) = (&set["metadata"], &set["status"]);
+        let metadata = &set["metadata"];
+        let status = &set["status"];
         let count = |value: &Value| value.as_u64().unwrap_or_default();
         Ok(StatefulSet {
             name: name.to_owned(),
-            resource_version: string(&about["resourceVersion"]),
-            checksum: about["annotations"]["checksum/template"].as_str().map(str::to_owned),
-            is_observed: status["observedGeneration"] == about["generation"],
+            resource_version: string(&metadata["resourceVersion"]),
+            checksum: metadata["annotations"]["checksum/template"].as_str().map(str::to_owned),
+            is_observed: status["observedGeneration"] == metadata["generation"],
             replicas: count(&set["spec"]["replicas"]),
             existing: count(&status["replicas"]),
             updated: count(&status["updatedReplicas"]),
@@ -76,7 +77,11 @@ impl Kubernetes {
         let mut pods = Vec::new();
         for ordinal in 0..set.replicas {
             let pod = self.send(Method::GET, &self.pod_path(&format!("{}-{ordinal}", set.name)), None).await?;
-            pods.extend(pod.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).as_ref().map(parse_pod));
+            if let Some(pod) = pod
+                && pod["metadata"]["deletionTimestamp"].is_null()
+            {
+                pods.push(parse_pod(&pod));
+            }
         }
         Ok(pods)
     }
@@ -127,19 +132,21 @@ impl Kubernetes {
 
     /// Returns the response, or `None` if the object does not exist.
     async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Result<Option<Value>, String> {
-        let kind = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let content_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
         // The token is read each time, because the kubelet rotates it.
         let mut request =
             self.http.request(method, format!("{}/{path}", self.server)).bearer_auth(account_file("token")?);
         if let Some(body) = body {
-            request = request.header(CONTENT_TYPE, kind).body(body.to_string());
+            request = request.header(CONTENT_TYPE, content_type).body(body.to_string());
         }
+
         let failed = |error: HttpError| format!("request to the API server failed: {error}");
         let response = request.send().await.map_err(|error| failed(error.into()))?;
         let status = response.status();
         if status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
+
         let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(failed)?;
         let body: Value = serde_json::from_slice(&body)
             .map_err(|error| format!("the API server responded with {status} and invalid JSON: {error}"))?;
@@ -156,24 +163,28 @@ fn server_url(host: &str, port: u16) -> String {
 }
 
 fn parse_pod(pod: &Value) -> Pod {
-    let (about, status) = (&pod["metadata"], &pod["status"]);
+    let metadata = &pod["metadata"];
+    let status = &pod["status"];
     let find = |list: &str, key: &str, value: &str| {
-        status[list].as_array().and_then(|all| all.iter().find(|one| one[key] == value)).unwrap_or(&Value::Null)
+        status[list]
+            .as_array()
+            .and_then(|entries| entries.iter().find(|entry| entry[key] == value))
+            .unwrap_or(&Value::Null)
     };
     let container = find("containerStatuses", "name", CONTAINER);
     let readiness = find("conditions", "type", "Ready");
     let is_ready = readiness["status"] == "True";
 
     // A pod that has not been scheduled has no such condition.
-    let since = readiness["lastTransitionTime"].as_str().or(about["creationTimestamp"].as_str());
+    let since = readiness["lastTransitionTime"].as_str().or(metadata["creationTimestamp"].as_str());
     let since = since.and_then(|time| time.parse::<Timestamp>().ok());
     let elapsed = since.map(|since| Duration::from_millis(crate::now().0.saturating_sub(since.millis())));
 
     Pod {
-        name: string(&about["name"]),
-        uid: string(&about["uid"]),
-        resource_version: string(&about["resourceVersion"]),
-        revision: string(&about["labels"]["controller-revision-hash"]),
+        name: string(&metadata["name"]),
+        uid: string(&metadata["uid"]),
+        resource_version: string(&metadata["resourceVersion"]),
+        revision: string(&metadata["labels"]["controller-revision-hash"]),
         address: status["podIP"].as_str().and_then(|address| address.parse().ok()),
         is_running: container["state"]["running"].is_object(),
         is_started: container["started"] == true,

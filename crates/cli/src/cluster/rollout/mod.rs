@@ -46,6 +46,19 @@ pub(crate) struct Rollout {
     probe_port: Option<u16>,
 }
 
+/// The state of the rollout after one step.
+struct Progress {
+    is_complete: bool,
+    /// A description of the step, for the log.
+    message: String,
+}
+
+impl Progress {
+    fn incomplete(message: String) -> Progress {
+        Progress { is_complete: false, message }
+    }
+}
+
 impl Rollout {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let api = Kubernetes::from_pod()?;
@@ -67,13 +80,13 @@ impl Rollout {
     }
 
     async fn watch(&self, api: &Kubernetes, probe: &Probe, context: &Context) {
-        let mut last_said = String::new();
+        let mut last_message = String::new();
         loop {
-            let (is_complete, message) = self.step(api).await.unwrap_or_else(|error| (false, error));
+            let Progress { is_complete, message } = self.step(api).await.unwrap_or_else(Progress::incomplete);
             probe.set_ready(is_complete);
-            if message != last_said {
+            if message != last_message {
                 context.out.say(&message);
-                last_said = message;
+                last_message = message;
             }
             if is_complete && self.until.is_some() {
                 return;
@@ -82,21 +95,22 @@ impl Rollout {
         }
     }
 
-    /// Takes one step. Returns whether the rollout is complete, and a description of the step.
-    async fn step(&self, api: &Kubernetes) -> Result<(bool, String), String> {
+    /// Takes one step, which replaces at most one pod.
+    async fn step(&self, api: &Kubernetes) -> Result<Progress, String> {
         let set = api.stateful_set(&self.stateful_set).await?;
         // The previous rollout pod keeps running until its successor is ready, and a rollback may return to it.
         if let Some(checksum) = self.checksum.as_ref().or(self.until.as_ref())
             && set.checksum.as_ref() != Some(checksum)
         {
-            return Ok((false, format!("waiting: the StatefulSet does not have the checksum {checksum}")));
+            return Ok(Progress::incomplete(format!("waiting: the StatefulSet does not have the checksum {checksum}")));
         }
         if set.is_complete() {
-            return Ok((true, format!("all pods are ready and have revision {}", set.update_revision)));
+            let message = format!("all pods are ready and have revision {}", set.update_revision);
+            return Ok(Progress { is_complete: true, message });
         }
         if set.is_observed && set.creates_outdated_pods {
             api.use_latest_revision(&set).await?;
-            return Ok((false, format!("new pods now get revision {}", set.update_revision)));
+            return Ok(Progress::incomplete(format!("new pods now get revision {}", set.update_revision)));
         }
 
         let pods = api.pods(&set).await?;
@@ -113,7 +127,7 @@ impl Rollout {
                 format!("evicted {}, which was outdated", pod.name)
             }
         };
-        Ok((false, message))
+        Ok(Progress::incomplete(message))
     }
 }
 

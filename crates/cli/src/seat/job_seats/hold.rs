@@ -1,5 +1,9 @@
 //! Decides what happens to a running job whose seat is in doubt, or has ended.
 //!
+//! A *licensed* seat comes from a license in the cluster, so nothing else keeps the job from running without it. A
+//! *bound* seat stands for a feature of another license server, which enforces its own limit. A *suspension* is a time
+//! in which this process did not run, and so could not renew its leases.
+//!
 //! | | lease runs out | the same after a suspension, or a node says so | an operator releases it |
 //! |---|---|---|---|
 //! | licensed, or `--on-loss stop` | stop | pause, and get a seat again | stop |
@@ -24,15 +28,18 @@ const MAX_TICK: Duration = Duration::from_secs(1);
 enum Trouble {
     /// The job had no chance to renew it, or a node has confirmed that it has expired.
     Recoverable(Term),
+    /// An operator has released it, or its time has run out although the job tried to renew it.
     Final(Term),
 }
 
-/// Returns the time until the job must be told to stop.
+/// Returns the time until the job must be told to stop. The job gets the last tenth of the lease to exit, up to
+/// [`MAX_NOTICE`]: with a lease of 60 s and 20 s left, it is told in 14 s.
 fn time_until_notice(term: &Term) -> Duration {
     term.time_left().saturating_sub(MAX_NOTICE.min(term.length / 10))
 }
 
-/// `resumed` is the end of the last suspension.
+/// Returns the trouble with a seat, or `None` if the job can keep running on it. `resumed` is the end of the last
+/// suspension.
 fn trouble(term: &Term, resumed: Option<Instant>) -> Option<Trouble> {
     match term.end {
         Some(End::Released) => Some(Trouble::Final(term.clone())),
@@ -83,6 +90,7 @@ impl Holder {
         }
     }
 
+    /// Checks the seats at every tick and whenever one changes, until the job can no longer run on one of them.
     async fn wait_for_trouble(&self, slots: &mut [&mut Slot]) -> Trouble {
         if slots.is_empty() {
             return std::future::pending().await;
@@ -96,7 +104,8 @@ impl Holder {
         loop {
             // A late timer reveals SIGSTOP, a frozen cgroup and sleep alike. A gap of three ticks is too short to cost a
             // seat, which is renewed after a third of its lease.
-            if std::mem::replace(&mut since_last_check, Stopwatch::start(&self.client)).elapsed() > 3 * tick {
+            let previous_check = std::mem::replace(&mut since_last_check, Stopwatch::start(&self.client));
+            if previous_check.elapsed() > 3 * tick {
                 resumed = Some(Instant::now());
             }
 
@@ -154,13 +163,12 @@ impl Holder {
 
                 let is_overdue = term.time_left().is_zero();
                 let id = term.seat.seat;
-                match (std::mem::replace(&mut was_overdue, is_overdue), is_overdue) {
-                    (false, true) => {
-                        self.say(&format!("warning: no node has renewed seat {id}; the program keeps running"))
-                    }
-                    (true, false) => self.say(&format!("seat {id} has been renewed")),
-                    _ => {}
+                if is_overdue && !was_overdue {
+                    self.say(&format!("warning: no node has renewed seat {id}; the program keeps running"));
+                } else if was_overdue && !is_overdue {
+                    self.say(&format!("seat {id} has been renewed"));
                 }
+                was_overdue = is_overdue;
             }
             any_change(slots).await;
         }

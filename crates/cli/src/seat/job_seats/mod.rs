@@ -1,5 +1,8 @@
 //! The decisions of `seat run`: when a job may start, must pause or must stop, and which seats it holds meanwhile.
 //!
+//! The caller drives a [`JobSeats`]: `take` waits for all seats, `hold` watches them while the program runs, `requeue`
+//! decides whether to start over because the vendor's server refused the program, and `release` returns them.
+//!
 //! Nothing here touches a process or a signal, so the simulation in `crates/simulation` runs this very code.
 
 mod hold;
@@ -42,6 +45,7 @@ pub enum OnLoss {
 #[derive(Debug, Clone)]
 pub struct Policy {
     pub on_loss: Option<OnLoss>,
+    /// The exit codes by which the program says that it got no license.
     pub requeue_on: Vec<u8>,
     pub max_requeues: u16,
 }
@@ -199,20 +203,22 @@ impl JobSeats {
         Ok(())
     }
 
+    /// Takes a seat for each slot. After a requeue, the seats on which the program was refused are returned first.
     async fn take_for_start(&mut self, cancel: &CancellationToken) -> Result<(), RunError> {
         let wait = Wait::new(self.holder.wait.map(|wait| wait.saturating_sub(self.waited)), Duration::ZERO);
         let next_reading = Instant::now() + Duration::from_millis(DEFAULT_INTERVAL_MS);
-        let refused: Vec<u64> =
+        let refused_ids: Vec<u64> =
             self.slots.iter_mut().filter_map(|slot| Some(slot.promised.take()?.seat.seat)).collect();
 
         let mut slots: Vec<&mut Slot> = self.slots.iter_mut().collect();
         take::give_back(&mut slots, JobEnd::Refused, wait).await?;
         self.holder.fill(&mut slots, wait, cancel).await?;
 
-        // A cluster that waits for a new reading also keeps the job's id. With any other, all requeues would be used up
-        // at once.
-        let has_kept_id = slots.iter().filter_map(|slot| slot.term()).any(|term| refused.contains(&term.seat.seat));
-        if !refused.is_empty() && !has_kept_id {
+        // The program should not start again until the vendor's server has been read again, or all requeues would be
+        // used up at once. A cluster that waits for that reading keeps the seat's id. With any other, the job waits
+        // here.
+        let has_kept_id = slots.iter().filter_map(|slot| slot.term()).any(|term| refused_ids.contains(&term.seat.seat));
+        if !refused_ids.is_empty() && !has_kept_id {
             cancel.run_until_cancelled(sleep_until(next_reading)).await;
             self.holder.fill(&mut slots, wait, cancel).await?;
         }

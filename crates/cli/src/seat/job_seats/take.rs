@@ -1,4 +1,8 @@
 //! Takes seats, both before a job starts and in place of those that it has lost.
+//!
+//! A job has one [`Slot`] for each seat type, and they are filled in order. A seat may be lost while the job waits for
+//! the next one, so all slots are checked again after each step. A slot has a `promised` seat once the program has
+//! started.
 
 use std::time::Duration;
 
@@ -17,10 +21,11 @@ use crate::seat::take::failure;
 /// A bound seat is checked again if the last news about it is older than this when the program is about to start.
 const MAX_GRANT_AGE: Duration = Duration::from_secs(10);
 
-/// The time that taking seats may take.
+/// The time limit for taking all seats of a job.
 #[derive(Clone, Copy)]
 pub(super) struct Wait {
     started: Instant,
+    /// The time to wait in queues, or `None` if the job does not wait for seats.
     for_seats: Option<Duration>,
     /// The time to wait for an unavailable cluster, if the job does not wait for seats.
     for_cluster: Duration,
@@ -45,12 +50,15 @@ enum Readiness {
     Missing,
     /// A reading since the grant has shown that the license server has no room.
     Contradicted,
+    /// An operator has released the seat, so the job must not take another.
     Released,
 }
 
 impl Slot {
     fn readiness(&self) -> Readiness {
         let Some(term) = self.term() else { return Readiness::Missing };
+
+        // A program that has not started must still check a bound seat out from the vendor's server.
         let needs_checkout = term.seat.bound && self.promised.is_none();
         let max_age = if needs_checkout { MAX_GRANT_AGE.min(term.length / 2) } else { term.length / 2 };
         match term.end {
@@ -62,6 +70,7 @@ impl Slot {
         }
     }
 
+    /// Returns the request for this slot. A replacement must have the type and the workers of the promised seat.
     fn next_request(&self, wait: Wait) -> SeatRequest {
         let mut request = self.request.clone();
         // A running program holds its bound seat at the server, so it would wait for itself.
@@ -77,8 +86,8 @@ impl Slot {
     /// Returns true if the seat has all features that the program was told about when it started.
     fn keeps_promise(&self) -> bool {
         let Some(promised) = self.promised.as_ref().and_then(|term| term.verified.as_ref()) else { return true };
-        self.term()
-            .is_some_and(|term| term.verified.as_ref().is_some_and(|now| now.features.is_superset(&promised.features)))
+        let Some(term) = self.term() else { return false };
+        term.verified.as_ref().is_some_and(|verified| verified.features.is_superset(&promised.features))
     }
 }
 
@@ -92,22 +101,28 @@ impl Holder {
     ) -> Result<(), RunError> {
         let mut unconfirmed_since = None;
         while !cancel.is_cancelled() {
-            let all: Vec<Readiness> = slots.iter().map(|slot| slot.readiness()).collect();
-            if all.contains(&Readiness::Released) {
+            let states: Vec<Readiness> = slots.iter().map(|slot| slot.readiness()).collect();
+            if states.contains(&Readiness::Released) {
                 return Err(RunError::no_seat(LossReason::Released.to_string()));
             }
-            if let Some(index) = all.iter().position(|one| matches!(one, Readiness::Missing | Readiness::Contradicted))
+            if let Some(index) =
+                states.iter().position(|state| matches!(state, Readiness::Missing | Readiness::Contradicted))
             {
                 Box::pin(self.take_slot(slots, index, wait, cancel)).await?;
                 unconfirmed_since = None;
                 continue;
             }
-            if !all.contains(&Readiness::Unconfirmed) {
+            if !states.contains(&Readiness::Unconfirmed) {
                 return Ok(());
             }
 
-            for (slot, _) in slots.iter().zip(all).filter(|(_, one)| *one == Readiness::Unconfirmed) {
-                slot.seat.iter().for_each(SupervisedSeat::hurry);
+            // All seats are there, but some must be renewed before the job can rely on them.
+            for (slot, state) in slots.iter().zip(states) {
+                if state == Readiness::Unconfirmed
+                    && let Some(seat) = &slot.seat
+                {
+                    seat.hurry();
+                }
             }
             // Even a job that does not wait gets the time for one request.
             let for_request = TIMEOUT.saturating_sub(unconfirmed_since.get_or_insert_with(Instant::now).elapsed());
@@ -144,22 +159,24 @@ impl Holder {
         }
         let (slot, later) = rest.split_first_mut().expect("the index is that of a slot");
 
-        let (statuses, status) = watch::channel(Status::Asking);
+        let (status_sender, status_receiver) = watch::channel(Status::Asking);
         let progress = |text: &str, entry: Option<&Seat>| {
             self.say(&format!("{prefix}{text}"));
-            statuses.send_replace(Status::waiting_as(entry));
+            status_sender.send_replace(Status::waiting_as(entry));
         };
 
+        // While the request waits, `tend` returns the seats that the job should not keep. It ends the wait if an
+        // earlier seat is lost.
         let give_up = cancel.child_token();
         let request = slot.next_request(wait);
         let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
         let take = async {
             let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
-            statuses.send_replace(Status::Done);
+            status_sender.send_replace(Status::Done);
             taken
         };
         let tend_others = async {
-            let tended = self.tend(OtherSlots { earlier, later }, &mut slot.returns, status, wait).await;
+            let tended = self.tend(OtherSlots { earlier, later }, &mut slot.returns, status_receiver, wait).await;
             give_up.cancel();
             tended
         };
@@ -179,8 +196,8 @@ impl Holder {
     }
 }
 
-/// Returns seats that the job is about to ask for again, so that it keeps its places in their queues. It insists, because
-/// the job would otherwise hold two seats.
+/// Returns seats that the job is about to ask for again, so that it keeps its places in their queues. A seat that
+/// cannot be returned in time is an error, because the job would otherwise hold two.
 pub(super) async fn give_back(slots: &mut [&mut Slot], end: JobEnd, wait: Wait) -> Result<(), RunError> {
     let seats = slots.iter_mut().filter_map(|slot| slot.seat.take());
     for result in join_all(seats.map(|seat| seat.release(Some(end), wait.left()))).await {

@@ -1,4 +1,8 @@
-//! Gives a requeued program the same input again. On what is left of it, the program might do nothing and succeed.
+//! Gives a requeued program the same input again. If it got only what its first run has left unread, it might do
+//! nothing and still succeed.
+//!
+//! [`Input::mark`] records the position of each input before the program starts. [`Input::rewind`] seeks back if
+//! standard input is a file. No other input can be rewound, so it fails if the program may have consumed any.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -22,6 +26,7 @@ pub(super) struct Input {
     traffic: Option<OwnedFd>,
     /// An argument that names a pipe, as `<(command)` does.
     piped_argument: Option<String>,
+    /// The other inherited inputs, by file descriptor.
     others: BTreeMap<u32, Position>,
 }
 
@@ -123,23 +128,28 @@ impl Position {
 /// Returns the other read-only file descriptors that a program inherits. Without `/proc`, none are found.
 fn other_positions() -> BTreeMap<u32, Position> {
     let make_flags = std::env::var("MAKEFLAGS").unwrap_or_default();
-    let position = |entry: fs::DirEntry| {
-        let descriptor: u32 = entry.file_name().to_str()?.parse().ok()?;
-        let info = fs::read_to_string(entry.path()).ok()?;
-        let field = |name| info.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
-        let flags = OFlags::from_bits_retain(u32::from_str_radix(field("flags:")?, 8).ok()?);
-        // `make -j` passes its job slots around in a pipe, as in `--jobserver-auth=3,4`.
-        let is_jobserver = make_flags.contains(&format!("={descriptor},"));
-        if descriptor == 0 || is_jobserver || flags.intersects(OFlags::CLOEXEC | OFlags::WRONLY | OFlags::RDWR) {
-            return None;
-        }
+    let Ok(entries) = fs::read_dir("/proc/self/fdinfo") else { return BTreeMap::new() };
+    entries.flatten().filter_map(|entry| inherited_input(&entry, &make_flags)).collect()
+}
 
-        let path = format!("/proc/self/fd/{descriptor}");
-        if !fs::metadata(&path).ok()?.file_type().is_fifo() {
-            return Some((descriptor, Position::File { offset: field("pos:")?.parse().ok()? }));
-        }
-        let pipe = open(&path, OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok()?;
-        Some((descriptor, Position::of_pipe(&pipe)))
-    };
-    fs::read_dir("/proc/self/fdinfo").into_iter().flatten().flatten().filter_map(position).collect()
+/// Returns the descriptor and the position for an entry of `/proc/self/fdinfo`, unless it is not an input of the
+/// program.
+fn inherited_input(entry: &fs::DirEntry, make_flags: &str) -> Option<(u32, Position)> {
+    let descriptor: u32 = entry.file_name().to_str()?.parse().ok()?;
+    let info = fs::read_to_string(entry.path()).ok()?;
+    let field = |name| info.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+    let flags = OFlags::from_bits_retain(u32::from_str_radix(field("flags:")?, 8).ok()?);
+
+    // `make -j` passes its job slots around in a pipe, as in `--jobserver-auth=3,4`.
+    let is_jobserver = make_flags.contains(&format!("={descriptor},"));
+    if descriptor == 0 || is_jobserver || flags.intersects(OFlags::CLOEXEC | OFlags::WRONLY | OFlags::RDWR) {
+        return None;
+    }
+
+    let path = format!("/proc/self/fd/{descriptor}");
+    if !fs::metadata(&path).ok()?.file_type().is_fifo() {
+        return Some((descriptor, Position::File { offset: field("pos:")?.parse().ok()? }));
+    }
+    let pipe = open(&path, OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok()?;
+    Some((descriptor, Position::of_pipe(&pipe)))
 }

@@ -1,5 +1,8 @@
 //! Signals, pauses and stops the processes of a job. [`members`](super::members) decides which processes those are.
 //!
+//! This code runs in the *supervisor*, which holds the seats. Its parent is the *wrapper*, which the user has started.
+//! The *witness* is an idle process that reveals which signals were sent to the job's whole process group.
+//!
 //! The supervisor sleeps until a signal arrives, the seats change, or a scan of the processes is due. After each scan, it
 //! sends the signals that the job's state calls for.
 
@@ -16,7 +19,7 @@ use super::job_control::{JobControl, Remedy};
 use super::members::{Members, Phase};
 use super::messages::say;
 use super::processes::{self, POLL_INTERVAL, ProcessTable};
-use super::relay::{Event, FORWARDED, Received, Relay};
+use super::relay::{Event, FORWARDED, ReceivedSignal, Relay};
 use super::{FAILED, Linger, Outcome, platform};
 use crate::seat::job_seats::{Control, MAX_NOTICE};
 use crate::seat::signals::{Signals, TERMINATING, not_ignored};
@@ -48,6 +51,7 @@ struct Cancellation {
     at: Instant,
 }
 
+/// A running program and the processes that it has started.
 pub(super) struct Job {
     program: Pid,
     wrapper: Pid,
@@ -195,7 +199,10 @@ impl Job {
 
     /// Returns the program's exit code, unless somebody has asked the job to stop.
     pub(super) fn own_exit_code(&self) -> Option<u8> {
-        self.exit.filter(|_| self.last_cancellation.is_none()).map(|exit| exit.outcome.code())
+        if self.last_cancellation.is_some() {
+            return None;
+        }
+        self.exit.map(|exit| exit.outcome.code())
     }
 
     /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
@@ -205,7 +212,7 @@ impl Job {
         }
 
         // A launcher's success says nothing about the work that a signal has cut short.
-        let late_signal = self.late_signal.filter(|_| self.linger == Linger::Forever);
+        let late_signal = if self.linger == Linger::Forever { self.late_signal } else { None };
         let by_signal = self.unhandled_signal.or(late_signal).map(Outcome::from_signal);
         failure.or(by_signal).or(self.exit.map(|exit| exit.outcome)).unwrap_or(Outcome::Exited(FAILED))
     }
@@ -323,6 +330,7 @@ impl Job {
         }
     }
 
+    /// Returns true if a seat is lost, a signal has arrived after the program's exit, or the wrapper has died.
     fn must_stop(&self) -> bool {
         self.control.stop_by.is_some() || self.late_signal.is_some() || process::getppid() != Some(self.wrapper)
     }
@@ -368,6 +376,9 @@ impl Job {
     }
 
     /// Returns the time of the next scan, or `None` if only an event can change anything.
+    ///
+    /// The interval is half of the time since the last change, or since the start, within limits that depend on the
+    /// job's state. For example, a program that has run undisturbed for 8 s is scanned again after 4 s.
     fn plan_scan(&self, now: Instant, notice: Duration) -> Option<Instant> {
         let since_change = now.saturating_duration_since(self.changed_at);
         let interval = if self.stopping_since.is_some() || self.paused_since.is_some() {
@@ -398,8 +409,8 @@ impl Job {
         }
     }
 
-    fn handle_signal(&mut self, received: &Received) {
-        let Received { signal, reached_group } = *received;
+    fn handle_signal(&mut self, received: &ReceivedSignal) {
+        let ReceivedSignal { signal, reached_group } = *received;
         let is_terminating = self.terminating.contains(&signal);
         if is_terminating {
             // The signal that is about to be forwarded may turn the program's children into orphans.
@@ -436,7 +447,8 @@ impl Job {
         self.changed_at = now;
 
         let is_group_terminated = self.group_terminated.is_some_and(|at| at.elapsed() < MAX_NOTICE);
-        let spared_group = self.own_group.or(self.group.filter(|_| is_group_terminated));
+        let terminated_group = if is_group_terminated { self.group } else { None };
+        let spared_group = self.own_group.or(terminated_group);
         // Signals are forwarded to the program's own group only while the program lives.
         if !is_group_terminated || self.late_signal.is_some() {
             self.signal_own_group(Signal::TERM);

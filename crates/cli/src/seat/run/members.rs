@@ -5,6 +5,10 @@
 //!
 //! Each update first finds the *roots*, which are the program and the orphans that descend from it. It then decides for
 //! each root whether it is a daemon. A root's descendants share its fate.
+//!
+//! For example, the program 20 starts process 21, which starts a session of its own. Both are members while 20 lives.
+//! If 20 exits by itself, 21 becomes a daemon and is left alone. If 20 exits because the job is being stopped, 21 stays
+//! a member and is stopped too.
 
 use std::collections::BTreeSet;
 

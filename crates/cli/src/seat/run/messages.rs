@@ -15,7 +15,12 @@ use crate::print;
 const MAX_QUEUED_MESSAGES: usize = 64;
 
 /// The thread that writes the messages, started by the first one.
-static WRITER: Mutex<Option<(SyncSender<String>, JoinHandle<()>)>> = Mutex::new(None);
+static WRITER: Mutex<Option<Writer>> = Mutex::new(None);
+
+struct Writer {
+    sender: SyncSender<String>,
+    thread: JoinHandle<()>,
+}
 
 /// Prints a line to standard error without blocking.
 pub(super) fn say(text: &str) {
@@ -31,7 +36,7 @@ pub(super) fn show_client_warnings() {
 /// Waits until all messages have been written.
 pub(super) fn flush() {
     let writer = WRITER.lock().take();
-    if let Some((sender, thread)) = writer {
+    if let Some(Writer { sender, thread }) = writer {
         drop(sender);
         drop(thread.join());
     }
@@ -42,9 +47,9 @@ fn enqueue(line: String) {
     if writer.is_none() {
         let (sender, lines) = sync_channel::<String>(MAX_QUEUED_MESSAGES);
         let thread = thread::Builder::new().spawn(move || lines.iter().for_each(|line| write(&line)));
-        *writer = thread.ok().map(|thread| (sender, thread));
+        *writer = thread.ok().map(|thread| Writer { sender, thread });
     }
-    if let Some((sender, _)) = writer.as_ref() {
+    if let Some(Writer { sender, .. }) = writer.as_ref() {
         drop(sender.try_send(line));
     }
 }
@@ -61,6 +66,7 @@ fn write(line: &str) {
     }
 }
 
+/// Passes the client's log lines to the writing thread.
 struct LogLines;
 
 impl Write for LogLines {

@@ -168,8 +168,10 @@ impl Run {
         if context.client.is_dry_run() || context.client.is_as_of() {
             return Err(Failure::usage("this command does not support --dry-run or --at").into());
         }
+
         let wrapper = std::env::var(WRAPPER_VARIABLE).ok().and_then(|pid| Pid::from_raw(pid.parse().ok()?));
         let Some(wrapper) = wrapper else { return Ok(wrapper::run()?) };
+
         let runtime = runtime()?;
         let result = runtime.block_on(self.supervise(context, wrapper));
         runtime.block_on(context.client.sign_out());
@@ -185,6 +187,7 @@ impl Run {
             // Two jobs that each hold one seat of a type, and wait for a second one, could deadlock.
             return Err(Failure::usage(format!("seat type {name} is specified more than once")));
         }
+
         let mut request = self.options.request(None);
         request.program = self.vendor.program()?;
         request.grace = self.grace.unwrap_or_default();
@@ -194,6 +197,7 @@ impl Run {
         if self.name.is_empty() {
             return Ok(vec![request]);
         }
+
         let for_type = |(name, amount): (&str, Option<u64>)| {
             let mut request = request.clone();
             request.product = Some(name.to_owned());
@@ -232,18 +236,22 @@ impl Run {
         seats.take(cancel).await.map_err(|error| if error.is_unknown_type { unknown } else { error })
     }
 
+    /// Takes the seats and runs the program, and repeats both for as long as the job is requeued.
     async fn supervise(&self, context: &Context, wrapper: Pid) -> Result<Outcome, RunError> {
         let client = context.client.connect()?.with_random_start();
         let requests = self.requests(wrapper)?;
         let client = client.expecting_seats(&requests);
         messages::show_client_warnings();
         nested::warn_of_saved_login(&context.client);
+
         let mut signals = handled_signals()?;
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
         let group = processes::group_of(process::getpid());
 
         let mut seats = self.job_seats(&client, requests.clone());
         loop {
+            // Only `take_seats` ends the `select!`. A signal cancels it instead of dropping it, so that it can leave
+            // the queue.
             let cancel = CancellationToken::new();
             let mut cancelled_by = None;
             let watch_signals = async {

@@ -103,6 +103,6 @@ fn is_seat_run(command: &[OsString]) -> bool {
 
     let path =
         if program.as_encoded_bytes().contains(&b'/') { ".".into() } else { env::var_os("PATH").unwrap_or_default() };
-    let found = env::split_paths(&path).find_map(|folder| folder.join(program).canonicalize().ok());
-    found.is_some() && found == env::current_exe().and_then(|own| own.canonicalize()).ok()
+    let resolved = env::split_paths(&path).find_map(|folder| folder.join(program).canonicalize().ok());
+    resolved.is_some() && resolved == env::current_exe().and_then(|own| own.canonicalize()).ok()
 }

@@ -46,6 +46,7 @@ impl Process {
             parent: fields.next()?.parse().ok()?,
             group: fields.next()?.parse().ok()?,
             session: fields.next()?.parse().ok()?,
+            // The session is field 6, and the start time is field 22.
             started: fields.nth(15)?.to_owned(),
         })
     }
@@ -53,6 +54,7 @@ impl Process {
     /// Parses a line of `ps` into an id and its process. Returns `None` for a zombie.
     fn from_ps(line: &str) -> Option<(i32, Process)> {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+        // The start time has five words, so the name begins with the eleventh.
         let ([pid, parent, group, session, state, started @ ..], name) = fields.split_at_checked(10)? else {
             return None;
         };
@@ -111,14 +113,14 @@ fn list_with_ps() -> Option<ProcessTable> {
 
 /// Returns the processes in `roots`, and all of their descendants.
 pub(super) fn subtrees(table: &ProcessTable, roots: &[i32]) -> ProcessTable {
-    let mut found = ProcessTable::new();
+    let mut members = ProcessTable::new();
     let mut generation: BTreeSet<i32> = roots.iter().copied().collect();
     while !generation.is_empty() {
-        found.extend(generation.iter().filter_map(|pid| Some((*pid, table.get(pid)?.clone()))));
+        members.extend(generation.iter().filter_map(|pid| Some((*pid, table.get(pid)?.clone()))));
         let children = table.iter().filter(|(_, process)| generation.contains(&process.parent));
-        generation = children.map(|(pid, _)| *pid).filter(|pid| !found.contains_key(pid)).collect();
+        generation = children.map(|(pid, _)| *pid).filter(|pid| !members.contains_key(pid)).collect();
     }
-    found
+    members
 }
 
 fn find(pid: Pid) -> Option<Process> {
@@ -141,9 +143,15 @@ pub(super) fn session_of(pid: Pid) -> Option<Pid> {
 ///
 /// An exit status can only be collected once, so `observe` gets each child with the signal that killed it, if any.
 pub(super) fn reap(child: Pid, mut observe: impl FnMut(Pid, Option<i32>)) -> Option<Outcome> {
-    let exited = std::iter::from_fn(|| process::wait(WaitOptions::NOHANG).ok().flatten());
-    let exited = exited.inspect(|(pid, status)| observe(*pid, status.terminating_signal()));
-    let (_, status) = exited.filter(|(pid, _)| *pid == child).last()?;
+    let mut child_status = None;
+    while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
+        observe(pid, status.terminating_signal());
+        if pid == child {
+            child_status = Some(status);
+        }
+    }
+
+    let status = child_status?;
     match status.terminating_signal() {
         Some(signal) => Some(Outcome::from_signal(signal)),
         None => u8::try_from(status.exit_status()?).ok().map(Outcome::Exited),
@@ -176,7 +184,9 @@ pub(super) fn signal_group(group: Pid, signal: Signal) {
         ignore_error(process::kill_current_process_group(signal));
     } else {
         let members = list().into_iter().flatten().filter(|(_, process)| process.group == 1);
-        members.for_each(|(pid, _)| self::signal(pid, signal));
+        for (pid, _) in members {
+            self::signal(pid, signal);
+        }
     }
 }
 

@@ -31,14 +31,14 @@ const MAX_COPY_DELAY: Duration = Duration::from_secs(1);
 const WITNESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A signal that was sent to `seat run`.
-pub(super) struct Received {
+pub(super) struct ReceivedSignal {
     pub(super) signal: i32,
     /// The time at which it was seen to reach the whole process group, or `None` if it did not.
     pub(super) reached_group: Option<Instant>,
 }
 
 pub(super) enum Event {
-    Signal(Received),
+    Signal(ReceivedSignal),
     /// Children have exited, or have been stopped or continued by these signals.
     Children {
         job_control_signals: Vec<i32>,
@@ -102,14 +102,14 @@ impl Relay {
     }
 
     /// Returns all signals that [`Relay::next`] has not returned yet, without waiting for further copies.
-    pub(super) fn drain(&mut self) -> Vec<Received> {
+    pub(super) fn drain(&mut self) -> Vec<ReceivedSignal> {
         self.check_witness();
-        let mut all: Vec<Received> = std::iter::from_fn(|| self.pop_pending()).collect();
-        all.extend(self.witnessed.iter().map(|(&signal, &at)| Received { signal, reached_group: Some(at) }));
-        all
+        let mut received: Vec<ReceivedSignal> = std::iter::from_fn(|| self.pop_pending()).collect();
+        received.extend(self.witnessed.iter().map(|(&signal, &at)| ReceivedSignal { signal, reached_group: Some(at) }));
+        received
     }
 
-    fn pop_pending(&mut self) -> Option<Received> {
+    fn pop_pending(&mut self) -> Option<ReceivedSignal> {
         let (signal, arrived) = self.pending.pop_front()?;
         let reached_group = if self.witness.is_some() {
             self.witnessed.remove(&signal).filter(|at| arrived < *at + MAX_COPY_DELAY)
@@ -117,7 +117,7 @@ impl Relay {
             // On a terminal, these two most likely come from the keyboard.
             (matches!(signal, SIGINT | SIGQUIT) && File::open("/dev/tty").is_ok()).then_some(arrived)
         };
-        Some(Received { signal, reached_group })
+        Some(ReceivedSignal { signal, reached_group })
     }
 
     /// Must be called for every child that is reaped elsewhere, because it may be the witness.

@@ -24,6 +24,7 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     let mut signals = SignalsInfo::<WithRawSiginfo>::new(not_ignored(&FORWARDED)).map_err(cannot_handle)?;
     signals.add_signal(SIGCHLD).map_err(cannot_handle)?;
     let mut orphans = adopt_orphans();
+
     let mut command = Command::new(platform::own_program().map_err(cannot_supervise)?);
     // Under another name, the supervisor survives `pkill -9 quartermaster` and can stop the job.
     command.arg0("seat-supervisor").args(std::env::args_os().skip(1));
@@ -34,6 +35,7 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     for signal in FORWARDED {
         signals.add_signal(signal).map_err(cannot_handle)?;
     }
+
     // No shell could resume the session leader's group, as under `ssh -t`, so the kernel normally discards Ctrl-Z for
     // it. It no longer does once the program's parent is in another group.
     let own_pid = process::getpid();
@@ -53,9 +55,14 @@ pub(super) fn run() -> Result<Outcome, Failure> {
             // A SIGINT that only the program received is reported like any other signal.
             return Ok(if got_sigint { outcome } else { Outcome::Exited(outcome.code()) });
         }
+
         match info.si_signo {
             SIGCHLD => {}
-            SIGTSTP => session_group.into_iter().for_each(|group| processes::signal_group(group, Signal::CONT)),
+            SIGTSTP => {
+                if let Some(group) = session_group {
+                    processes::signal_group(group, Signal::CONT);
+                }
+            }
             // The terminal has sent it to the program too, and the witness cannot show that: it ignores this signal.
             SIGWINCH if info.si_code == SI_KERNEL => {}
             number => {

@@ -62,6 +62,10 @@ pub(super) enum Step<'a> {
 }
 
 /// Returns the next step. `pods` is in ordinal order.
+///
+/// Outdated pods are replaced one at a time, and only while all updated pods work. The least healthy pod goes first,
+/// because the majority depends on it least, and among equals the one with the highest ordinal. For example, if pods 0,
+/// 1 and 2 are outdated and pod 1 has crashed, the order is 1, 2, 0.
 pub(super) fn next<'a>(set: &'a StatefulSet, pods: &'a [Pod]) -> Step<'a> {
     if !set.is_observed {
         return Step::Wait("the StatefulSet has just changed".to_owned());
@@ -69,6 +73,7 @@ pub(super) fn next<'a>(set: &'a StatefulSet, pods: &'a [Pod]) -> Step<'a> {
     if pods.len() as u64 != set.replicas {
         return Step::Wait("a pod is terminating or has not been created yet".to_owned());
     }
+
     let (updated, outdated): (Vec<&Pod>, Vec<&Pod>) =
         pods.iter().rev().partition(|pod| pod.revision == set.update_revision);
     let ready = pods.iter().filter(|pod| pod.is_ready).count() as u64;
@@ -78,6 +83,7 @@ pub(super) fn next<'a>(set: &'a StatefulSet, pods: &'a [Pod]) -> Step<'a> {
     if let Some(pod) = updated.iter().find(|pod| !works(pod)) {
         return Step::Wait(format!("{} has the new revision and is not ready", pod.name));
     }
+
     let Some(&pod) = outdated.iter().min_by_key(|pod| (pod.is_ready, pod.is_running, pod.is_started)) else {
         return Step::Wait("all pods have the new revision, but not all are available".to_owned());
     };
