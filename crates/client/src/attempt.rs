@@ -83,7 +83,7 @@ impl AttemptKind {
         )
     }
 
-    fn of(error: &(dyn Error + 'static)) -> AttemptKind {
+    fn from_error(error: &(dyn Error + 'static)) -> AttemptKind {
         use CertificateError as C;
         match find_cause(error) {
             Some(rustls::Error::InvalidCertificate(problem)) => match problem {
@@ -139,16 +139,18 @@ pub fn describe_failure(error: &reqwest::Error) -> String {
     if error.is_connect() { "timed out while connecting" } else { "timed out waiting for a response" }.to_owned()
 }
 
+/// Returns the root cause, preceded by the label of its kind unless it already begins with that.
 fn describe(error: &(dyn Error + 'static)) -> String {
     if is_peer_certificate(error) {
         return PEER_PORT.to_owned();
     }
 
-    let text = std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error).to_string();
+    let root_cause = std::iter::successors(Some(error), |error| (*error).source()).last().unwrap_or(error).to_string();
     // The operating system's error number does not help people.
-    let mut chars = text.split(" (os error").next().unwrap_or(&text).chars();
+    let mut chars = root_cause.split(" (os error").next().unwrap_or(&root_cause).chars();
     let text: String = chars.next().map_or_else(String::new, |first| first.to_lowercase().chain(chars).collect());
-    let kind = AttemptKind::of(error);
+
+    let kind = AttemptKind::from_error(error);
     match LABELS.iter().find(|(labeled, _)| *labeled == kind) {
         Some((_, label)) if !text.starts_with(label) => format!("{label}: {text}"),
         _ => text,

@@ -38,16 +38,18 @@ pub(crate) enum Verdict {
     /// It was certainly not sent.
     NotSent(Failure),
     /// A node cannot serve it now, and has not applied it.
-    NotServed { why: String, retry_after: Option<Duration> },
+    NotServed { reason: String, retry_after: Option<Duration> },
     /// It may have been applied. A `foreign` response is one that no node is known to have sent.
-    Unknown { why: String, foreign: Option<Response> },
+    Unknown { reason: String, foreign: Option<Response> },
 }
 
 /// Classifies the result of an attempt.
 pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> Verdict {
     let response = match result {
         Ok(response) => response,
-        Err(Failure::Interrupted(why) | Failure::TooLarge(why)) => return Verdict::Unknown { why, foreign: None },
+        Err(Failure::Interrupted(reason) | Failure::TooLarge(reason)) => {
+            return Verdict::Unknown { reason, foreign: None };
+        }
         Err(failure) => return Verdict::NotSent(failure),
     };
 
@@ -55,8 +57,9 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
     let is_probe = !request.is_native() && (response.is_success() || response.status == 503) && !response.is_web_page();
     let ErrorBody { error, done } = response.error_body();
     let has_node_body = !error.code.is_empty() && done.is_some();
-    if !(response.has_node_header() || has_node_body || is_probe) {
-        return Verdict::Unknown { why: response.describe_foreign(), foreign: Some(response) };
+    let is_from_node = response.has_node_header() || has_node_body || is_probe;
+    if !is_from_node {
+        return Verdict::Unknown { reason: response.describe_foreign(), foreign: Some(response) };
     }
     if response.is_success() {
         return Verdict::Done(response);
@@ -65,11 +68,11 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
     let retry_after = response.retry_after();
     let status = response.status;
     if status >= 500 || TRANSFER_ERRORS.contains(&error.code.as_str()) {
-        let why = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
+        let reason = if error.message.is_empty() { format!("HTTP status {status}") } else { error.message };
         if request.is_read() || done.as_deref() == Some("no") {
-            return Verdict::NotServed { why, retry_after };
+            return Verdict::NotServed { reason, retry_after };
         }
-        return Verdict::Unknown { why, foreign: None };
+        return Verdict::Unknown { reason, foreign: None };
     }
 
     let is_stored = response.headers.contains_key("quartermaster-record")
@@ -83,7 +86,7 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
 struct ErrorBody {
     #[serde(flatten)]
     error: ApiError,
-    /// Every release sends this field, which the similar errors of API gateways lack.
+    /// Whether the request was applied. Every release sends this field, which the similar errors of API gateways lack.
     done: Option<String>,
 }
 

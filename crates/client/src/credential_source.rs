@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
-use crate::send::Delivered;
+use crate::send::DetailedReply;
 use crate::{Client, ClientError, Credential, Inner, Request, check_encrypted};
 
 /// Maximum number of new credentials that one request tries. A request that waits for a seat takes long enough for its new
@@ -17,17 +17,14 @@ pub(crate) struct CredentialSource {
 }
 
 impl CredentialSource {
-    fn current(&self) -> MutexGuard<'_, Credential> {
-        self.current.lock()
-    }
-
+    /// Sends a request, and repeats it with a new credential if a node rejects the current one.
     pub(crate) async fn deliver(
         &self,
         client: &Client,
         request: &Request,
         maybe_done: &mut bool,
-    ) -> Result<Delivered, ClientError> {
-        let mut used = self.current().clone();
+    ) -> Result<DetailedReply, ClientError> {
+        let mut used = self.current.lock().clone();
         let mut replacements = 0;
         loop {
             let rejection = match client.with_credential(used.clone()).try_nodes(request, maybe_done).await {
@@ -38,7 +35,7 @@ impl CredentialSource {
             // Repeating a wrong password would only bring a lockout closer.
             let Some(fresh) = (self.read)().filter(|fresh| *fresh != used) else { return Err(rejection) };
             check_encrypted(&client.inner.nodes)?;
-            self.current().clone_from(&fresh);
+            self.current.lock().clone_from(&fresh);
             used = fresh;
             replacements += 1;
         }

@@ -36,12 +36,12 @@ impl Download {
     /// # Errors
     /// Fails if the connection breaks, or if no data arrives for a minute.
     pub async fn next(&mut self) -> Result<Option<Bytes>, ClientError> {
-        let why = match timeout(CHUNK_TIMEOUT, self.response.chunk()).await {
+        let reason = match timeout(CHUNK_TIMEOUT, self.response.chunk()).await {
             Ok(Ok(chunk)) => return Ok(chunk),
             Ok(Err(error)) => format!("the download was interrupted: {}", HttpError::from(error)),
             Err(_) => "the download timed out".to_owned(),
         };
-        Err(ClientError::Strange { node: self.node.clone(), why })
+        Err(ClientError::Strange { node: self.node.clone(), why: reason })
     }
 }
 
@@ -51,7 +51,8 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn download(&self, mut request: Request) -> Result<Download, ClientError> {
-        (request.is_download, request.long_poll) = (true, request.long_poll.max(CHUNK_TIMEOUT));
+        request.is_download = true;
+        request.long_poll = request.long_poll.max(CHUNK_TIMEOUT);
         let delivered = self.deliver(request).await?;
         let response = *delivered.unread.expect("the body of a download is not read");
         Ok(Download { response, node: delivered.reply.node })

@@ -30,25 +30,25 @@ pub enum Failure {
 impl Failure {
     pub(crate) fn into_message(self) -> String {
         match self {
-            Failure::Invalid(why)
-            | Failure::Resolving(why)
-            | Failure::NotConnected(why)
-            | Failure::ConnectTimedOut(why)
-            | Failure::Interrupted(why)
-            | Failure::TooLarge(why) => why,
+            Failure::Invalid(reason)
+            | Failure::Resolving(reason)
+            | Failure::NotConnected(reason)
+            | Failure::ConnectTimedOut(reason)
+            | Failure::Interrupted(reason)
+            | Failure::TooLarge(reason) => reason,
         }
     }
 }
 
 impl From<HttpError> for Failure {
     fn from(error: HttpError) -> Failure {
-        let why = error.to_string();
+        let reason = error.to_string();
         match error {
-            HttpError::InvalidRequest(_) => Failure::Invalid(format!("cannot send the request: {why}")),
-            HttpError::NotConnected(_) => Failure::NotConnected(why),
-            HttpError::ConnectTimedOut(_) => Failure::ConnectTimedOut(why),
-            HttpError::Interrupted(_) => Failure::Interrupted(why),
-            HttpError::TooLarge(_) => Failure::TooLarge(why),
+            HttpError::InvalidRequest(_) => Failure::Invalid(format!("cannot send the request: {reason}")),
+            HttpError::NotConnected(_) => Failure::NotConnected(reason),
+            HttpError::ConnectTimedOut(_) => Failure::ConnectTimedOut(reason),
+            HttpError::Interrupted(_) => Failure::Interrupted(reason),
+            HttpError::TooLarge(_) => Failure::TooLarge(reason),
         }
     }
 }
@@ -70,7 +70,7 @@ impl Client {
     /// Like [`Client::new`], for a simulation.
     #[doc(hidden)]
     pub fn in_environment(config: ClientConfig, environment: Arc<dyn Environment>) -> Result<Client, ClientError> {
-        // It only builds the requests, so it need not load the system's certificates.
+        // This pool only builds the requests, so it need not load the system's certificates.
         let unused = http::builder(None)?.tls_certs_only([]).build();
         let client = Client::assemble(&config, |_| unused.map_err(|error| ClientError::Config(error.to_string())))?;
         Ok(client.with_inner(Inner { environment: Some(environment), ..Inner::clone(&client.inner) }))

@@ -121,12 +121,14 @@ impl ClientError {
 
     /// Describes the error as failed attempts.
     pub(crate) fn into_attempts(self) -> Vec<Attempt> {
-        let why = self.to_string();
+        let reason = self.to_string();
         match self {
             ClientError::NoNode { tried }
             | ClientError::NotServed { tried, .. }
             | ClientError::Unknown { tried, .. } => tried,
-            ClientError::Refused { node, .. } | ClientError::Strange { node, .. } => vec![Attempt { node, why }],
+            ClientError::Refused { node, .. } | ClientError::Strange { node, .. } => {
+                vec![Attempt { node, why: reason }]
+            }
             ClientError::Config(_) => Vec::new(),
         }
     }
@@ -153,14 +155,14 @@ impl ClientError {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ClientError::Config(why) => f.write_str(why),
+            ClientError::Config(reason) => f.write_str(reason),
             ClientError::NoNode { .. } => f.write_str("no node responded"),
             ClientError::NotServed { .. } => f.write_str("no node could serve the request; it was not applied"),
             ClientError::Unknown { .. } => f.write_str("the write may or may not have been applied"),
             ClientError::Refused { status, error, .. } if error.message.is_empty() => write!(f, "HTTP status {status}"),
             ClientError::Refused { error, .. } => f.write_str(&error.message),
-            ClientError::Strange { node, why } => {
-                write!(f, "{node} sent an invalid response: {why}")
+            ClientError::Strange { node, why: reason } => {
+                write!(f, "{node} sent an invalid response: {reason}")
             }
         }
     }

@@ -7,7 +7,7 @@ use quartermaster_types::text;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::send::Delivered;
+use super::send::DetailedReply;
 use super::types::{IdTokenRequest, LoginAnswer};
 use super::{Client, ClientError, Credential, Inner, Request, SeatRequest, Secret, check_encrypted};
 
@@ -70,10 +70,12 @@ impl IdToken {
         let Ok(mut login) = timeout(client.inner.timeout, self.login.lock()).await else {
             return Err(ClientError::NotServed { tried: Vec::new(), retry_after: None });
         };
+
         // A rejected login is kept until there is a new one, because it may still be good for its seats.
         if let Some(token) = login.as_ref().filter(|token| Some(*token) != rejected) {
             return Ok((token.clone(), false));
         }
+
         let mut request = IdTokenRequest::new(self.read()?.trim());
         request.username.clone_from(&self.user);
         request.seat_types.clone_from(&self.seat_types);
@@ -95,7 +97,7 @@ impl IdToken {
         client: &Client,
         request: &Request,
         maybe_done: &mut bool,
-    ) -> Result<Delivered, ClientError> {
+    ) -> Result<DetailedReply, ClientError> {
         let (token, is_new) = self.login(client, None).await?;
         match client.with_credential(Credential::Bearer(token.clone())).try_nodes(request, maybe_done).await {
             Err(error) if error.node_status() == Some(401) && !is_new => {}
@@ -147,7 +149,7 @@ impl Client {
         self.plain(Credential::Bearer(token)).logout().await
     }
 
-    async fn sign_in(&self, id_token: &IdTokenRequest) -> Result<Delivered, ClientError> {
+    async fn sign_in(&self, id_token: &IdTokenRequest) -> Result<DetailedReply, ClientError> {
         let mut request = Request::login_with_id_token(id_token);
         request.ensure_key();
         // Whatever becomes of the sign-in, the caller's own request has not been sent.

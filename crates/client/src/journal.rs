@@ -88,7 +88,8 @@ impl Journal {
         count: usize,
         mut progress: impl FnMut(u64),
     ) -> Result<Newest, ClientError> {
-        let (mut found, mut searched_to) = (Vec::new(), before);
+        let mut found = Vec::new();
+        let mut searched_to = before;
         self.after = before.saturating_sub(1);
         for _ in 0..MAX_SEARCH_REQUESTS {
             if found.len() >= count || searched_to <= 1 {
@@ -97,14 +98,17 @@ impl Journal {
             if searched_to < before {
                 progress(searched_to);
             }
+
             let request = Request::journal().query("before", searched_to).query("limit", count - found.len());
             let mut page = self.fetch(request).await?;
             let Some(previous) = page.previous else {
-                let why =
+                let reason =
                     "this node's version cannot search the journal backwards; specify a start position".to_owned();
-                return Err(ClientError::Config(why));
+                return Err(ClientError::Config(reason));
             };
+
             searched_to = previous;
+            // The search runs backwards, so each page goes before the records that were found so far.
             page.records.append(&mut found);
             found = page.records;
         }
@@ -116,11 +120,18 @@ impl Journal {
     async fn fetch(&mut self, request: Request) -> Result<Page, ClientError> {
         let request = self.filter.iter().fold(request, |request, (field, value)| request.query(field, value));
         let page: Page = self.client.send(request.maybe("cluster", self.cluster.as_ref())).await?.read()?;
+
+        // A node that sends no cluster id is too old for these filters, and has ignored them.
         let is_newer = |field: &&String| matches!(field.as_str(), "object" | "audit" | "from" | "to");
-        if let (None, Some(field)) = (&page.cluster_id, self.filter.iter().map(|(field, _)| field).find(is_newer)) {
+        if page.cluster_id.is_none()
+            && let Some(field) = self.filter.iter().map(|(field, _)| field).find(is_newer)
+        {
             return Err(ClientError::Config(format!("this node's version cannot filter the journal by `{field}`")));
         }
-        self.cluster = self.cluster.take().or_else(|| page.cluster_id.clone());
+
+        if self.cluster.is_none() {
+            self.cluster.clone_from(&page.cluster_id);
+        }
         Ok(page)
     }
 

@@ -250,14 +250,14 @@ pub struct Client {
     inner: Arc<Inner>,
     /// The reason sent with writes, for the audit trail.
     reason: Option<HeaderValue>,
-    /// Gets the reply to each write, which is then asked for what it would change.
+    /// If set, each write asks what it would change, and this function gets the reply.
     on_changes: Option<fn(&Reply)>,
     /// Gets each warning in a response.
     on_warning: Option<fn(&str)>,
     /// Whether writes are dry runs.
     dry_run: bool,
     /// The moment that reads are as of; `None` for the present.
-    past: Option<Arc<past::Past>>,
+    past: Option<Arc<past::PastView>>,
 }
 
 #[derive(Clone)]
@@ -367,6 +367,7 @@ impl Client {
         if config.credential != Credential::None {
             check_encrypted(&nodes)?;
         }
+
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
             http: new_pool(needs_tls)?,
@@ -400,8 +401,8 @@ impl Client {
     /// # Errors
     /// Fails if the reason has line breaks or other control characters.
     pub fn with_reason(self, reason: &str) -> Result<Client, ClientError> {
-        let bad = |_control| ClientError::Config("the reason must be a single line of text".to_owned());
-        Ok(Client { reason: Some(HeaderValue::from_bytes(reason.as_bytes()).map_err(bad)?), ..self })
+        let invalid = |_control| ClientError::Config("the reason must be a single line of text".to_owned());
+        Ok(Client { reason: Some(HeaderValue::from_bytes(reason.as_bytes()).map_err(invalid)?), ..self })
     }
 
     /// The same client, whose writes below `/api/v1` are dry runs: the response says what would happen, and nothing
@@ -486,9 +487,10 @@ impl Client {
         Client { inner: Arc::new(inner), ..self.clone() }
     }
 
-    /// Indexes of the nodes, the preferred one first.
+    /// Returns the indexes of the nodes, starting with the preferred one.
     fn node_order(&self) -> impl Iterator<Item = usize> + use<> {
-        let (first, count) = (self.inner.preferred.load(Ordering::Relaxed), self.inner.nodes.len());
+        let first = self.inner.preferred.load(Ordering::Relaxed);
+        let count = self.inner.nodes.len();
         (0..count).map(move |step| (first + step) % count)
     }
 
@@ -501,14 +503,16 @@ impl Client {
 fn address(node: &str) -> Result<Url, ClientError> {
     let text = node.trim();
     let full = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    let bad =
-        |why: &str| ClientError::Config(format!("invalid node address `{text}`: {why}; expected https://HOST:PORT"));
-    let url = Url::parse(&full).map_err(|error| bad(&error.to_string()))?;
+    let invalid = |reason: &str| {
+        ClientError::Config(format!("invalid node address `{text}`: {reason}; expected https://HOST:PORT"))
+    };
+
+    let url = Url::parse(&full).map_err(|error| invalid(&error.to_string()))?;
     if !matches!(url.scheme(), "http" | "https") {
-        return Err(bad("the scheme must be http or https"));
+        return Err(invalid("the scheme must be http or https"));
     }
     if url.host_str().is_none_or(str::is_empty) {
-        return Err(bad("missing host"));
+        return Err(invalid("missing host"));
     }
     if !url.username().is_empty() || url.password().is_some() {
         return Err(ClientError::Config(
@@ -543,9 +547,12 @@ pub fn port_of(node: &str) -> Result<u16, ClientError> {
 }
 
 fn check_encrypted(nodes: &[Url]) -> Result<(), ClientError> {
-    nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node)).map_or(Ok(()), |open| {
-        Err(ClientError::Config(format!("cannot send credentials over plain HTTP to another machine: {open}")))
-    })
+    match nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node)) {
+        Some(node) => {
+            Err(ClientError::Config(format!("cannot send credentials over plain HTTP to another machine: {node}")))
+        }
+        None => Ok(()),
+    }
 }
 
 fn is_loopback(node: &Url) -> bool {

@@ -42,12 +42,13 @@ impl Pace {
         }
     }
 
-    /// Returns the delay after any other kind of failure. The delay is at least `asked`.
-    pub fn failed(&mut self, asked: Option<Duration>) -> Duration {
+    /// Returns the delay after any other kind of failure. The delay is at least `retry_after`.
+    pub fn failed(&mut self, retry_after: Option<Duration>) -> Duration {
         let pause = MIN_BACKOFF * 2_u32.saturating_pow(self.failures.min(16));
         self.failures = self.failures.saturating_add(1);
         let random = self.random.unwrap_or(random);
-        jittered(pause.min(MAX_BACKOFF), random()).max(asked.unwrap_or_default().min(SERVER_WAIT.1))
+        let backoff = jittered(pause.min(MAX_BACKOFF), random());
+        backoff.max(retry_after.unwrap_or_default().min(SERVER_WAIT.1))
     }
 }
 

@@ -22,7 +22,7 @@ pub struct AsOf {
 }
 
 /// The point in history that a client requests, and the one that it last received.
-pub(crate) struct Past {
+pub(crate) struct PastView {
     when: String,
     answered: Mutex<Option<AsOf>>,
 }
@@ -32,7 +32,7 @@ impl Client {
     /// (`2026-11-30`). It rejects writes, and skips nodes that do not support as-of queries.
     #[must_use]
     pub fn at(self, when: impl ToString) -> Client {
-        Client { past: Some(Arc::new(Past { when: when.to_string(), answered: Mutex::default() })), ..self }
+        Client { past: Some(Arc::new(PastView { when: when.to_string(), answered: Mutex::default() })), ..self }
     }
 
     /// For a client from [`Client::at`], returns the point in history of the last response to it or to any of its
@@ -57,6 +57,7 @@ impl Client {
         if !request.has_query("at") || !matches!(response.status, 200..300 | 404) {
             return true;
         }
+
         let header = |name: &str| response.headers.get(name).and_then(|value| value.to_str().ok());
         let record = header("quartermaster-at-record").and_then(|record| record.parse().ok());
         let Some((record, time)) = record.zip(header("quartermaster-at-time")) else { return false };

@@ -20,7 +20,7 @@ impl Proxy {
     /// Fails if `url` does not have that form.
     pub fn new(url: &str) -> Result<Proxy, ClientError> {
         // The URL may contain a password, so errors do not quote it.
-        let invalid = |why: &str| ClientError::Config(format!("invalid proxy: {why}; use http://HOST:PORT"));
+        let invalid = |reason: &str| ClientError::Config(format!("invalid proxy: {reason}; use http://HOST:PORT"));
         let url = url.trim();
         let parsed = if url.contains("://") { Url::parse(url) } else { Url::parse(&format!("http://{url}")) };
         let url = parsed.map_err(|error| invalid(&error.to_string()))?;

@@ -1,10 +1,19 @@
 //! Sends requests: selects nodes, retries, and decides when to give up.
+//!
+//! A request is sent in *rounds*. Each round makes one attempt at every configured node, and at every other *member* of
+//! the cluster that the client has discovered. The first node that serves or refuses the request decides it. A
+//! *foreign* response, which no node is known to have sent, only matters if a whole round yields nothing better.
+//!
+//! For example, node 1 is down and node 2 has no leader. The first round fails, and the client pauses for up to 25 ms,
+//! and after the next rounds for up to 50 and 100 ms. Once node 2 serves the request, later requests start there.
+//!
+//! A write whose response is lost may have been applied. `maybe_done` carries that fact through all later attempts, so
+//! that their errors do not claim that nothing has happened.
 
 use std::io::ErrorKind;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use parking_lot::MutexGuard;
 use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -48,7 +57,7 @@ pub(crate) struct Contact {
 }
 
 /// A successful response, with details about the attempts that led to it.
-pub(crate) struct Delivered {
+pub(crate) struct DetailedReply {
     pub(crate) reply: Reply,
     /// For a download, the response whose body has not been read yet.
     pub(crate) unread: Option<Box<reqwest::Response>>,
@@ -65,9 +74,10 @@ pub(crate) struct Delivered {
 
 /// The accumulated outcome of the failed attempts.
 #[derive(Default)]
-struct Tries {
+struct AttemptLog {
     /// The last attempt at each address.
     last: Vec<Attempt>,
+    /// True once any attempt has reached a server.
     connected: bool,
     round: Round,
 }
@@ -80,10 +90,11 @@ struct Round {
     foreign: Vec<Response>,
     /// The shortest delay that was requested.
     retry_after: Option<Duration>,
-    /// True if a node has ignored `at`.
+    /// True if a node is too old for a query about the past.
     is_outdated: bool,
     /// True if any other address was reached.
     may_serve: bool,
+    /// True if a host name is still being resolved.
     is_resolving: bool,
 }
 
@@ -95,7 +106,7 @@ impl Client {
     pub async fn send(&self, request: Request) -> Result<Reply, ClientError> {
         let on_changes = if request.is_read() { None } else { self.on_changes };
         let request = if on_changes.is_some() { request.query("changes", true) } else { request };
-        let Delivered { reply, warnings, .. } = self.deliver(request).await?;
+        let DetailedReply { reply, warnings, .. } = self.deliver(request).await?;
 
         if let Some(show_changes) = on_changes {
             show_changes(&reply);
@@ -109,7 +120,7 @@ impl Client {
     }
 
     /// Like [`Client::send`], but also returns details about the attempts.
-    pub(crate) async fn deliver(&self, request: Request) -> Result<Delivered, ClientError> {
+    pub(crate) async fn deliver(&self, request: Request) -> Result<DetailedReply, ClientError> {
         let mut request = self.dated(request)?;
         // All attempts carry the same idempotency key, which makes it safe to repeat a write on another node.
         request.ensure_key();
@@ -125,7 +136,7 @@ impl Client {
         };
 
         match result {
-            Ok(delivered) => Ok(Delivered { repeated: maybe_done, ..delivered }),
+            Ok(delivered) => Ok(DetailedReply { repeated: maybe_done, ..delivered }),
             // An error only speaks for its own attempt.
             Err(error) if maybe_done && !error.may_have_been_done() => {
                 Err(ClientError::Unknown { tried: error.into_attempts(), key: request.key.unwrap_or_default() })
@@ -135,43 +146,51 @@ impl Client {
     }
 
     /// Tries the nodes in rounds, with one credential. Sets `maybe_done` if a failed attempt may have applied a write.
-    pub(crate) async fn try_nodes(&self, request: &Request, maybe_done: &mut bool) -> Result<Delivered, ClientError> {
+    pub(crate) async fn try_nodes(
+        &self,
+        request: &Request,
+        maybe_done: &mut bool,
+    ) -> Result<DetailedReply, ClientError> {
         let mut members = MemberSearch::new(self, request);
         let members_first = members.probe_if_failing_over().await;
 
         let mut begin = Instant::now();
         let mut deadline = begin + self.inner.timeout + request.long_poll;
 
-        let mut tries = Tries::default();
+        let mut attempts = AttemptLog::default();
+        // A node at which connecting has timed out gets more time in the next round.
         let mut is_slow = vec![false; self.inner.nodes.len()];
         let mut pause = MIN_BACKOFF;
         loop {
-            tries.round = Round::default();
+            attempts.round = Round::default();
             let was_unknown = *maybe_done;
             if members_first
-                && let Some(result) = self.try_members(&mut members, request, deadline, &mut tries, maybe_done).await
+                && let Some(result) = self.try_members(&mut members, request, deadline, &mut attempts, maybe_done).await
             {
                 return result;
             }
 
             for (turn, node) in self.node_order().enumerate() {
-                if tries.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
+                if attempts.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
                     break;
                 }
+
                 let is_last = turn + 1 == self.inner.nodes.len();
-                let extra =
-                    if is_slow[node] { self.extra_connect_time(begin, &tries, is_last) } else { Duration::ZERO };
-                let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra);
-                let result = self.resolve_and_try(node, request, CONNECT_TIMEOUT + extra, until).await;
+                let extra_time =
+                    if is_slow[node] { self.extra_connect_time(begin, &attempts, is_last) } else { Duration::ZERO };
+                let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra_time);
+                let result = self.resolve_and_try(node, request, CONNECT_TIMEOUT + extra_time, until).await;
                 is_slow[node] = matches!(result, Err(Failure::ConnectTimedOut(_)));
 
                 let url = display_url(&self.inner.nodes[node]);
                 match &result {
                     Ok(response) => self.learn_from_headers(&response.headers, true),
-                    Err(Failure::TooLarge(why)) => return Err(ClientError::Strange { node: url, why: why.clone() }),
+                    Err(Failure::TooLarge(reason)) => {
+                        return Err(ClientError::Strange { node: url, why: reason.clone() });
+                    }
                     Err(_) => {}
                 }
-                if let Some(result) = tries.note(url, self.judge(request, result), request, maybe_done) {
+                if let Some(result) = attempts.note(url, self.judge(request, result), request, maybe_done) {
                     self.prefer(node);
                     members.note_configured(true);
                     return result;
@@ -191,26 +210,27 @@ impl Client {
                 deadline += waited;
             }
             if !members_first
-                && let Some(result) = self.try_members(&mut members, request, deadline, &mut tries, maybe_done).await
+                && let Some(result) = self.try_members(&mut members, request, deadline, &mut attempts, maybe_done).await
             {
                 return result;
             }
 
-            if let Some(result) = self.fall_back(request, &mut tries.round) {
-                // The attempt that provides the result is not an earlier one.
-                *maybe_done &= was_unknown || self.inner.nodes.len() + tries.round.members > 1;
+            if let Some(result) = self.fall_back(request, &mut attempts.round) {
+                // `maybe_done` only describes other attempts than the one that provides the result.
+                *maybe_done &= was_unknown || self.inner.nodes.len() + attempts.round.members > 1;
                 return result;
             }
 
-            // A node cannot tell clients apart before the handshake, so reports make way, and everything else persists.
+            // An overloaded node cannot tell clients apart before the handshake. Agents' reports, which are the
+            // requests with `left`, therefore back off, while all other requests keep trying.
             let has_slow_node = is_slow.contains(&true);
-            if tries.is_overloaded() && request.left.is_some() && !has_slow_node {
-                return Err(ClientError::NotServed { tried: tries.last, retry_after: Some(OVERLOAD_PAUSE) });
+            if attempts.is_overloaded() && request.left.is_some() && !has_slow_node {
+                return Err(ClientError::NotServed { tried: attempts.last, retry_after: Some(OVERLOAD_PAUSE) });
             }
 
-            let wait = self.jittered(pause).max(tries.round.retry_after.unwrap_or_default());
-            if self.is_hopeless(&tries, has_slow_node, begin) || !self.has_time_for_round(request, begin, wait) {
-                return Err(tries.give_up(members));
+            let wait = self.jittered(pause).max(attempts.round.retry_after.unwrap_or_default());
+            if self.is_hopeless(&attempts, has_slow_node, begin) || !self.has_time_for_round(request, begin, wait) {
+                return Err(attempts.give_up(members));
             }
             sleep(wait).await;
             pause = (pause * 2).min(MAX_BACKOFF);
@@ -218,15 +238,15 @@ impl Client {
     }
 
     /// Returns true if another round would fail like the last one.
-    fn is_hopeless(&self, tries: &Tries, has_slow_node: bool, begin: Instant) -> bool {
-        if tries.round.is_outdated && !tries.round.may_serve {
+    fn is_hopeless(&self, attempts: &AttemptLog, has_slow_node: bool, begin: Instant) -> bool {
+        if attempts.round.is_outdated && !attempts.round.may_serve {
             return true;
         }
 
         // If no node even accepts a connection, the address is probably wrong, so fail before the timeout.
-        let patience = if tries.is_overloaded() || has_slow_node { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
+        let patience = if attempts.is_overloaded() || has_slow_node { self.inner.timeout } else { UNREACHABLE_TIMEOUT };
         let patience = self.inner.unreachable_patience.unwrap_or(patience);
-        !tries.connected && !tries.round.is_resolving && begin.elapsed() >= patience
+        !attempts.connected && !attempts.round.is_resolving && begin.elapsed() >= patience
     }
 
     /// Returns true if a request that started at `begin` has time for another round after `wait`.
@@ -242,9 +262,9 @@ impl Client {
         members: &mut MemberSearch,
         request: &Request,
         deadline: Instant,
-        tries: &mut Tries,
+        attempts: &mut AttemptLog,
         maybe_done: &mut bool,
-    ) -> Option<Result<Delivered, ClientError>> {
+    ) -> Option<Result<DetailedReply, ClientError>> {
         let mut position = 0;
         while Instant::now() + MIN_TIME_LEFT < deadline
             && let Some(member) = members.confirmed(position)
@@ -257,46 +277,43 @@ impl Client {
                     self.learn_from_headers(&response.headers, false);
                     position += 1;
                 }
-                Err(Failure::TooLarge(why)) => return Some(Err(ClientError::Strange { node, why: why.clone() })),
+                Err(Failure::TooLarge(reason)) => return Some(Err(ClientError::Strange { node, why: reason.clone() })),
                 Err(_) => members.doubt(position),
             }
 
-            tries.round.members += 1;
-            if let Some(result) = tries.note(node, self.judge(request, result), request, maybe_done) {
+            attempts.round.members += 1;
+            if let Some(result) = attempts.note(node, self.judge(request, result), request, maybe_done) {
                 return Some(result);
             }
         }
         None
     }
 
-    pub(crate) fn contact(&self) -> MutexGuard<'_, Contact> {
-        self.inner.contact.lock()
-    }
-
     /// Classifies an attempt, after setting aside the nodes that are not fit for this request.
     fn judge(&self, request: &Request, result: Result<Response, Failure>) -> Verdict {
         if let Ok(response) = &result {
             if response.has_node_header() {
-                *self.contact() = Contact { has_met_node: true, gets_node_header: true, node_time: response.date() };
+                *self.inner.contact.lock() =
+                    Contact { has_met_node: true, gets_node_header: true, node_time: response.date() };
             }
 
             if let Some(left) = &request.left
                 && let Some(cluster) = AnsweringCluster::read(&response.headers)
-                && let Some(why) = left.refuse(&cluster, &response.address)
+                && let Some(reason) = left.refuse(&cluster, &response.address)
             {
                 // The node may have counted the reports, and its cluster may itself be restored one day.
-                return Verdict::Unknown { why, foreign: None };
+                return Verdict::Unknown { reason, foreign: None };
             }
             if (response.has_node_header() || response.is_success()) && !self.is_of_asked_moment(request, response) {
-                return Verdict::NotServed { why: OUTDATED.to_owned(), retry_after: None };
+                return Verdict::NotServed { reason: OUTDATED.to_owned(), retry_after: None };
             }
         }
         classify(request, result)
     }
 
     /// Makes use of the foreign responses of a round in which no node has served the request.
-    fn fall_back(&self, request: &Request, round: &mut Round) -> Option<Result<Delivered, ClientError>> {
-        let mut contact = self.contact();
+    fn fall_back(&self, request: &Request, round: &mut Round) -> Option<Result<DetailedReply, ClientError>> {
+        let mut contact = self.inner.contact.lock();
 
         // Behind a proxy that removes unknown headers, this is all that a success ever looks like.
         if !contact.gets_node_header
@@ -324,11 +341,11 @@ impl Client {
 
     /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out. It grows slowly if
     /// another node has responded: this one is then probably down, and the other will serve after an election.
-    fn extra_connect_time(&self, begin: Instant, tries: &Tries, is_last: bool) -> Duration {
+    fn extra_connect_time(&self, begin: Instant, attempts: &AttemptLog, is_last: bool) -> Duration {
         let elapsed = begin.elapsed();
-        let wanted = if tries.connected { elapsed / 2 } else { elapsed * 4 };
-        let left = self.inner.timeout.saturating_sub(elapsed);
-        wanted.min(if is_last { left } else { left / 2 }).saturating_sub(CONNECT_TIMEOUT)
+        let wanted = if attempts.connected { elapsed / 2 } else { elapsed * 4 };
+        let remaining = self.inner.timeout.saturating_sub(elapsed);
+        wanted.min(if is_last { remaining } else { remaining / 2 }).saturating_sub(CONNECT_TIMEOUT)
     }
 
     /// Resolves a node's name and makes an attempt. Each of the two steps gets its own deadline from `until`.
@@ -336,20 +353,20 @@ impl Client {
         &self,
         node: usize,
         request: &Request,
-        to_connect: Duration,
+        connect_time: Duration,
         until: impl Fn() -> Instant,
     ) -> Result<Response, Failure> {
         let mut outcome = match self.look_up(node, (until() - Instant::now()).min(ATTEMPT_TIMEOUT)).await {
-            Ok(()) => self.try_addresses(node, request, to_connect, until()).await,
+            Ok(()) => self.try_addresses(node, request, connect_time, until()).await,
             Err(error) if error.kind() == ErrorKind::TimedOut => Err(Failure::Resolving(error.to_string())),
             Err(error) => Err(Failure::NotConnected(error.to_string())),
         };
 
         // The connection that failed may have been the one to the proxy.
         if let Some(proxy) = &self.inner.proxy
-            && let Err(Failure::NotConnected(why) | Failure::ConnectTimedOut(why)) = &mut outcome
+            && let Err(Failure::NotConnected(reason) | Failure::ConnectTimedOut(reason)) = &mut outcome
         {
-            *why = format!("{why} (with proxy {proxy})");
+            *reason = format!("{reason} (with proxy {proxy})");
         }
         outcome
     }
@@ -360,18 +377,18 @@ impl Client {
         &self,
         node: usize,
         request: &Request,
-        to_connect: Duration,
+        connect_time: Duration,
         until: Instant,
     ) -> Result<Response, Failure> {
         let begin = Instant::now();
-        let to_connect = to_connect.min((until - begin).saturating_sub(CONNECT_MARGIN));
+        let connect_time = connect_time.min((until - begin).saturating_sub(CONNECT_MARGIN));
         if self.has_several_addresses(node) {
-            let outcome = self.try_node(node, request, begin + to_connect / 2, until).await;
+            let outcome = self.try_node(node, request, begin + connect_time / 2, until).await;
             if !matches!(outcome, Err(Failure::NotConnected(_) | Failure::ConnectTimedOut(_))) {
                 return outcome;
             }
         }
-        self.try_node(node, request, begin + to_connect, until).await
+        self.try_node(node, request, begin + connect_time, until).await
     }
 
     async fn try_node(
@@ -379,7 +396,7 @@ impl Client {
         node: usize,
         request: &Request,
         connect_by: Instant,
-        attempt: Instant,
+        deadline: Instant,
     ) -> Result<Response, Failure> {
         let url = request.url_on(&self.inner.nodes[node]).map_err(|error| Failure::Invalid(error.to_string()))?;
         let mut http = self.inner.http.request(request.method.clone(), url).headers(self.headers(request));
@@ -389,13 +406,14 @@ impl Client {
 
         let turn = AddressTurn::begin(&self.inner.nodes[node]);
         let proxy_turn = self.inner.proxy.as_ref().map(|proxy| AddressTurn::begin(proxy.url()));
-        let response = timeout_at(attempt, self.exchange(http, connect_by))
+        let response = timeout_at(deadline, self.exchange(http, connect_by))
             .await
             .map_err(|_elapsed| Failure::Interrupted("timed out waiting for a response".to_owned()))??;
         let address = display_url(&self.inner.nodes[node]);
         let status = response.status().as_u16();
         let head = Response { address, status, headers: response.headers().clone(), body: Bytes::new(), unread: None };
 
+        // Dropping a turn makes the next connection start with another address of that host.
         match proxy_turn {
             // Another address of the same name may lead to a node.
             _ if !head.has_node_header() && !head.is_success() => {}
@@ -410,7 +428,7 @@ impl Client {
         if request.is_download && head.is_success() {
             return Ok(Response { unread: Some(Box::new(response)), ..head });
         }
-        let body = timeout_at(attempt, read_body(response, ANSWER_BYTES))
+        let body = timeout_at(deadline, read_body(response, ANSWER_BYTES))
             .await
             .map_err(|_elapsed| Failure::Interrupted("timed out while reading the response".to_owned()))??;
         Ok(Response { body: body.into(), ..head })
@@ -421,16 +439,16 @@ impl Client {
     /// start over.
     fn attempt_deadline(&self, request: &Request, deadline: Instant, is_last: bool) -> Instant {
         let now = Instant::now();
-        let left = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
+        let remaining = deadline.saturating_duration_since(now).saturating_sub(request.long_poll);
 
         // A large page over a slow link would fail on every node, so a longer timeout also extends its attempts.
         let max =
             if request.has_query("limit") { ATTEMPT_TIMEOUT.max(self.inner.timeout / 3) } else { ATTEMPT_TIMEOUT };
-        let share = if is_last { max } else { (left / 2).clamp(MIN_ATTEMPT_TIMEOUT, max) };
+        let share = if is_last { max } else { (remaining / 2).clamp(MIN_ATTEMPT_TIMEOUT, max) };
 
         let rebuilds = request.has_query("at") || request.has_query("explain");
-        let least = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
-        deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(least) + request.long_poll)
+        let min = if rebuilds { self.inner.timeout / 3 * 2 } else { Duration::ZERO };
+        deadline.min(now + self.inner.attempt_timeout.unwrap_or(share).max(min) + request.long_poll)
     }
 
     pub(crate) fn headers(&self, request: &Request) -> HeaderMap {
@@ -478,7 +496,7 @@ impl Client {
     }
 }
 
-impl Tries {
+impl AttemptLog {
     /// Returns true if no node has responded, and one has closed the connection as an overloaded node does.
     fn is_overloaded(&self) -> bool {
         !self.connected && self.last.iter().any(|one| one.kind() == AttemptKind::ConnectionClosed)
@@ -491,38 +509,38 @@ impl Tries {
         verdict: Verdict,
         request: &Request,
         maybe_done: &mut bool,
-    ) -> Option<Result<Delivered, ClientError>> {
+    ) -> Option<Result<DetailedReply, ClientError>> {
         let round = &mut self.round;
-        let why = match verdict {
+        let reason = match verdict {
             Verdict::Done(response) => return Some(Ok(response.into())),
             Verdict::Refused { error, is_stored } => {
                 // If an earlier attempt had been applied, the node would have repeated its response instead.
                 *maybe_done &= !is_stored;
                 return Some(Err(error));
             }
-            Verdict::NotSent(Failure::Invalid(why)) => return Some(Err(ClientError::Config(why))),
+            Verdict::NotSent(Failure::Invalid(reason)) => return Some(Err(ClientError::Config(reason))),
             Verdict::NotSent(failure) => {
                 round.is_resolving |= matches!(failure, Failure::Resolving(_));
                 failure.into_message()
             }
-            Verdict::NotServed { why, retry_after } => {
+            Verdict::NotServed { reason, retry_after } => {
                 self.connected = true;
-                round.is_outdated |= why == OUTDATED;
-                round.may_serve |= why != OUTDATED;
+                round.is_outdated |= reason == OUTDATED;
+                round.may_serve |= reason != OUTDATED;
                 round.retry_after = [round.retry_after, retry_after].into_iter().flatten().min();
-                why
+                reason
             }
-            Verdict::Unknown { why, foreign } => {
+            Verdict::Unknown { reason, foreign } => {
                 self.connected = true;
                 round.may_serve = true;
                 round.foreign.extend(foreign);
                 *maybe_done |= !request.is_read();
-                why
+                reason
             }
         };
 
         self.last.retain(|attempt| attempt.node != node);
-        self.last.push(Attempt { node, why });
+        self.last.push(Attempt { node, why: reason });
         None
     }
 
@@ -539,11 +557,11 @@ impl Tries {
     }
 }
 
-impl From<Response> for Delivered {
-    fn from(Response { address, status, headers, body, unread }: Response) -> Delivered {
+impl From<Response> for DetailedReply {
+    fn from(Response { address, status, headers, body, unread }: Response) -> DetailedReply {
         let reply = Reply { node: address, status, body };
         let warnings = headers.get_all(crate::types::WARNING_HEADER).iter();
-        Delivered {
+        DetailedReply {
             reply,
             unread,
             repeated: false,

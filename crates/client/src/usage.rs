@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::send::Delivered;
+use super::send::DetailedReply;
 use super::types::Timestamp;
 use super::{AnsweringCluster, Client, ClientError, LeftClusters, Reply, Request};
 
@@ -188,7 +188,7 @@ impl Client {
         request = request.waiting(time_for(bytes));
         request.asks_for_nodes = true;
         request.left = Some(Arc::clone(left));
-        let Delivered { reply, repeated, nodes, cluster, .. } = self.deliver(request).await?;
+        let DetailedReply { reply, repeated, nodes, cluster, .. } = self.deliver(request).await?;
         Ok(Delivery { response: read(&reply, reports)?, repeated, nodes, cluster })
     }
 }
@@ -202,8 +202,8 @@ const fn time_for(bytes: u64) -> Duration {
 fn read(reply: &Reply, reports: usize) -> Result<Acknowledged, ClientError> {
     let response: Acknowledged = reply.read()?;
     if response.results.len() != reports {
-        let why = format!("{} results for {reports} reports", response.results.len());
-        return Err(ClientError::Strange { node: reply.node.clone(), why });
+        let reason = format!("{} results for {reports} reports", response.results.len());
+        return Err(ClientError::Strange { node: reply.node.clone(), why: reason });
     }
     Ok(response)
 }

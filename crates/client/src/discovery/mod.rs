@@ -8,7 +8,7 @@ mod search;
 
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 pub use fallback::{Fallback, Reports};
 use reqwest::Url;
@@ -35,10 +35,10 @@ pub struct Members {
 
 /// What clients have learned about their cluster. Clones share it. See [`Client::with_discovery`].
 #[derive(Debug, Clone, Default)]
-pub struct Discovery(Arc<Mutex<Knowledge>>);
+pub struct Discovery(Arc<Mutex<DiscoveryState>>);
 
 #[derive(Debug, Default)]
-struct Knowledge {
+struct DiscoveryState {
     members: Option<Members>,
     untrusted: Vec<String>,
     /// The last time that all configured nodes failed, unless one has served a request since.
@@ -49,23 +49,19 @@ impl Discovery {
     /// Starts with the members that an earlier client with the same configured nodes has learned, if any.
     #[must_use]
     pub fn new(members: Option<Members>) -> Discovery {
-        Discovery(Arc::new(Mutex::new(Knowledge { members, ..Knowledge::default() })))
+        Discovery(Arc::new(Mutex::new(DiscoveryState { members, ..DiscoveryState::default() })))
     }
 
     /// Returns the members, or `None` if they are unknown or no configured address is that of a member.
     #[must_use]
     pub fn members(&self) -> Option<Members> {
-        self.lock().members.clone()
+        self.0.lock().members.clone()
     }
 
     /// Returns the URLs of the members that are not used, because they must not receive the client's credential.
     #[must_use]
     pub fn untrusted(&self) -> Vec<String> {
-        self.lock().untrusted.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Knowledge> {
-        self.0.lock()
+        self.0.lock().untrusted.clone()
     }
 }
 
@@ -134,14 +130,14 @@ impl Client {
 
     fn learn(&self, cluster_id: &str, nodes: &[String], is_configured: bool) {
         let Some(discovery) = &self.inner.discovery else { return };
-        let mut knowledge = discovery.lock();
+        let mut state = discovery.0.lock();
 
         // Only the configured nodes decide which cluster the client belongs to, for example after a restore.
-        if knowledge.members.as_ref().is_none_or(|members| members.cluster_id != cluster_id) {
+        if state.members.as_ref().is_none_or(|members| members.cluster_id != cluster_id) {
             if !is_configured {
                 return;
             }
-            knowledge.members = None;
+            state.members = None;
         }
 
         let nodes: Vec<Url> = nodes.iter().filter_map(|node| address(node).ok()).take(MAX_NODES).collect();
@@ -151,16 +147,16 @@ impl Client {
 
         // A member's list need not have a configured address, because those nodes may all have been replaced.
         if is_configured && !nodes.iter().any(|node| self.inner.nodes.contains(node)) {
-            knowledge.members = None;
-            knowledge.untrusted.clear();
+            state.members = None;
+            state.untrusted.clear();
             return;
         }
 
         let (usable, untrusted): (Vec<&Url>, Vec<&Url>) =
             nodes.iter().partition(|node| self.inner.nodes.contains(node) || self.trusts(node));
         let nodes = usable.into_iter().map(display_url).collect();
-        knowledge.members = Some(Members { cluster_id: cluster_id.to_owned(), nodes });
-        knowledge.untrusted = untrusted.into_iter().map(display_url).collect();
+        state.members = Some(Members { cluster_id: cluster_id.to_owned(), nodes });
+        state.untrusted = untrusted.into_iter().map(display_url).collect();
     }
 
     fn other_nodes(&self, nodes: &[String]) -> Vec<Url> {

@@ -35,7 +35,11 @@ pub(crate) struct MemberSearch {
 impl MemberSearch {
     pub(crate) fn new(client: &Client, request: &Request) -> MemberSearch {
         // Health checks and metrics describe the node that responds.
-        let discovery = client.inner.discovery.clone().filter(|_| request.is_native());
+        if !request.is_native() {
+            return MemberSearch::default();
+        }
+
+        let discovery = client.inner.discovery.clone();
         let Some(members) = discovery.as_ref().and_then(Discovery::members) else { return MemberSearch::default() };
 
         let unconfirmed = client.other_nodes(&members.nodes).into_iter().map(|node| client.with_nodes(vec![node]));
@@ -49,7 +53,7 @@ impl MemberSearch {
 
     /// Probes the members and returns true, if the configured nodes have failed recently.
     pub(crate) async fn probe_if_failing_over(&mut self) -> bool {
-        let failed_at = self.discovery.as_ref().and_then(|discovery| discovery.lock().failed_at);
+        let failed_at = self.discovery.as_ref().and_then(|discovery| discovery.0.lock().failed_at);
         let is_failing_over = failed_at.is_some_and(|at| at.elapsed() < FAILOVER_TIME);
         if is_failing_over {
             self.probe().await;
@@ -60,7 +64,7 @@ impl MemberSearch {
     /// Records whether the configured nodes have decided a request.
     pub(crate) fn note_configured(&self, has_decided: bool) {
         if let Some(discovery) = &self.discovery {
-            discovery.lock().failed_at = (!has_decided).then(Instant::now);
+            discovery.0.lock().failed_at = if has_decided { None } else { Some(Instant::now()) };
         }
     }
 
@@ -73,9 +77,10 @@ impl MemberSearch {
                 (member, result)
             });
         }
-        if self.probes.is_empty() || std::mem::replace(&mut self.has_waited, true) {
+        if self.probes.is_empty() || self.has_waited {
             return Duration::ZERO;
         }
+        self.has_waited = true;
 
         let started = Instant::now();
         let first_to_pass = async {
@@ -112,8 +117,8 @@ impl MemberSearch {
         self.failures.retain(|failure| failure.node != node);
         match result {
             Ok(()) => self.confirmed.push(member),
-            Err(why) => {
-                self.failures.push(Attempt { node, why });
+            Err(reason) => {
+                self.failures.push(Attempt { node, why: reason });
                 self.unconfirmed.push(member);
             }
         }

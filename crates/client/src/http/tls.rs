@@ -39,6 +39,7 @@ pub(crate) fn node_client(
     build(new_builder, ca_pem, server_name, needs_tls)
 }
 
+/// Builds a pool. `builder` is a function because plain HTTP may need a second attempt.
 fn build(
     builder: impl Fn() -> Result<reqwest::ClientBuilder, ClientError>,
     ca_pem: Option<&[u8]>,
@@ -58,8 +59,8 @@ fn build(
 }
 
 fn no_system_roots(error: impl Display) -> ClientError {
-    let why = "no system CA certificates found; specify the cluster's ca.pem, for example with --ca";
-    ClientError::Config(format!("{why} ({error})"))
+    let reason = "no system CA certificates found; specify the cluster's ca.pem, for example with --ca";
+    ClientError::Config(format!("{reason} ({error})"))
 }
 
 fn cannot_create(error: impl Display) -> ClientError {
@@ -88,17 +89,21 @@ fn config(ca_pem: Option<&[u8]>, server_name: Option<&str>) -> Result<rustls::Cl
 fn roots(pem: &[u8]) -> Result<rustls::RootCertStore, ClientError> {
     use rustls::pki_types::CertificateDer;
     use rustls::pki_types::pem::PemObject as _;
-    let bad = |why: String| ClientError::Config(format!("invalid CA file: {why}"));
+    let invalid = |reason: String| ClientError::Config(format!("invalid CA file: {reason}"));
+
+    // An editor may have added a byte order mark.
     let unmarked = text::unmarked(pem);
     let pem = unmarked.as_deref().map_or(pem, str::as_bytes);
+
     let mut roots = rustls::RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem) {
-        let certificate = certificate.map_err(|_quotes| bad(text::INVALID_PEM.to_owned()))?;
-        roots.add(certificate).map_err(|error| bad(error.to_string()))?;
+        let certificate = certificate.map_err(|_quotes| invalid(text::INVALID_PEM.to_owned()))?;
+        roots.add(certificate).map_err(|error| invalid(error.to_string()))?;
     }
+
     if roots.is_empty() {
-        let why = text::decode(pem).err().map(|error| error.to_string());
-        return Err(bad(why.unwrap_or_else(|| "no PEM certificate found".to_owned())));
+        let reason = text::decode(pem).err().map(|error| error.to_string());
+        return Err(invalid(reason.unwrap_or_else(|| "no PEM certificate found".to_owned())));
     }
     Ok(roots)
 }

@@ -86,14 +86,14 @@ impl ProofError {
     }
 }
 
-pub(super) fn malformed(why: impl fmt::Display) -> ProofError {
-    ProofError::Malformed(why.to_string())
+pub(super) fn malformed(reason: impl fmt::Display) -> ProofError {
+    ProofError::Malformed(reason.to_string())
 }
 
 impl fmt::Display for ProofError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            ProofError::Malformed(why) => write!(f, "invalid proof: {why}"),
+            ProofError::Malformed(reason) => write!(f, "invalid proof: {reason}"),
             ProofError::BadSignature => f.write_str("the proof's signature is not valid"),
             ProofError::Replayed => f.write_str("the proof was issued for a different request"),
             ProofError::OtherHolder => f.write_str("the proof is for a different client or seat type"),

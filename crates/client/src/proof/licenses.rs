@@ -28,9 +28,9 @@ struct Claims {
     seats: Vec<Seats>,
     sites: Vec<String>,
     releases_until: Option<Timestamp>,
-    /// In seconds.
+    /// How long a program may keep running after its lease, in seconds.
     grace: u64,
-    /// In seconds.
+    /// The longest time for which a seat may be borrowed, in seconds.
     borrow_for: u64,
 }
 
@@ -64,6 +64,10 @@ impl Claims {
         self.seats.iter().filter(move |seats| seats.product == product)
     }
 
+    fn has_seats(&self, product: &str) -> bool {
+        self.seats_of(product).next().is_some()
+    }
+
     /// Checks that the license covers this site and this release.
     fn check(&self, id: &str, program: &Program, site: &str) -> Result<(), ProofError> {
         if !self.sites.iter().any(|allowed| allowed == site) {
@@ -77,14 +81,15 @@ impl Claims {
 }
 
 /// Returns the licenses that the program's vendor signed, keyed by id.
-fn of_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<String, Claims>, ProofError> {
+fn signed_by_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<String, Claims>, ProofError> {
     if licenses.len() > MAX_LICENSES {
         return Err(malformed(format!("more than {MAX_LICENSES} licenses")));
     }
+
     let mut signed = BTreeMap::new();
     for license in licenses {
-        let [payload, signature] = [&license.payload, &license.signature].map(|text| STANDARD.decode(text));
-        let (payload, signature) = (payload.map_err(malformed)?, signature.map_err(malformed)?);
+        let payload = STANDARD.decode(&license.payload).map_err(malformed)?;
+        let signature = STANDARD.decode(&license.signature).map_err(malformed)?;
         let has_signed = |key| UnparsedPublicKey::new(&ED25519, key).verify(&payload, &signature).is_ok();
         if program.keys.iter().any(has_signed)
             && let Ok(claims) = serde_json::from_slice(&payload)
@@ -95,7 +100,11 @@ fn of_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTreeMap<St
     Ok(signed)
 }
 
-/// Verifies each license that the statement lists, and adds up their entitlements.
+/// Verifies each license that the node's statement lists, and combines their entitlements. Seats and workers add up.
+/// Only the features that all licenses have apply, and the shortest grace period and borrowing time.
+///
+/// The proof may contain further licenses. Those with seats of the same type are *renewals*, which only extend the
+/// time. `is_saved` is true for the saved proof of a borrowed seat.
 pub(super) fn verify(
     program: &Program,
     licenses: &[SignedClaims],
@@ -103,45 +112,62 @@ pub(super) fn verify(
     site: &str,
     is_saved: bool,
 ) -> Result<Grant, ProofError> {
-    let (mut others, mut counting) = (of_vendor(program, licenses)?, Vec::new());
+    let mut unlisted = signed_by_vendor(program, licenses)?;
+    let mut listed = Vec::new();
     for id in &statement.licenses {
         // Removing the entry ensures that a license that is listed twice is not counted twice.
-        let claims = others.remove(id).ok_or_else(|| ProofError::ForeignLicense { license: printable(id) })?;
+        let claims = unlisted.remove(id).ok_or_else(|| ProofError::ForeignLicense { license: printable(id) })?;
         claims.check(id, program, site)?;
-        if let Some(at) = claims.expires.filter(|_| claims.ends_ms() <= statement.time_ms) {
+        if let Some(at) = claims.expires
+            && claims.ends_ms() <= statement.time_ms
+        {
             return Err(ProofError::Expired { at });
         }
-        if claims.starts.millis() > statement.time_ms || claims.seats_of(&statement.product).next().is_none() {
+        if claims.starts.millis() > statement.time_ms || !claims.has_seats(&statement.product) {
             return Err(malformed(format!("license {id} is not yet valid or has no seats of this type")));
         }
-        counting.push(claims);
+        listed.push(claims);
     }
-    let first = counting.first().ok_or(ProofError::NoLicense)?;
-    let seats = || counting.iter().flat_map(|claims| claims.seats_of(&statement.product));
-    let least_ms = |seconds: fn(&Claims) -> u64| counting.iter().map(seconds).min().unwrap_or(0).saturating_mul(1_000);
-    let is_common = |feature: &&String| counting.iter().all(|claims| claims.features.contains(*feature));
 
-    let is_renewal = |(id, claims): &(String, Claims)| {
-        claims.check(id, program, site).is_ok() && claims.seats_of(&statement.product).next().is_some()
-    };
-    let mut renewals: Vec<Claims> = others.into_iter().filter(is_renewal).map(|(_, claims)| claims).collect();
-    renewals.sort_by_key(|claims| claims.starts);
-    let extend = |ends: u64, next: &Claims| if next.starts.millis() <= ends { ends.max(next.ends_ms()) } else { ends };
+    let first = listed.first().ok_or(ProofError::NoLicense)?;
+    let is_common = |feature: &&String| listed.iter().all(|claims| claims.features.contains(*feature));
     let features: BTreeSet<String> = first.features.iter().filter(is_common).cloned().collect();
-    let mut ends_ms = renewals.iter().fold(counting.iter().map(Claims::ends_ms).fold(0, u64::max), extend);
-    ends_ms = ends_ms.min(statement.until_ms.unwrap_or(u64::MAX));
+
+    unlisted.retain(|id, claims| claims.check(id, program, site).is_ok() && claims.has_seats(&statement.product));
+    let mut renewals: Vec<Claims> = unlisted.into_values().collect();
+    renewals.sort_by_key(|claims| claims.starts);
+
+    let mut ends_ms = coverage_end_ms(&listed, &renewals).min(statement.until_ms.unwrap_or(u64::MAX));
     if is_saved {
-        ends_ms = ends_ms.min(first_shortage(&Vec::from_iter(counting.iter().chain(&renewals)), statement, &features));
+        let all: Vec<&Claims> = listed.iter().chain(&renewals).collect();
+        ends_ms = ends_ms.min(first_shortage(&all, statement, &features));
     }
+
+    let seats = || listed.iter().flat_map(|claims| claims.seats_of(&statement.product));
+    let shortest_ms = |seconds: fn(&Claims) -> u64| listed.iter().map(seconds).min().unwrap_or(0).saturating_mul(1_000);
     Ok(Grant {
         owner: first.owner.clone(),
         seats: seats().map(|seats| seats.count).fold(0, u64::saturating_add),
         workers: seats().map(|seats| seats.workers).fold(0, u64::saturating_add),
         features,
-        grace_ms: least_ms(|claims| claims.grace),
-        borrow_ms: least_ms(|claims| claims.borrow_for),
+        grace_ms: shortest_ms(|claims| claims.grace),
+        borrow_ms: shortest_ms(|claims| claims.borrow_for),
         ends_ms,
     })
+}
+
+/// Returns the end of the time that the licenses cover without a gap. The renewals must be sorted by their start.
+///
+/// For example, a listed license ends on day 30, and renewals cover the days 20 to 60 and 70 to 90. The result is day
+/// 60.
+fn coverage_end_ms(listed: &[Claims], renewals: &[Claims]) -> u64 {
+    let mut ends_ms = listed.iter().map(Claims::ends_ms).max().unwrap_or(0);
+    for renewal in renewals {
+        if renewal.starts.millis() <= ends_ms {
+            ends_ms = ends_ms.max(renewal.ends_ms());
+        }
+    }
+    ends_ms
 }
 
 /// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features.
@@ -150,8 +176,9 @@ fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BT
     let is_short = |at: &u64| {
         let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));
         let workers = valid().flat_map(|claims| claims.seats_of(&statement.product)).map(|seats| seats.workers);
-        statement.workers > workers.fold(0, u64::saturating_add).max(1)
-            || !features.iter().all(|feature| valid().any(|claims| claims.features.contains(feature)))
+        let has_workers = statement.workers <= workers.fold(0, u64::saturating_add).max(1);
+        let has_feature = |feature: &String| valid().any(|claims| claims.features.contains(feature));
+        !has_workers || !features.iter().all(has_feature)
     };
     let ends = licenses.iter().map(|claims| claims.ends_ms());
     ends.filter(|at| *at > statement.time_ms).filter(is_short).min().unwrap_or(u64::MAX)

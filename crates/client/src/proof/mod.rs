@@ -1,5 +1,8 @@
-//! Verifies that a seat is held under licenses issued by the program's vendor. `docs/reference/proofs.md` describes the
-//! steps.
+//! Verifies that a seat is held under licenses issued by the program's vendor.
+//!
+//! A proof has two parts: a *statement* about the seat, signed by a node, and the licenses, signed by the vendor. The
+//! *site* links them. It is the hash of the key of the CA that certified the node, and each license must name it.
+//! `docs/reference/proofs.md` describes the steps.
 
 mod error;
 mod licenses;
@@ -93,15 +96,16 @@ impl Program {
     /// # Errors
     /// Fails if a key is not an Ed25519 public key, or if the date is invalid.
     pub fn new(issuer_keys: &str, released: &str) -> Result<Program, ClientError> {
-        let raw = |key: Result<SubjectPublicKeyInfoDer<'_>, _>| {
+        let raw_key = |key: Result<SubjectPublicKeyInfoDer<'_>, _>| {
             Some(key.ok()?.strip_prefix(&ED25519_PREFIX).filter(|key| key.len() == 32)?.to_vec())
         };
         let pem = issuer_keys.trim_start_matches('\u{feff}').as_bytes();
-        let keys: Option<Vec<_>> = SubjectPublicKeyInfoDer::pem_slice_iter(pem).map(raw).collect();
+        let keys: Option<Vec<_>> = SubjectPublicKeyInfoDer::pem_slice_iter(pem).map(raw_key).collect();
         let no_key = || ClientError::Config("the issuer's key is not an Ed25519 public key in PEM format".to_owned());
-        let no_date = |_why| {
+        let no_date = |_cause| {
             ClientError::Config(format!("invalid release date `{released}`: expected a date such as 2027-03-01"))
         };
+
         let Date(day) = released.parse().map_err(no_date)?;
         let released = Timestamp(day.and_time(Default::default()).and_utc());
         Ok(Program { keys: keys.filter(|keys| !keys.is_empty()).ok_or_else(no_key)?, released })
@@ -127,28 +131,36 @@ impl Program {
         }
         let proof: SeatProof = serde_json::from_str(&text::decode(proof).map_err(malformed)?)
             .map_err(|error| malformed(text::without_values(&error.to_string())))?;
-        let (stated, site) = signature::verify(&proof)?;
-        if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != stated.nonce) {
+        let (statement, site) = signature::verify(&proof)?;
+
+        if expected.nonce.as_ref().is_some_and(|nonce| nonce.is_empty() || *nonce != statement.nonce) {
             return Err(ProofError::Replayed);
         }
-        if stated.product != expected.product || stated.client != expected.client {
+        if statement.product != expected.product || statement.client != expected.client {
             return Err(ProofError::OtherHolder);
         }
-        let grant = licenses::verify(self, &proof.licenses, &stated, &site, expected.nonce.is_none())?;
-        check_amounts(&stated, &grant, expected.is_renewal)?;
+
+        let grant = licenses::verify(self, &proof.licenses, &statement, &site, expected.nonce.is_none())?;
+        check_amounts(&statement, &grant, expected.is_renewal)?;
+
         let expires = (grant.ends_ms != u64::MAX).then(|| Timestamp::from_millis(grant.ends_ms.saturating_sub(1_000)));
-        let latest_ms = now.millis().max(stated.time_ms);
-        if let Some(at) = expires.filter(|_| grant.ends_ms <= latest_ms) {
+        let latest_ms = now.millis().max(statement.time_ms);
+        if let Some(at) = expires
+            && grant.ends_ms <= latest_ms
+        {
             return Err(ProofError::Expired { at });
         }
+
+        // The program may run until the seat or the licenses end, whichever comes first.
         let (lease_ms, grace_ms) = match expected.nonce {
-            Some(_) => (lease_ms(&stated, now.millis())?, grant.grace_ms),
-            None => (borrow_ms(&stated, &grant, now.millis())?, 0),
+            Some(_) => (lease_ms(&statement, now.millis())?, grant.grace_ms),
+            None => (borrow_ms(&statement, &grant, now.millis())?, 0),
         };
-        let (seat_ms, licensed_ms) = (lease_ms.saturating_add(grace_ms), grant.ends_ms - latest_ms);
+        let seat_ms = lease_ms.saturating_add(grace_ms);
+        let licensed_ms = grant.ends_ms - latest_ms;
         Ok(Verified {
-            seat: stated.seat,
-            workers: stated.workers,
+            seat: statement.seat,
+            workers: statement.workers,
             owner: grant.owner,
             features: grant.features,
             expires,
@@ -161,44 +173,53 @@ impl Program {
 
 /// Checks that the licenses cover the seats and workers in use. This detects seats that were taken under a license that
 /// has since been removed.
-fn check_amounts(stated: &SeatStatement, grant: &Grant, is_renewal: bool) -> Result<(), ProofError> {
-    if stated.count > grant.seats {
-        return Err(malformed(format!("it claims {} seats, but its licenses grant {}", stated.count, grant.seats)));
+fn check_amounts(statement: &SeatStatement, grant: &Grant, is_renewal: bool) -> Result<(), ProofError> {
+    if statement.count > grant.seats {
+        return Err(malformed(format!("it claims {} seats, but its licenses grant {}", statement.count, grant.seats)));
     }
+
+    // A running program keeps its seat, however many others are held. If it has lost its license capacity, the cluster
+    // issues a proof that has already ended, and checking the amounts then gives a more useful error than `SeatEnded`.
+    if is_renewal && statement.ends_ms > statement.time_ms {
+        return Ok(());
+    }
+    if statement.held > statement.count {
+        return Err(ProofError::Overused { held: statement.held, licensed: statement.count });
+    }
+
     // Every seat gets at least one worker when workers are shared evenly.
-    let amounts =
-        [(stated.held, stated.count), (stated.held_workers.max(stated.workers), grant.workers.max(stated.held))];
-    // For a running program that has lost its license capacity, the cluster issues a proof that has already ended.
-    // Checking the amounts in that case gives a more useful error than `SeatEnded`.
-    let is_kept = is_renewal && stated.ends_ms > stated.time_ms;
-    match amounts.into_iter().find(|(held, licensed)| held > licensed) {
-        Some((held, licensed)) if !is_kept => Err(ProofError::Overused { held, licensed }),
-        _ => Ok(()),
+    let held = statement.held_workers.max(statement.workers);
+    let licensed = grant.workers.max(statement.held);
+    if held > licensed {
+        return Err(ProofError::Overused { held, licensed });
     }
+    Ok(())
 }
 
 /// Returns the time for which a fresh proof is valid.
-fn lease_ms(stated: &SeatStatement, now_ms: u64) -> Result<u64, ProofError> {
-    if now_ms.abs_diff(stated.time_ms) > MAX_CLOCK_SKEW_MS {
-        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(stated.time_ms) });
+fn lease_ms(statement: &SeatStatement, now_ms: u64) -> Result<u64, ProofError> {
+    if now_ms.abs_diff(statement.time_ms) > MAX_CLOCK_SKEW_MS {
+        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(statement.time_ms) });
     }
-    Ok(left_ms(stated.time_ms, stated.ends_ms)?.min(MAX_LEASE_MS))
+    Ok(remaining_ms(statement.time_ms, statement.ends_ms)?.min(MAX_LEASE_MS))
 }
 
 /// Returns the time for which a saved proof of a borrowed seat remains valid.
-fn borrow_ms(stated: &SeatStatement, grant: &Grant, now_ms: u64) -> Result<u64, ProofError> {
-    if !stated.borrowed || grant.borrow_ms == 0 {
+fn borrow_ms(statement: &SeatStatement, grant: &Grant, now_ms: u64) -> Result<u64, ProofError> {
+    if !statement.borrowed || grant.borrow_ms == 0 {
         return Err(ProofError::NotBorrowed);
     }
-    if now_ms.saturating_add(MAX_CLOCK_SKEW_MS) < stated.time_ms {
-        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(stated.time_ms) });
+    if now_ms.saturating_add(MAX_CLOCK_SKEW_MS) < statement.time_ms {
+        return Err(ProofError::WrongClock { cluster: Timestamp::from_millis(statement.time_ms) });
     }
-    left_ms(now_ms.max(stated.time_ms), stated.ends_ms.min(stated.time_ms.saturating_add(grant.borrow_ms)))
+
+    let ends_ms = statement.ends_ms.min(statement.time_ms.saturating_add(grant.borrow_ms));
+    remaining_ms(now_ms.max(statement.time_ms), ends_ms)
 }
 
-fn left_ms(now_ms: u64, ends_ms: u64) -> Result<u64, ProofError> {
-    let left = ends_ms.checked_sub(now_ms).filter(|left| *left > 0);
-    left.ok_or(ProofError::SeatEnded { at: Timestamp::from_millis(ends_ms) })
+fn remaining_ms(now_ms: u64, ends_ms: u64) -> Result<u64, ProofError> {
+    let remaining = ends_ms.checked_sub(now_ms).filter(|remaining| *remaining > 0);
+    remaining.ok_or(ProofError::SeatEnded { at: Timestamp::from_millis(ends_ms) })
 }
 
 impl Client {

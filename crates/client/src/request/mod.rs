@@ -25,7 +25,9 @@ pub struct Request {
     /// Path segments, not yet encoded.
     path: Vec<String>,
     query: Vec<(String, String)>,
+    /// The content type and the body.
     pub(crate) body: Option<(&'static str, Bytes)>,
+    /// The idempotency key.
     pub(crate) key: Option<String>,
     /// The header of a conditional write.
     pub(crate) condition: Option<(HeaderName, String)>,
@@ -219,9 +221,10 @@ impl Request {
 
     /// Returns the request's full URL on `node`.
     pub(crate) fn url_on(&self, node: &Url) -> Result<Url, ClientError> {
-        if let Some(name) = self.path.iter().find(|name| !is_kept(name)) {
+        if let Some(name) = self.path.iter().find(|name| !is_valid_segment(name)) {
             return Err(ClientError::Config(format!("invalid name {name:?}: it cannot be used in a URL")));
         }
+
         let mut url = node.clone();
         match url.path_segments_mut() {
             Ok(mut segments) => drop(segments.pop_if_empty().extend(&self.path)),
@@ -236,7 +239,7 @@ impl Request {
 
 /// Returns true if a URL preserves this path segment. Empty segments, `.` and `..` would address a different path, and
 /// tabs and line breaks would be dropped.
-fn is_kept(segment: &str) -> bool {
+fn is_valid_segment(segment: &str) -> bool {
     !matches!(segment, "" | "." | "..") && !segment.contains(['\t', '\n', '\r'])
 }
 

@@ -137,7 +137,10 @@ reads! {
     /// Has a node read the keys of its OpenID Connect providers, or check an ID token without signing in.
     fn check_oidc(token: Option<&IdTokenRequest>) -> OidcStatus {
         let request = Request::post(["oidc", "check"]).read_only();
-        token.into_iter().fold(request, Request::json)
+        match token {
+            Some(token) => request.json(token),
+            None => request,
+        }
     }
 
     /// Returns all roles.

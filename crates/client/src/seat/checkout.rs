@@ -1,4 +1,8 @@
 //! Checks out a seat with a full lease. On failure, no seat or queue entry is left behind.
+//!
+//! A checkout has up to three stages. The first request returns a seat, or an entry in the queue. Heartbeats keep that
+//! entry alive until it turns into a seat. Such a seat still has the entry's short lease, so a last request claims it.
+//! Until the deadline, the client retries after an outage, after the expiry of its entry, and at a limit.
 
 use std::time::Duration;
 
@@ -24,14 +28,15 @@ pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Effectively forever, but short enough to be added to an `Instant`.
 pub(super) const FOREVER: Duration = Duration::from_secs(30 * 365 * 86_400);
 
-pub(super) struct Granted {
+pub(super) struct GrantedSeat {
     pub(super) response: SeatAnswer,
-    /// Runs since before the lease started.
+    /// The time since a moment before the lease started.
     pub(super) age: Stopwatch,
 }
 
 #[derive(Clone, Copy)]
 pub(super) struct Options {
+    /// True to ask for the seat's own token, with which it can be renewed.
     pub(super) with_token: bool,
     pub(super) supervision: Option<Supervision>,
 }
@@ -65,7 +70,7 @@ struct Checkout<'a, P> {
     seat: Option<Seat>,
     /// The number of positions by which the queue entry advanced between the last two responses.
     advance: u64,
-    /// Runs since the last successful request was sent.
+    /// The time since the last successful request was sent.
     age: Stopwatch,
 }
 
@@ -76,7 +81,7 @@ pub(super) async fn run(
     options: Options,
     cancel: impl Future<Output = ()>,
     progress: impl Fn(&str, Option<&Seat>),
-) -> Result<Granted, SeatError> {
+) -> Result<GrantedSeat, SeatError> {
     let deadline = options.deadline(request);
     let mut checkout = Checkout {
         client,
@@ -123,7 +128,8 @@ fn heartbeat_interval(entry: &Seat) -> Duration {
 }
 
 impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
-    async fn get_seat(&mut self) -> Result<Granted, SeatError> {
+    /// Sends the request of the current stage, until one of them returns the seat with its full lease.
+    async fn get_seat(&mut self) -> Result<GrantedSeat, SeatError> {
         let mut backoff = PAUSE;
         loop {
             let is_near = self.is_near_front();
@@ -139,7 +145,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
                 Some(seat) => self.renew(&seat).await.map(Some),
             };
             let error = match result {
-                Ok(Some(response)) => return Ok(Granted { response, age }),
+                Ok(Some(response)) => return Ok(GrantedSeat { response, age }),
                 Ok(None) => {
                     self.report_position()?;
                     self.age = age;
@@ -187,7 +193,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     /// Returns true if a retry may reach a node. An address that has never led to the API is taken to be wrong.
     fn is_unavailable(&self, error: &ClientError) -> bool {
         let has_wrong_path = error.node_status() == Some(404) && self.seat.is_none();
-        let has_wrong_host = error.is_foreign() && !self.client.contact().has_met_node;
+        let has_wrong_host = error.is_foreign() && !self.client.inner.contact.lock().has_met_node;
         is_unserved(error) && !has_wrong_path && !has_wrong_host
     }
 
@@ -325,7 +331,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
 
         // Poll with reads, because each refused checkout would add a record to the journal.
         let list = Request::sessions().query("type", product).query(filter, value).query("limit", limit);
-        let mut pause = backoff;
+        // If the very first check shows room, the list may not show everything that counts, so the backoff applies.
+        let mut pause_before_retry = backoff;
         let started = Instant::now();
         loop {
             let page = self.client.send(list.clone()).await.and_then(|reply| reply.read::<Page<Seat>>());
@@ -333,10 +340,10 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
                 return sleep(self.client.jittered(backoff)).await;
             }
             if page.is_ok_and(|page| page.items.len() < limit as usize) {
-                return sleep(pause).await;
+                return sleep(pause_before_retry).await;
             }
 
-            pause = Duration::ZERO;
+            pause_before_retry = Duration::ZERO;
             // Thousands of jobs may be waiting for the same limit, so the checks slow down.
             sleep(self.client.jittered(started.elapsed().min(2 * MAX_LONG_POLL)).max(PAUSE)).await;
         }

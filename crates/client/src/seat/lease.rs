@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checkout::{self, CLEANUP_TIMEOUT, FOREVER, Granted, Options};
+use super::checkout::{self, CLEANUP_TIMEOUT, FOREVER, GrantedSeat, Options};
 use super::term::{End, Stopwatch, Term};
 use super::{JobEnd, SeatError, SeatRequest, is_unserved};
 use crate::types::{BeatRequest, Refusal, Seat, SeatAnswer, SeatState};
@@ -18,10 +18,11 @@ const MAX_PAUSE_IN_OUTAGE: Duration = Duration::from_secs(10);
 /// Maximum pause after a proof was rejected.
 const MAX_PAUSE_AFTER_REJECTION: Duration = Duration::from_secs(30);
 
+/// A seat that has been checked out, with everything that is needed to renew it.
 pub(super) struct Lease {
-    /// Uses the user's own credential, which may expire before the seat does.
+    /// The client with the user's own credential, which may expire before the seat does.
     pub(super) user: Client,
-    /// Uses the seat's token.
+    /// The client with the seat's token.
     holder: Client,
     pub(super) request: SeatRequest,
     pub(super) term: Term,
@@ -31,14 +32,17 @@ pub(super) struct Lease {
     failures: u32,
 }
 
-fn length(seat: &Seat) -> Duration {
-    let ms = seat.ends.zip(seat.last_beat).map(|(ends, beat)| ends.millis().saturating_sub(beat.millis()));
-    ms.map_or(FOREVER, Duration::from_millis).min(FOREVER)
+/// Returns the length of a seat's lease.
+fn lease_length(seat: &Seat) -> Duration {
+    let (Some(ends), Some(last_beat)) = (seat.ends, seat.last_beat) else { return FOREVER };
+    Duration::from_millis(ends.millis().saturating_sub(last_beat.millis())).min(FOREVER)
 }
 
 fn holder(user: &Client, response: &SeatAnswer) -> Client {
-    let token = response.token.as_deref().map(|token| Credential::Bearer(Secret::new(token)));
-    token.map_or_else(|| user.clone(), |token| user.with_credential(token))
+    match response.token.as_deref() {
+        Some(token) => user.with_credential(Credential::Bearer(Secret::new(token))),
+        None => user.clone(),
+    }
 }
 
 /// Returns true if a node says that the seat has ended. A 401 counts, because the token ends with the seat.
@@ -63,29 +67,30 @@ impl Lease {
     ) -> Result<Lease, SeatError> {
         let mut cancel = pin!(cancel);
         let deadline = options.deadline(&request);
-        let Granted { response, age } = checkout::run(user, &request, options, cancel.as_mut(), progress).await?;
+        let GrantedSeat { response, age } = checkout::run(user, &request, options, cancel.as_mut(), progress).await?;
 
         let holder = holder(user, &response);
         let seat = response.seat;
         let grace = request.grace;
-        let term = Term { length: length(&seat), seat, age, verified: None, end: None, grace, rejection: None };
+        let term = Term { length: lease_length(&seat), seat, age, verified: None, end: None, grace, rejection: None };
         let mut lease = Lease { user: user.clone(), holder, request, term, cluster: None, failures: 0 };
 
-        let begun = tokio::select! {
+        let result = tokio::select! {
             biased;
-            begun = lease.begin(deadline) => begun,
+            result = lease.begin(deadline) => result,
             () = cancel => Err(SeatError::Cancelled),
         };
-        if let Err(error) = &begun {
+        if let Err(error) = &result {
             let time = options.cleanup_time(deadline, error);
             drop(timeout(time, lease.release(None, time)).await);
         }
-        begun.map(|()| lease)
+        result.map(|()| lease)
     }
 
+    /// Learns the cluster's id, and verifies the first proof.
     async fn begin(&mut self, deadline: Instant) -> Result<(), SeatError> {
-        let known = send_with_cluster_id(&self.holder.with_timeout(self.term.length / 5), Request::whoami()).await;
-        self.cluster = known.ok().and_then(|(_, cluster)| cluster);
+        let response = send_with_cluster_id(&self.holder.with_timeout(self.term.length / 5), Request::whoami()).await;
+        self.cluster = response.ok().and_then(|(_, cluster)| cluster);
 
         loop {
             match self.prove(FOREVER).await {
@@ -104,9 +109,11 @@ impl Lease {
 
         let interval = seat.next_beat_in_ms.map_or(*length / 3, Duration::from_millis);
         let interval = verified.as_ref().map_or(interval, |last| interval.min(last.lease / 3).max(PAUSE / 4));
+
+        // Sleep in short steps, because only the wall clock shows that the machine has been suspended.
         let mut hurry = pin!(hurry);
-        while let Some(left) = interval.checked_sub(age.elapsed()).filter(|left| !left.is_zero()) {
-            if timeout(left.min(PAUSE), hurry.as_mut()).await.is_ok() {
+        while let Some(remaining) = interval.checked_sub(age.elapsed()).filter(|remaining| !remaining.is_zero()) {
+            if timeout(remaining.min(PAUSE), hurry.as_mut()).await.is_ok() {
                 return;
             }
         }
@@ -119,6 +126,7 @@ impl Lease {
         }
 
         // The pause grows during an outage, but shrinks again towards the end of the lease, when every second counts.
+        // With a lease of 300 s, the tenth failure is followed by 5 s if 150 s remain, and by 1 s if 30 s remain.
         let shortest = (length / 50).min(PAUSE);
         let from_end = self.term.max_age().abs_diff(self.term.age.elapsed());
         let longest = (from_end / 30).min(length / 10).clamp(shortest, MAX_PAUSE_IN_OUTAGE);
@@ -130,6 +138,7 @@ impl Lease {
         // A node that hangs must leave enough time to try the others.
         let request_timeout = self.term.length / 5;
         let age = Stopwatch::start(&self.user);
+        // The attempt counts as a failure until it has succeeded.
         self.failures = self.failures.saturating_add(1);
 
         match self.heartbeat(request_timeout).await {
@@ -161,7 +170,7 @@ impl Lease {
 
         // A borrowed seat has a fixed end, and no lease.
         if self.term.seat.state == SeatState::Held {
-            self.term.length = length(&self.term.seat);
+            self.term.length = lease_length(&self.term.seat);
         }
         self.term.age = age;
         self.failures = 0;
@@ -173,9 +182,11 @@ impl Lease {
         let SeatRequest { program: Some(program), product, client, .. } = &self.request else { return Ok(()) };
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         let proof = self.holder.with_timeout(timeout).seat_proof(self.term.seat.seat, &nonce).await?;
+
         let mut expected = Expected::fresh(product.clone().unwrap_or_default(), client, nonce);
         expected.is_renewal = self.term.verified.is_some();
         let verified = program.verify(&proof, &expected).map_err(SeatError::Unlicensed)?;
+
         // Only a seat's first proof shows that the licenses had room for it, so a renewal must be for the same seat.
         if self.term.verified.as_ref().is_some_and(|last| last.seat != verified.seat) {
             return Err(SeatError::Unlicensed(ProofError::OtherHolder));

@@ -96,6 +96,7 @@ impl SeatError {
         let SeatError::Client(error) = self else {
             return matches!(self, SeatError::TimedOut { .. } | SeatError::Unlicensed(ProofError::Overused { .. }));
         };
+
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. } | ReadingStale { .. }));
         let is_untrusted = matches!(error, ClientError::NoNode { tried }
             if !tried.is_empty() && tried.iter().all(|attempt| attempt.kind().is_certificate_error()));
@@ -291,7 +292,9 @@ impl Client {
     /// # Errors
     /// See [`SeatError`].
     pub async fn take_seat(&self, request: SeatRequest) -> Result<Seat, SeatError> {
-        let (client, (mut sender, taken)) = (self.clone(), oneshot::channel());
+        // A separate task can still leave the queue after this future has been dropped.
+        let client = self.clone();
+        let (mut sender, taken) = oneshot::channel();
         tokio::spawn(async move {
             let seat = client.take_seat_until(request, sender.closed(), |_| {}).await;
             drop(sender.send(seat));
@@ -313,12 +316,15 @@ impl Client {
         let options = Options { with_token: true, supervision: None };
         let progress = move |text: &str, _: Option<&types::Seat>| progress(text);
         let mut lease = Box::pin(Lease::take(self, with_random_id(request)?, options, cancel, progress)).await?;
-        let of = |term: &Term| Status { details: term.seat.clone(), verified: term.verified.clone(), loss: None };
-        let (sender, status) = watch::channel(of(&lease.term));
+
+        let status_of =
+            |term: &Term| Status { details: term.seat.clone(), verified: term.verified.clone(), loss: None };
+        let (sender, status) = watch::channel(status_of(&lease.term));
         let (stop, stopped) = oneshot::channel();
+
         let task = tokio::spawn(async move {
             let keep = async {
-                let loss = keep::until_lost(&mut lease, |term| drop(sender.send(of(term)))).await;
+                let loss = keep::until_lost(&mut lease, |term| drop(sender.send(status_of(term)))).await;
                 sender.send_modify(|status| status.loss = Some(loss));
                 // The work may continue for a moment, so do not release a seat that may still be held.
                 std::future::pending::<()>().await;
@@ -353,14 +359,15 @@ impl Client {
 fn with_random_id(mut request: SeatRequest) -> Result<SeatRequest, ClientError> {
     /// Leaves room for the id within the 100 characters of a client name.
     const MAX_NAME_CHARS: usize = 67;
-    if request.program.is_some() {
-        request
-            .product
-            .as_ref()
-            .ok_or_else(|| ClientError::Config("a licensed seat requires a seat type".to_owned()))?;
-        let name: String = request.client.chars().take(MAX_NAME_CHARS).collect();
-        request.client = format!("{name} {}", uuid::Uuid::new_v4().simple()).trim_start().to_owned();
+    if request.program.is_none() {
+        return Ok(request);
     }
+    if request.product.is_none() {
+        return Err(ClientError::Config("a licensed seat requires a seat type".to_owned()));
+    }
+
+    let name: String = request.client.chars().take(MAX_NAME_CHARS).collect();
+    request.client = format!("{name} {}", uuid::Uuid::new_v4().simple()).trim_start().to_owned();
     Ok(request)
 }
 

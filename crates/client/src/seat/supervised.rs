@@ -24,12 +24,19 @@ pub struct Supervision {
     pub patience: Duration,
 }
 
+/// Tells the background task to return the seat; see [`SupervisedSeat::release`].
+#[derive(Debug, Default)]
+struct StopRequest {
+    end: Option<JobEnd>,
+    patience: Duration,
+}
+
 /// A seat that a background task renews.
 #[derive(Debug)]
 pub struct SupervisedSeat {
     term: watch::Receiver<Term>,
     hurry: Arc<Notify>,
-    stop: oneshot::Sender<(Option<JobEnd>, Duration)>,
+    stop: oneshot::Sender<StopRequest>,
     task: JoinHandle<Result<(), ClientError>>,
 }
 
@@ -49,20 +56,21 @@ impl SupervisedSeat {
         let options = Options { with_token: true, supervision: Some(supervision) };
         let mut lease = Box::pin(Lease::take(client, with_random_id(request)?, options, cancel, progress)).await?;
 
-        let (terms, term) = watch::channel(lease.term.clone());
-        let (stop, stopped) = oneshot::channel();
+        let (term_sender, term) = watch::channel(lease.term.clone());
+        let (stop, stopped) = oneshot::channel::<StopRequest>();
         let hurry = Arc::new(Notify::new());
         let hurried = hurry.clone();
+
         let task = tokio::spawn(async move {
             let keep = async {
                 while lease.term.end.is_none() {
                     lease.wait_until_due(hurried.notified()).await;
                     lease.renew().await;
-                    terms.send_replace(lease.term.clone());
+                    term_sender.send_replace(lease.term.clone());
                 }
                 pending().await
             };
-            let (end, patience) = tokio::select! {
+            let StopRequest { end, patience } = tokio::select! {
                 biased;
                 stopped = stopped => stopped.unwrap_or_default(),
                 never = keep => never,
@@ -95,7 +103,7 @@ impl SupervisedSeat {
     /// # Errors
     /// Fails if no node has confirmed that the seat has ended.
     pub async fn release(self, end: Option<JobEnd>, patience: Duration) -> Result<(), ClientError> {
-        let _has_ended = self.stop.send((end, patience));
+        let _has_ended = self.stop.send(StopRequest { end, patience });
         self.task.await.unwrap_or_else(|error| Err(ClientError::Config(error.to_string())))
     }
 }

@@ -36,12 +36,13 @@ impl Stopwatch {
         self.started.elapsed().max(self.client.wall_clock().duration_since(self.started_on_wall).unwrap_or_default())
     }
 
-    /// Returns why a node says that a seat or queue entry has ended. Nodes do not name the cause, but it can only be an
-    /// operator if no clock has reached the end of a lease that began at this start, and was `safe_for` so long.
+    /// Infers why a seat or queue entry has ended, which nodes do not say. Its lease began when this stopwatch started,
+    /// and lasted at least `safe_for`. If no clock has reached the end of that lease, an operator must have released
+    /// it.
     pub(super) fn cause_of_end(&self, seat: &Seat, safe_for: Duration) -> End {
         // Both clocks of a paused virtual machine can stand still, so the node's counts too.
         let ends = seat.ends.map(|ends| UNIX_EPOCH + Duration::from_millis(ends.millis()));
-        let node_time = self.client.contact().node_time;
+        let node_time = self.client.inner.contact.lock().node_time;
         let is_due_on_node = node_time.zip(ends).is_some_and(|(now, ends)| now + DATE_PRECISION >= ends);
         if is_due_on_node || self.elapsed() >= safe_for { End::Expired } else { End::Released }
     }
@@ -61,7 +62,7 @@ pub enum End {
 pub struct Term {
     /// The node's last description of the seat.
     pub seat: Seat,
-    /// Runs since the last renewal was sent. The cluster's lease starts no earlier.
+    /// The time since the last renewal was sent. The cluster's lease starts no earlier.
     pub age: Stopwatch,
     /// The length of the lease.
     pub length: Duration,
