@@ -1,5 +1,8 @@
 //! Dates usage. Bytes are spread evenly over the time in which they can have been written, so that each license day gets
 //! its share.
+//!
+//! For example, 900 bytes were written between 22:00 and 01:00. The first day has two of the three hours, and gets 600
+//! bytes dated 23:00. The second day gets 300 bytes dated 00:30.
 
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_system::zone::Zone;
@@ -48,39 +51,43 @@ impl Usage {
 pub(crate) struct Divider<'a> {
     zone: Option<&'a Zone>,
     now_ms: u64,
-    /// The number of days or quarters of an hour in a period.
-    step: usize,
+    /// The number of days or quarters of an hour in a period. It is 1 unless that would make too many rows.
+    units_per_period: usize,
 }
 
 impl<'a> Divider<'a> {
-    /// `weight` returns the size of a row.
-    pub(crate) fn new(zone: Option<&'a Zone>, all: &[Usage], weight: fn(&Label) -> u64, now_ms: u64) -> Divider<'a> {
+    /// Chooses the shortest period for which the rows stay within their size limit. `weight` returns the size of a row.
+    pub(crate) fn new(zone: Option<&'a Zone>, usages: &[Usage], weight: fn(&Label) -> u64, now_ms: u64) -> Divider<'a> {
         let (unit_ms, max_bytes) =
             if zone.is_some() { (DAY_MS, MAX_BYTES_FOR_DAYS) } else { (SLOT_MS, MAX_BYTES_FOR_SLOTS) };
-        let long = all.iter().filter(|usage| usage.divided_ms(now_ms) >= unit_ms);
-        let bytes: u64 = long.map(|usage| usage.divided_ms(now_ms) / unit_ms * weight(&usage.label)).sum();
-        Divider { zone, now_ms, step: bytes.div_ceil(max_bytes).max(1) as usize }
+        let divisible = usages.iter().filter(|usage| usage.divided_ms(now_ms) >= unit_ms);
+        let added_bytes: u64 = divisible.map(|usage| usage.divided_ms(now_ms) / unit_ms * weight(&usage.label)).sum();
+        Divider { zone, now_ms, units_per_period: added_bytes.div_ceil(max_bytes).max(1) as usize }
     }
 
     /// Returns a time and a share for each period. The shares add up to exactly the measured bytes.
     pub(crate) fn shares(&self, usage: &Usage) -> Vec<(u64, u64)> {
         let Usage { bytes, from_ms, to_ms, .. } = *usage;
         let horizon_ms = usage.horizon_ms(self.now_ms);
-        let starts = std::iter::successors(self.start_of(to_ms), |start| self.start_of(start.checked_sub(1)?));
 
+        // Collect the bounds of the periods, from the newest to the oldest.
+        let unit_starts = std::iter::successors(self.start_of(to_ms), |start| self.start_of(start.checked_sub(1)?));
+        let inner_starts = unit_starts.take_while(|start| *start > from_ms.max(horizon_ms));
         let mut bounds = vec![to_ms];
-        bounds.extend(starts.take_while(|start| *start > from_ms.max(horizon_ms)).step_by(self.step));
+        bounds.extend(inner_starts.step_by(self.units_per_period));
         if bounds.len() == 1 {
             return vec![(to_ms.max(horizon_ms), bytes)];
         }
         bounds.push(from_ms);
 
-        let until = |at_ms: u64| (u128::from(bytes) * u128::from(at_ms - from_ms) / u128::from(to_ms - from_ms)) as u64;
+        // Each share is the difference between two running totals, so rounding loses no byte.
+        let bytes_until =
+            |at_ms: u64| (u128::from(bytes) * u128::from(at_ms - from_ms) / u128::from(to_ms - from_ms)) as u64;
         let share = |&[end, start]: &[u64; 2]| {
             // The middle of a day keeps its date if the time zone is changed. Without a zone, a period can include a
             // midnight, and its start keeps old bytes away from today's budget.
             let at_ms = if self.zone.is_some() { start.midpoint(end) } else { start };
-            (at_ms.max(horizon_ms), until(end) - until(start))
+            (at_ms.max(horizon_ms), bytes_until(end) - bytes_until(start))
         };
         bounds.array_windows().map(share).filter(|(_, bytes)| *bytes > 0).collect()
     }

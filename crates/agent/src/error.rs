@@ -17,11 +17,11 @@ pub enum AgentError {
 }
 
 impl AgentError {
-    pub(crate) fn new(why: impl std::fmt::Display) -> AgentError {
-        AgentError::Failed(why.to_string())
+    pub(crate) fn new(reason: impl std::fmt::Display) -> AgentError {
+        AgentError::Failed(reason.to_string())
     }
 
-    pub(crate) fn config(why: impl std::fmt::Display) -> AgentError {
-        AgentError::Config(why.to_string())
+    pub(crate) fn config(reason: impl std::fmt::Display) -> AgentError {
+        AgentError::Config(reason.to_string())
     }
 }

@@ -46,5 +46,5 @@ pub use scan::missing::{MissingData, MissingKind};
 #[doc(hidden)]
 pub use source::schedule::Schedule;
 pub use source::status::{flexnet, output as status_output, rlm};
-pub use source::{Checked, check_sources};
+pub use source::{CheckedSource, check_sources};
 pub use status::{AgentStatus, GateStatus, MissingPath, PoolStatus, status};

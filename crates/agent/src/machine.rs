@@ -23,7 +23,7 @@ pub struct FileTimes {
 /// A simulated machine. Its monotonic clock is Tokio's, which the simulation pauses.
 pub trait Machine {
     fn now_ms(&self) -> u64;
-    fn file_times(&self, about: &Metadata) -> FileTimes;
+    fn file_times(&self, metadata: &Metadata) -> FileTimes;
     /// Returns true if the agent may open a watched file. Real permissions would not stop a test that runs as root.
     fn may_read(&self, path: &Path) -> bool;
     fn random(&self) -> u128;
@@ -40,6 +40,7 @@ pub fn simulate(machine: Rc<dyn Machine>) {
     SIMULATED.set(Some(machine));
 }
 
+/// Reads a value from the simulated machine. Returns `None` outside of a simulation.
 pub(crate) fn simulated<T>(read: impl FnOnce(&dyn Machine) -> T) -> Option<T> {
     SIMULATED.with_borrow(|machine| machine.as_deref().map(read))
 }
@@ -59,12 +60,12 @@ pub(crate) fn uptime_ms() -> Option<i64> {
 }
 
 /// Returns the times of a watched file.
-pub(crate) fn file_times(about: &Metadata) -> FileTimes {
+pub(crate) fn file_times(metadata: &Metadata) -> FileTimes {
     let time = |seconds: i64, nanoseconds: i64| Duration::new(seconds.max(0).cast_unsigned(), nanoseconds as u32);
-    simulated(|machine| machine.file_times(about)).unwrap_or_else(|| FileTimes {
-        created: about.created().ok().map(since_epoch).filter(|created| !created.is_zero()),
-        modified: time(about.mtime(), about.mtime_nsec()),
-        changed: time(about.ctime(), about.ctime_nsec()),
+    simulated(|machine| machine.file_times(metadata)).unwrap_or_else(|| FileTimes {
+        created: metadata.created().ok().map(since_epoch).filter(|created| !created.is_zero()),
+        modified: time(metadata.mtime(), metadata.mtime_nsec()),
+        changed: time(metadata.ctime(), metadata.ctime_nsec()),
     })
 }
 

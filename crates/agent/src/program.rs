@@ -24,9 +24,9 @@ pub(crate) enum RunError {
 }
 
 /// A program in its own process group, which is killed if the program is still running when this is dropped.
-struct Running(Option<Child>);
+struct ChildGuard(Option<Child>);
 
-impl Drop for Running {
+impl Drop for ChildGuard {
     fn drop(&mut self) {
         let Some(mut child) = self.0.take() else { return };
         if matches!(child.try_wait(), Ok(None)) {
@@ -48,27 +48,35 @@ pub(crate) async fn run(
 ) -> Result<(ExitStatus, Vec<u8>), RunError> {
     let name = command.get_program().to_string_lossy().into_owned();
     let cannot_wait = |error| RunError::Wait(name.clone(), error);
-    command.stdout(max_output.map_or_else(Stdio::null, |_| Stdio::piped()));
+
+    command.stdout(if max_output.is_some() { Stdio::piped() } else { Stdio::null() });
     let spawned = command.env_remove("NOTIFY_SOCKET").process_group(0).spawn();
     let mut child = spawned.map_err(|error| RunError::Start(name.clone(), error))?;
     let pipe = child.stdout.take();
-    let mut running = Running(Some(child));
+    let mut guard = ChildGuard(Some(child));
+
     // The pipe is polled, because a daemon that the program starts may keep it open after the program has exited.
     if let Some(pipe) = &pipe {
         rustix::io::ioctl_fionbio(pipe, true).map_err(|error| cannot_wait(error.into()))?;
     }
     let max_output = max_output.unwrap_or(0);
     let mut pipe = pipe.map(|pipe| pipe.take(max_output as u64 + 1));
+
     let mut output = Vec::new();
     let deadline = Instant::now() + timeout;
-    while let Some(child) = running.0.as_mut().filter(|_| Instant::now() < deadline) {
+    while let Some(child) = guard.0.as_mut()
+        && Instant::now() < deadline
+    {
         sleep(POLL_INTERVAL).await;
+        // The status is read before the output, so that the output is complete if the program has exited.
         let status = child.try_wait().map_err(cannot_wait)?;
-        if let Some(Err(error)) = pipe.as_mut().map(|pipe| pipe.read_to_end(&mut output))
+        if let Some(pipe) = &mut pipe
+            && let Err(error) = pipe.read_to_end(&mut output)
             && error.kind() != io::ErrorKind::WouldBlock
         {
             return Err(cannot_wait(error));
         }
+
         if output.len() > max_output {
             return Err(RunError::TooLarge(name, max_output));
         }

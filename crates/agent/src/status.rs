@@ -12,7 +12,7 @@ use crate::meter::backlog::Backlog;
 use crate::scan::missing::{MissingData, MissingKind, MissingList};
 use crate::spool;
 use crate::spool::disk::Disk;
-use crate::spool::kept::Kept;
+use crate::spool::kept::RetainedReports;
 use crate::spool::state::total;
 
 /// A summary of an agent's state directory.
@@ -122,7 +122,9 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
     let disk = Disk::new(state_dir);
     let state = spool::peek(&disk)?
         .ok_or_else(|| AgentError::new(format!("no agent spool found in {}", state_dir.display())))?;
-    let (record, now_ms) = (Record::read(&disk), now_ms());
+
+    let record = Record::read(&disk);
+    let now_ms = now_ms();
     let pools = record.pools(now_ms).into_iter().flatten().map(|(name, pool)| PoolStatus {
         name: name.clone(),
         state: pool.state,
@@ -136,10 +138,12 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         state: entry.state,
         until: (entry.state != GateState::Open).then_some(record.day_ends),
     });
+
     let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
     let left_out_bytes = Backlog::open(disk.clone()).left_out_bytes();
     let missing_data = MissingList::open(&disk).all().into_iter().map(MissingPath::new).collect();
-    let (kept_reports, kept_bytes) = Kept::open(disk, 0, 0).totals();
+    let (kept_reports, kept_bytes) = RetainedReports::open(disk, 0, 0).totals();
+
     Ok(AgentStatus {
         pools: pools.collect(),
         gates: gates.collect(),

@@ -1,4 +1,6 @@
 //! Asks the cluster for what the agent must know to date and to send old usage.
+//!
+//! In the nested results, the outer error stops the agent, and the inner one is a failed request that can be retried.
 
 use std::time::Duration;
 

@@ -40,18 +40,21 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Runs until a blocking task panics.
     pub(super) async fn check_in_loop(&self) -> Result<(), AgentError> {
-        let (mut sent, mut due) = (None, Instant::now());
+        let mut last_sent = None;
+        let mut due_at = Instant::now();
         let mut is_failing = false;
         loop {
             sleep(TICK).await;
             let check_in = self.condition().await?;
-            if (sent.as_ref() == Some(&check_in) && Instant::now() < due) || !self.is_tracked().await? {
+            let is_up_to_date = last_sent.as_ref() == Some(&check_in) && Instant::now() < due_at;
+            if is_up_to_date || !self.is_tracked().await? {
                 continue;
             }
 
             let result = self.connection.lock().await.check_in(&check_in).await;
             let was_failing = std::mem::replace(&mut is_failing, result.is_err());
-            (sent, due) = (result.is_ok().then_some(check_in), Instant::now() + INTERVAL);
+            last_sent = result.is_ok().then_some(check_in);
+            due_at = Instant::now() + INTERVAL;
             if let Err(error) = result {
                 if !was_failing {
                     tracing::warn!(%error, "cannot check in with the cluster; will retry");
@@ -76,19 +79,24 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Returns the agent's current problems and gates.
     async fn condition(&self) -> Result<AgentCheckIn, AgentError> {
-        let mut counter = self.counters.statuses().await?.iter().find_map(CounterStatus::failure);
-        let (mut gate, gates) =
+        let mut counter_problem = self.counters.statuses().await?.iter().find_map(CounterStatus::failure);
+        let (mut gate_problem, gates) =
             with_lock(&self.budget, |budget| (budget.problem().cloned(), budget.enforced())).await?;
         // Without a gate, the problem is with the cluster or the account, and so it affects counting.
         if self.gate.is_none() {
-            counter = counter.or(gate.take());
+            counter_problem = counter_problem.or(gate_problem.take());
         }
 
-        let [counter_problem, gate_problem] =
-            [counter, gate].map(|problem| Some(one_line(&problem?).chars().take(MAX_PROBLEM_CHARS).collect()));
-        Ok(AgentCheckIn { counter_problem, gate_problem, gates, ..self.identity.clone() })
+        let shorten = |problem: String| one_line(&problem).chars().take(MAX_PROBLEM_CHARS).collect::<String>();
+        Ok(AgentCheckIn {
+            counter_problem: counter_problem.map(shorten),
+            gate_problem: gate_problem.map(shorten),
+            gates,
+            ..self.identity.clone()
+        })
     }
 
+    /// Returns true if the cluster is known to accept check-ins.
     async fn is_tracked(&self) -> Result<bool, AgentError> {
         with_lock(&self.meter, |meter| meter.is_tracked).await
     }

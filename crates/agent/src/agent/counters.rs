@@ -19,7 +19,7 @@ use crate::spool::disk::Disk;
 #[derive(Debug)]
 pub(super) struct Counters {
     endpoints: Vec<(CounterConfig, Mutex<Endpoint>)>,
-    /// In the same order as `endpoints`.
+    /// The status of each counter, in the same order as `endpoints`.
     statuses: std::sync::Arc<parking_lot::Mutex<Vec<CounterStatus>>>,
 }
 
@@ -28,12 +28,14 @@ impl Counters {
         let mut endpoints = Vec::new();
         let mut statuses = Vec::new();
         for config in configs {
-            let (metric, url) = (config.settings.metric.clone(), config.shown_url().to_owned());
+            let metric = config.settings.metric.clone();
+            let url = config.shown_url().to_owned();
             let endpoint = Endpoint::new(config.clone(), Some(disk));
-            let endpoint = endpoint.map_err(|why| AgentError::config(format!("counter {metric}: {why}")))?;
+            let endpoint = endpoint.map_err(|reason| AgentError::config(format!("counter {metric}: {reason}")))?;
             endpoints.push((config, Mutex::new(endpoint)));
             statuses.push(CounterStatus { metric, url, ..CounterStatus::default() });
         }
+
         if let Err(error) = disk.remove(STATUS_FILE) {
             tracing::debug!(%error, "cannot remove the counters' previous status");
         }
@@ -52,62 +54,68 @@ impl Counters {
 impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Runs until the spool fails. Each counter has its own pace, so that a slow one delays no other.
     pub(super) async fn scrape_loop(&self) -> Result<(), AgentError> {
-        try_join_all((0..self.counters.endpoints.len()).map(|number| self.keep_scraping(number))).await?;
+        try_join_all((0..self.counters.endpoints.len()).map(|index| self.keep_scraping(index))).await?;
         std::future::pending().await
     }
 
-    async fn keep_scraping(&self, number: usize) -> Result<(), AgentError> {
+    async fn keep_scraping(&self, index: usize) -> Result<(), AgentError> {
         let mut rounds = interval(self.scan_interval);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
-            self.scrape(number).await?;
+            self.scrape(index).await?;
         }
     }
 
     /// Scrapes each counter once, and returns how many could not be scraped.
     pub(super) async fn scrape_all(&self) -> Result<usize, AgentError> {
-        let scraped = try_join_all((0..self.counters.endpoints.len()).map(|number| self.scrape(number))).await?;
+        let scraped = try_join_all((0..self.counters.endpoints.len()).map(|index| self.scrape(index))).await?;
         Ok(scraped.into_iter().filter(|is_scraped| !is_scraped).count())
     }
 
     /// Returns false if the counter could not be scraped.
-    async fn scrape(&self, number: usize) -> Result<bool, AgentError> {
-        let (config, endpoint) = &self.counters.endpoints[number];
-        let (config, began) = (config.clone(), Instant::now());
+    async fn scrape(&self, index: usize) -> Result<bool, AgentError> {
+        let (config, endpoint) = &self.counters.endpoints[index];
+        let config = config.clone();
+        let began = Instant::now();
         let scrape = endpoint.lock().await.scrape().await;
-        let series = scrape.as_ref().ok().map(|scrape| scrape.series.len());
+        let series_count = scrape.as_ref().ok().map(|scrape| scrape.series.len());
+
         let problem = self
             .with_meter(move |meter| match scrape {
                 Ok(scrape) => meter.count_scrape(&config, &scrape, began, now_ms()),
-                Err(why) => {
+                Err(reason) => {
                     meter.scrape_failed(&config, now_ms(), uptime_ms())?;
-                    Ok(Some(format!("cannot scrape: {why}")))
+                    Ok(Some(format!("cannot scrape: {reason}")))
                 }
             })
             .await?;
+
         let disk = self.disk.clone();
         with_lock(&self.counters.statuses, move |statuses| {
-            note(&mut statuses[number], series, problem);
+            update_status(&mut statuses[index], series_count, problem);
             if let Err(error) = disk.replace_unsynced(STATUS_FILE, &serde_json::to_vec(statuses).unwrap_or_default()) {
                 tracing::debug!(%error, "cannot save the counters' status");
             }
         })
         .await?;
-        Ok(series.is_some())
+        Ok(series_count.is_some())
     }
 }
 
 /// Updates a counter's status after a scrape, and logs any change in its problem.
-fn note(status: &mut CounterStatus, series: Option<usize>, problem: Option<String>) {
-    let (metric, url) = (&status.metric, &status.url);
+fn update_status(status: &mut CounterStatus, series_count: Option<usize>, problem: Option<String>) {
+    let metric = &status.metric;
+    let url = &status.url;
     match &problem {
         same if *same == status.problem => {}
-        Some(why) => tracing::warn!(metric, url, why, "the counter has a problem"),
+        Some(reason) => tracing::warn!(metric, url, why = reason, "the counter has a problem"),
         None => tracing::info!(metric, url, "the counter is working again"),
     }
+
     status.problem = problem;
-    if let Some(series) = series {
-        (status.series, status.scraped) = (series, Some(Timestamp::from_millis(now_ms())));
+    if let Some(series_count) = series_count {
+        status.series = series_count;
+        status.scraped = Some(Timestamp::from_millis(now_ms()));
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentE
         let times_ms = last_write_ms.unwrap_or(now_ms).min(now_ms)..=now_ms;
         meter.notices.add_gap(&slave, "its usage", times_ms, "the agent's spool was damaged or deleted");
     }
+
     meter.configure_slave(config.slave.as_deref(), &config.host, is_new).map_err(failed)?;
     meter.retire_former_slaves(now_ms())?;
 
@@ -57,7 +58,8 @@ pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentE
     Ok((meter, id))
 }
 
-/// Returns false for invalid names, and for placeholders. More machines may share one than a slave can have epochs.
+/// Returns false for invalid names, and for placeholders such as `localhost`. Each machine with the same name needs its
+/// own epoch of that slave, and a slave can have only a limited number.
 fn names_a_machine(host: &str) -> bool {
     let short = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let is_placeholder = matches!(short.as_str(), "localhost" | "localhost4" | "localhost6" | "(none)");

@@ -83,6 +83,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             state_dir = %directory,
             "agent started"
         );
+
         let identity = check_in::identity(&config, &id);
         let disk = meter.spool.disk().clone();
         let measures = !config.watches.is_empty() || !config.counters.is_empty();
@@ -91,6 +92,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let budget = Budget::open(disk.clone(), config.gate.clone(), team_host, now_ms())?;
         let counters = Counters::open(config.counters.clone(), &disk)?;
         meter.configure_counters(&config.counters)?;
+
         Ok(Agent {
             meter: Arc::new(Mutex::new(meter)),
             scan_interval: config.scan_interval,
@@ -118,26 +120,29 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let listener = probes::listen(self.metrics_listen).await?;
         self.ask_for_zone().await?;
         Box::pin(self.check_host_name()).await?;
+
         let work = async {
             self.measure().await?;
             tokio::select! {
                 biased;
-                ended = self.measure_loop() => ended,
-                ended = self.report_loop() => ended,
+                result = self.measure_loop() => result,
+                result = self.report_loop() => result,
             }
         };
+
         // A fixed order of polling lets a simulation be replayed.
         tokio::select! {
             biased;
             () = stop => {}
-            ended = work, if self.measures => return ended,
-            ended = self.scrape_loop() => return ended,
-            ended = Box::pin(self.quota_loop()), if self.measures => return ended,
-            ended = Box::pin(self.check_in_loop()), if self.checks_in() => return ended,
-            ended = Box::pin(self.notice_loop()), if self.measures => return ended,
+            result = work, if self.measures => return result,
+            result = self.scrape_loop() => return result,
+            result = Box::pin(self.quota_loop()), if self.measures => return result,
+            result = Box::pin(self.check_in_loop()), if self.checks_in() => return result,
+            result = Box::pin(self.notice_loop()), if self.measures => return result,
             () = Box::pin(self.serve_probes(listener)) => {}
             () = watch::run(&self.sources, &self.disk, &self.connection) => {}
         }
+
         let last_round = async {
             self.scrape_all().await?;
             let counted = self.count_all().await;
@@ -169,9 +174,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             0 => Ok(()),
             failed => Err(AgentError::new(format!("cannot scrape {}", counted(failed as u64, "counter")))),
         };
-        let counted = Box::pin(self.count_once()).await.and(scraped).and(Box::pin(self.check_quotas_once()).await);
+
+        // Every step runs even if an earlier one has failed, and the first error is returned.
+        let counted = Box::pin(self.count_once()).await;
+        let quotas_checked = Box::pin(self.check_quotas_once()).await;
         self.last_check_in().await?;
-        counted.and(watch::once(&self.sources, &self.disk, &self.connection).await)
+        let sources_read = watch::once(&self.sources, &self.disk, &self.connection).await;
+        counted.and(scraped).and(quotas_checked).and(sources_read)
     }
 
     /// Counts everything. Then shows that an idle slave is alive, and tells the cluster what is missing.
@@ -188,15 +197,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         counted
     }
 
+    /// Measures everything, and sends reports until the cluster has counted them all.
     async fn count_all(&self) -> Result<(), AgentError> {
         if !self.measures && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
             return Ok(());
         }
+
         // A full spool pauses measuring, so measure again once its reports have been counted.
         while self.measure().await? == MeasureResult::Full {
             self.send_all().await?;
         }
         self.send_all().await?;
+
+        // If there was nothing to send, an empty request shows whether the cluster was restored and has lost reports.
         if self.with_meter(|meter| Ok(!meter.has_answer && meter.has_reason_to_ask())).await? {
             let batch = self.with_meter(Meter::begin_sending).await?;
             match self.send(batch).await? {
@@ -223,6 +236,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
                 return if done { Ok(()) } else { Err(AgentError::new("cannot write to the spool")) };
             }
+
             let (_, outcome) = self.send(batch).await?.map_err(AgentError::Client)?;
             retries = if outcome == ResponseOutcome::All { 0 } else { retries + 1 };
             if retries > MAX_ONCE_RETRIES {
@@ -249,28 +263,33 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         }
     }
 
+    /// Seals and sends reports at the interval that the cluster asks for. Any time between them is used for resending.
     async fn report_loop(&self) -> Result<(), AgentError> {
         let mut pace = Pace::with_random(|| random().as_bytes()[0]);
         let mut last_error = String::new();
         let mut next_heartbeat = Instant::now();
         let mut next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
         self.connection.lock().await.client().map_err(AgentError::Client)?;
+
         loop {
-            let refused = self.connection.lock().await.wait();
-            if let Some(wait) = refused {
+            let login_backoff = self.connection.lock().await.wait();
+            if let Some(wait) = login_backoff {
                 sleep(wait.min(CREDENTIAL_CHECK_INTERVAL)).await;
                 continue;
             }
+
             if Instant::now() >= next_host_check {
                 Box::pin(self.check_host_name()).await?;
                 next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
             }
+
             // Idle teams are left out of early reports, and of those that work off a backlog.
             let heartbeat = Instant::now() >= next_heartbeat;
             self.with_meter(move |meter| {
                 meter.seal(now_ms(), false).and_then(|()| meter.seal_teams(now_ms(), heartbeat))
             })
             .await?;
+
             let sent = match self.pending_batch().await? {
                 Ok(batch)
                     if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? =>
@@ -281,18 +300,19 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 Ok(batch) => self.send(batch).await?,
                 Err(error) => Err(error),
             };
+
             let wait = match sent {
                 Ok((response, outcome)) => {
                     log_recovery(&mut last_error);
-                    let left = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
-                    let asked = pace.after(&Ok(response));
+                    let has_pending = self.with_meter(|meter| Ok(!meter.state().is_settled())).await?;
+                    let report_interval = pace.after(&Ok(response));
                     if heartbeat {
-                        next_heartbeat = Instant::now() + asked / 2;
+                        next_heartbeat = Instant::now() + report_interval / 2;
                     }
                     self.reported.notify_one();
                     let wait = match outcome {
-                        ResponseOutcome::All if left => Duration::ZERO,
-                        ResponseOutcome::All => asked,
+                        ResponseOutcome::All if has_pending => Duration::ZERO,
+                        ResponseOutcome::All => report_interval,
                         ResponseOutcome::Retry => pace.failed(None),
                     };
                     self.resend_for(wait).await?
@@ -305,9 +325,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                     }
                     // An early report must not shorten a delay that the cluster asked for.
                     let wait = pace.failed(error.retry_after());
-                    let asked = error.retry_after().unwrap_or_default().min(wait);
-                    sleep(asked).await;
-                    wait - asked
+                    let required_wait = error.retry_after().unwrap_or_default().min(wait);
+                    sleep(required_wait).await;
+                    wait - required_wait
                 }
             };
             self.pause(wait).await;
@@ -325,7 +345,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Resends reports that a restored cluster may have lost, for at most `wait`. Returns the remaining time.
     async fn resend_for(&self, wait: Duration) -> Result<Duration, AgentError> {
-        let until = Instant::now() + wait;
+        let deadline = Instant::now() + wait;
         loop {
             let is_last = match self.resent_batch().await? {
                 Ok(batch) => {
@@ -333,14 +353,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 }
                 Err(_) => true,
             };
-            let left = until.saturating_duration_since(Instant::now());
-            if is_last || left.is_zero() {
-                return Ok(left);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if is_last || remaining.is_zero() {
+                return Ok(remaining);
             }
         }
     }
 
-    /// Sends reports, and processes the response.
+    /// Sends reports, and processes the response. The inner error is a failed request, which does not stop the agent.
     async fn send(&self, batch: Batch) -> Result<Result<(Acknowledged, ResponseOutcome), ClientError>, AgentError> {
         let reports =
             if batch.backlog.is_empty() { Reports::Ordinary(&batch.reports) } else { Reports::Backlog(&batch.backlog) };

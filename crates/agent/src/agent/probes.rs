@@ -27,6 +27,20 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 /// The delay after a failure to accept a connection, such as a lack of file descriptors.
 const ACCEPT_DELAY: Duration = Duration::from_millis(100);
 
+/// The parts of the agent that are failing.
+struct Failures {
+    /// The number of failing counters.
+    counters: usize,
+    /// True if the gate's file or command is failing.
+    gate: bool,
+}
+
+impl Failures {
+    const fn any(&self) -> bool {
+        self.counters > 0 || self.gate
+    }
+}
+
 pub(super) async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>, AgentError> {
     let Some(address) = address else { return Ok(None) };
     let failed = |error| AgentError::new(format!("cannot listen on {address}: {error}"));
@@ -36,7 +50,7 @@ pub(super) async fn listen(address: Option<SocketAddr>) -> Result<Option<TcpList
 }
 
 impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
-    /// Never returns.
+    /// Serves the port, if there is one. Never returns.
     pub(super) async fn serve_probes(&self, listener: Option<TcpListener>) {
         let Some(listener) = listener else { return std::future::pending().await };
         let accept = async |listener: TcpListener| loop {
@@ -66,7 +80,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
                 (StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n".to_owned())
             }
-            "/readyz" if self.failures().await? != (0, false) => {
+            "/readyz" if self.failures().await?.any() => {
                 (StatusCode::SERVICE_UNAVAILABLE, "a counter or the gate is failing; see `agent status`\n".to_owned())
             }
             "/livez" | "/readyz" => (StatusCode::OK, "ok\n".to_owned()),
@@ -83,15 +97,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         Ok(response)
     }
 
-    /// Returns the number of failing counters, and whether the gate's file or command is failing. An unreachable
-    /// cluster is not a failure, because it must not take every shipper's pod out of service.
-    async fn failures(&self) -> Result<(usize, bool), AgentError> {
+    /// Returns what is failing. An unreachable cluster is not a failure, because it must not take every shipper's pod
+    /// out of service.
+    async fn failures(&self) -> Result<Failures, AgentError> {
         let counters = self.counters.statuses().await?.iter().filter(|status| status.failure().is_some()).count();
-        Ok((counters, with_lock(&self.budget, |budget| budget.has_local_problem()).await?))
+        let gate = with_lock(&self.budget, |budget| budget.has_local_problem()).await?;
+        Ok(Failures { counters, gate })
     }
 
     async fn metrics(&self) -> Result<String, AgentError> {
-        let (counters, gate) = self.failures().await?;
+        let Failures { counters, gate } = self.failures().await?;
         let pending = with_lock(&self.meter, |meter| meter.state().pending_bytes()).await?;
         let gates = with_lock(&self.budget, |budget| budget.enforced()).await?;
         let closed = gates.iter().filter(|gate| gate.state == GateState::Closed).count();

@@ -1,4 +1,5 @@
-//! Asks the cluster for the pools' usage, and keeps the gate up to date.
+//! Asks the cluster for the pools' usage, and keeps the gate up to date. The gate is a file and a command that tell a
+//! log pipeline which teams have used up their quota.
 //!
 //! The file and the command each have their own loop, so that neither an unresponsive cluster nor a hanging command
 //! delays the reopening at the end of the day.
@@ -17,8 +18,7 @@ use crate::error::AgentError;
 use crate::machine::now_ms;
 use crate::meter::Meter;
 
-/// Minimum interval between checks for an agent without a gate, which checks after it has reported
-/// unless it has counters.
+/// Minimum interval between checks for an agent without a gate.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The same, if the cluster is too old to respond.
 const UNSUPPORTED_CHECK_INTERVAL: Duration = Duration::from_mins(10);
@@ -30,21 +30,24 @@ const COMMAND_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration:
 impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Runs until a blocking task panics.
     pub(super) async fn quota_loop(&self) -> Result<(), AgentError> {
-        let Some(gate) = &self.gate else {
-            loop {
-                // A failing counter has nothing to report, but the agent must learn whether it can check in.
-                if self.counters.is_empty() {
-                    self.reported.notified().await;
-                }
-                let is_old = self.check_quotas().await?.as_ref().is_some_and(is_unsupported);
-                sleep(if is_old { UNSUPPORTED_CHECK_INTERVAL } else { MIN_CHECK_INTERVAL }).await;
-            }
-        };
+        let Some(gate) = &self.gate else { return self.check_loop_without_gate().await };
         tokio::select! {
             biased;
-            ended = self.check_loop(gate) => ended,
-            ended = self.file_loop() => ended,
-            ended = self.command_loop(gate), if !gate.command.is_empty() => ended,
+            result = self.check_loop(gate) => result,
+            result = self.file_loop() => result,
+            result = self.command_loop(gate), if !gate.command.is_empty() => result,
+        }
+    }
+
+    /// Checks the quotas after each report, or periodically if the agent has counters.
+    async fn check_loop_without_gate(&self) -> Result<(), AgentError> {
+        loop {
+            // A failing counter has nothing to report, but the agent must learn whether it can check in.
+            if self.counters.is_empty() {
+                self.reported.notified().await;
+            }
+            let is_old_cluster = self.check_quotas().await?.as_ref().is_some_and(is_unsupported);
+            sleep(if is_old_cluster { UNSUPPORTED_CHECK_INTERVAL } else { MIN_CHECK_INTERVAL }).await;
         }
     }
 
@@ -53,6 +56,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         if self.checks_in() || self.with_meter(|meter| Ok(meter.has_answer)).await? {
             self.check_quotas().await?;
         }
+
         let Some(gate) = &self.gate else { return Ok(()) };
         let changes = with_lock(&self.budget, |budget| {
             budget.refresh(now_ms());
@@ -62,15 +66,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         if !changes.is_empty() && !gate.command.is_empty() {
             self.announce(gate, changes).await?;
         }
+
         let problem = with_lock(&self.budget, |budget| budget.problem().cloned()).await?;
-        problem.map_or(Ok(()), |why| Err(AgentError::new(format!("cannot update the gate: {why}"))))
+        problem.map_or(Ok(()), |reason| Err(AgentError::new(format!("cannot update the gate: {reason}"))))
     }
 
     async fn check_loop(&self, gate: &GateConfig) -> Result<(), AgentError> {
         loop {
             let began = Instant::now();
-            let asked = self.check_quotas().await?.and_then(|error| error.retry_after()).unwrap_or_default();
-            sleep_until(began + gate.check_interval.max(asked.min(UNSUPPORTED_CHECK_INTERVAL))).await;
+            let retry_after = self.check_quotas().await?.and_then(|error| error.retry_after()).unwrap_or_default();
+            sleep_until(began + gate.check_interval.max(retry_after.min(UNSUPPORTED_CHECK_INTERVAL))).await;
         }
     }
 
@@ -86,6 +91,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             };
             let headroom = with_lock(&self.meter, learn).await?;
 
+            // Before a team is closed only because it matches a pool's pattern, ask for the pool of its actual slave.
             let unconfirmed = with_lock(&self.budget, move |budget| budget.unconfirmed(&headroom)).await?;
             if !unconfirmed.is_empty() {
                 response = self.headroom(pending.clone(), unconfirmed).await?;
@@ -123,17 +129,21 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     }
 
     async fn command_loop(&self, gate: &GateConfig) -> Result<(), AgentError> {
-        let mut failed = Entries::new();
-        let (mut backoff, mut retry_at) = (COMMAND_BACKOFF.0, Instant::now());
+        let mut failed_changes = Entries::new();
+        let (min_backoff, max_backoff) = COMMAND_BACKOFF;
+        let mut backoff = min_backoff;
+        let mut retry_at = Instant::now();
         loop {
             let changes = with_lock(&self.budget, |budget| budget.changes()).await?;
             // A new change does not wait for the backoff.
-            if !changes.is_empty() && (changes != failed || Instant::now() >= retry_at) {
+            if !changes.is_empty() && (changes != failed_changes || Instant::now() >= retry_at) {
                 if self.announce(gate, changes.clone()).await? {
-                    (failed, backoff) = (Entries::new(), COMMAND_BACKOFF.0);
+                    failed_changes = Entries::new();
+                    backoff = min_backoff;
                 } else {
-                    (failed, retry_at) = (changes, Instant::now() + backoff);
-                    backoff = (backoff * 2).min(COMMAND_BACKOFF.1);
+                    failed_changes = changes;
+                    retry_at = Instant::now() + backoff;
+                    backoff = (backoff * 2).min(max_backoff);
                 }
             }
             sleep(TICK).await;
@@ -145,8 +155,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let (input, changes) = with_lock(&self.budget, |budget| (budget.begin_command(&changes), changes)).await?;
         let result = match input {
             Ok(input) => command::run(gate, input).await,
-            Err(why) => Err(why),
+            Err(reason) => Err(reason),
         };
+
         let has_succeeded = result.is_ok();
         with_lock(&self.budget, |budget| budget.end_command(changes, result)).await?;
         Ok(has_succeeded)

@@ -43,6 +43,7 @@ pub(super) fn write(path: &Path, text: &str) -> io::Result<()> {
     if path.is_file() && read_bytes(path, text.len()).is_ok_and(|bytes| bytes == text.as_bytes()) {
         return Ok(());
     }
+
     let fresh = path.with_file_name(format!(".{}.new", path.file_name().unwrap_or_default().display()));
     // A leftover file is removed rather than opened, so that a symbolic link in its place is not followed.
     drop(fs::remove_file(&fresh));

@@ -2,6 +2,9 @@
 //! log pipeline which teams are open, near or closed.
 //!
 //! The gate fails open. A state lasts only until the end of the license day in which the cluster reported it.
+//!
+//! A team's entry passes through three stages. It is computed from the `record` of the cluster's last response, is
+//! `published` once it is in the file, and is `confirmed` once the command has succeeded with it.
 
 pub(crate) mod command;
 mod file;
@@ -60,12 +63,15 @@ impl Budget {
                 directory.display()
             )));
         }
+
         let saved = Record::read(&disk);
         let thresholds = gate.as_ref().map(|gate| gate.thresholds);
         let mut record = Record { thresholds, check_problem: None, file_problem: None, ..saved.clone() };
         if gate.as_ref().is_none_or(|gate| gate.command.is_empty()) {
-            (record.announced, record.command_problem) = (BTreeMap::new(), None);
+            record.announced = BTreeMap::new();
+            record.command_problem = None;
         }
+
         let team_suffix = team_host.map(|host| format!("@{host}"));
         let confirmed = record.announced.iter().filter_map(|(team, entry)| Some((team.clone(), (*entry)?))).collect();
         let mut budget = Budget {
@@ -99,7 +105,9 @@ impl Budget {
         let has_command = self.gate.as_ref().is_some_and(|gate| !gate.command.is_empty());
         let entries = if has_command { &self.confirmed } else { &self.published };
 
-        let (mut gates, mut pools) = (Vec::new(), BTreeSet::new());
+        let mut gates = Vec::new();
+        let mut pools = BTreeSet::new();
+        // Closed gates come first, so that they are the last to be cut off.
         for (wanted, state) in [(GateState::Closed, api::GateState::Closed), (GateState::Near, api::GateState::Near)] {
             for (team, entry) in entries.iter().filter(|(_, entry)| entry.state == wanted) {
                 if let Some((pool, slave)) = self.record.teams.get(team).zip(self.record.slaves.get(team))
@@ -114,7 +122,8 @@ impl Budget {
         gates
     }
 
-    /// Returns the slaves to ask the cluster about. `known` starts with the most recently active ones.
+    /// Returns the slaves to ask the cluster about, most important first. `known` has the agent's slaves with their
+    /// pending bytes, and starts with the most recently active ones.
     pub(crate) fn slaves_to_check(&self, known: &[(String, u64)], unconfirmed: &[String]) -> Vec<String> {
         // A closed team has no usage, so it looks idle. It must stay in the file nevertheless.
         let closed = self.published.iter().filter(|(_, entry)| entry.state == GateState::Closed);
@@ -137,21 +146,26 @@ impl Budget {
     /// on these bytes, so that they should be reported now.
     pub(crate) fn update(&mut self, headroom: Headroom, pending: &BTreeMap<String, u64>, now_ms: u64) -> bool {
         let is_urgent = self.is_urgent(&headroom, pending);
-        let slaves = headroom.slaves.iter().filter_map(|(slave, pool)| Some((slave.clone(), pool.as_ref()?)));
-        let all = self.pattern_slaves(&headroom).chain(slaves).map(|(slave, pool)| {
+
+        // The slaves that the cluster has looked up come last, so that they override the patterns.
+        let assigned = headroom.slaves.iter().filter_map(|(slave, pool)| Some((slave.clone(), pool.as_ref()?)));
+        let mut pool_by_team = BTreeMap::new();
+        let mut slave_by_team = BTreeMap::new();
+        for (slave, pool) in self.pattern_slaves(&headroom).chain(assigned) {
             let team = self.team_of(&slave).to_owned();
-            ((team.clone(), pool.clone()), (team, slave))
-        });
-        let (teams, slaves): (BTreeMap<_, _>, BTreeMap<_, _>) = all.unzip();
+            pool_by_team.insert(team.clone(), pool.clone());
+            slave_by_team.insert(team, slave);
+        }
 
         let usage = |pool: &String| Some((pool.clone(), *headroom.pools.get(pool)?));
-        self.record.pools = teams.values().filter_map(usage).collect();
-        self.record.teams = teams;
-        self.record.slaves = slaves;
+        self.record.pools = pool_by_team.values().filter_map(usage).collect();
+        self.record.teams = pool_by_team;
+        self.record.slaves = slave_by_team;
         self.record.checked_ms = Some(now_ms);
         self.record.day_ends = headroom.day_ends;
         self.record.expires_ms =
             now_ms.saturating_add(headroom.day_ends.millis().saturating_sub(headroom.now.millis()));
+
         let denied = headroom.denied.first().map(|slave| {
             format!("this user may not report for {} of the agent's slaves, such as {slave}", headroom.denied.len())
         });
@@ -174,11 +188,7 @@ impl Budget {
     /// Writes the gate's file if it is out of date, for example because the day has ended.
     pub(crate) fn refresh(&mut self, now_ms: u64) {
         let entries = self.record.entries(now_ms);
-        let target = self.gate.as_ref().and_then(|gate| Some((gate.file.as_deref()?, gate.format)));
-        let problem = target.and_then(|(path, format)| {
-            let error = file::write(path, &file::render(&entries, format)).err()?;
-            Some(format!("cannot write {}: {error}", path.display()))
-        });
+        let problem = self.write_file(&entries).err();
         if problem.is_none() {
             for (team, entry) in &entries {
                 if self.published.get(team).copied().unwrap_or_default().state != entry.state {
@@ -189,8 +199,17 @@ impl Budget {
         } else if problem != self.record.file_problem {
             tracing::error!(why = problem, "cannot update the gate's file; will retry");
         }
+
         self.record.file_problem = problem;
         self.save();
+    }
+
+    /// Writes the gate's file, if one is configured.
+    fn write_file(&self, entries: &Entries) -> Result<(), String> {
+        let Some(gate) = &self.gate else { return Ok(()) };
+        let Some(path) = gate.file.as_deref() else { return Ok(()) };
+        file::write(path, &file::render(entries, gate.format))
+            .map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
 
     /// Returns the entries that the command has not been told about yet.
@@ -199,13 +218,18 @@ impl Budget {
         if self.record.file_problem.is_some() {
             return Entries::new();
         }
+
         let announced = &self.record.announced;
-        let change = |team: &String| {
+        let mut changes = Entries::new();
+        for team in self.published.keys().chain(announced.keys()) {
+            // A team that is not listed is open. An announcement of `None` has failed, and must be repeated.
             let entry = self.published.get(team).copied().unwrap_or_default();
-            let known = announced.get(team).copied().unwrap_or(Some(Default::default()));
-            (known != Some(entry)).then(|| (team.clone(), entry))
-        };
-        self.published.keys().chain(announced.keys()).filter_map(change).collect()
+            let announcement = announced.get(team).copied().unwrap_or(Some(Default::default()));
+            if announcement != Some(entry) {
+                changes.insert(team.clone(), entry);
+            }
+        }
+        changes
     }
 
     /// Records that the command is about to run, and returns its standard input.
@@ -227,8 +251,9 @@ impl Budget {
                 self.record.announced.extend(changes.into_iter().map(|(team, entry)| (team, Some(entry))));
                 self.record.announced.retain(|_, entry| entry.is_none_or(|entry| entry.state != GateState::Open));
             }
-            Err(why) => tracing::error!(why, "the gate's command failed; will retry"),
+            Err(reason) => tracing::error!(why = reason, "the gate's command failed; will retry"),
         }
+
         self.record.command_problem = result.err();
         self.save();
     }
@@ -240,12 +265,12 @@ impl Budget {
     /// Returns a slave and a pool for each pattern of the form `TEAM@*`, because a team may have used up its quota on
     /// other machines before it first appears on this one.
     fn pattern_slaves<'a>(&self, headroom: &'a Headroom) -> impl Iterator<Item = (String, &'a String)> {
-        let suffix = self.team_suffix.as_ref().filter(|_| self.gate.is_some());
-        let slave = move |pattern: &String| Some(format!("{}{}", pattern.strip_suffix("@*")?, suffix?));
-        headroom
-            .patterns
-            .iter()
-            .filter_map(move |(pattern, pool)| Some((slave(pattern).filter(|slave| is_name(slave))?, pool)))
+        let suffix = if self.gate.is_some() { self.team_suffix.as_ref() } else { None };
+        headroom.patterns.iter().filter_map(move |(pattern, pool)| {
+            let team = pattern.strip_suffix("@*")?;
+            let slave = format!("{team}{}", suffix?);
+            is_name(&slave).then_some((slave, pool))
+        })
     }
 
     fn state_of(&self, headroom: &Headroom, name: &str) -> GateState {
@@ -253,25 +278,34 @@ impl Budget {
         known.map_or(GateState::Open, |(gate, pool)| GateState::of(name, pool, gate.thresholds))
     }
 
+    /// Returns true if a slave's unreported bytes may change the state of its gate.
     fn is_urgent(&self, headroom: &Headroom, pending: &BTreeMap<String, u64>) -> bool {
-        let is_urgent = |(slave, bytes): (&String, &u64)| {
-            let name = headroom.slaves.get(slave)?.as_ref()?;
-            let budget = record::budget(name, headroom.pools.get(name)?)?;
-            Some(match self.state_of(headroom, name) {
+        if self.gate.is_none() {
+            return false;
+        }
+
+        pending.iter().filter(|(_, bytes)| **bytes > 0).any(|(slave, bytes)| {
+            let Some(Some(name)) = headroom.slaves.get(slave) else { return false };
+            let Some(pool) = headroom.pools.get(name) else { return false };
+            let Some(budget) = record::budget(name, pool) else { return false };
+            match self.state_of(headroom, name) {
                 GateState::Open => *bytes >= budget / BURST_DIVISOR,
                 GateState::Near => true,
                 GateState::Closed => false,
-            })
-        };
-        self.gate.is_some() && pending.iter().filter(|(_, bytes)| **bytes > 0).any(|one| is_urgent(one) == Some(true))
+            }
+        })
     }
 
     fn set_check_problem(&mut self, problem: Option<String>) {
         match &problem {
             same if *same == self.record.check_problem => {}
             // Without a gate, nothing depends on the quotas, and failed reports have their own message.
-            why if self.gate.is_none() => tracing::debug!(why, "the result of checking the quotas has changed"),
-            Some(why) => tracing::warn!(why, "cannot check the quotas; gates keep their state until the day ends"),
+            reason if self.gate.is_none() => {
+                tracing::debug!(why = reason, "the result of checking the quotas has changed")
+            }
+            Some(reason) => {
+                tracing::warn!(why = reason, "cannot check the quotas; gates keep their state until the day ends")
+            }
             None => tracing::info!("the quotas can be checked again"),
         }
         self.record.check_problem = problem;
@@ -283,7 +317,8 @@ impl Budget {
             if self.logged.get(pool).copied().unwrap_or(QuotaState::Ok) == usage.state {
                 continue;
             }
-            let (used, quota) = (human(usage.used_bytes), exact(usage.quota_bytes));
+            let used = human(usage.used_bytes);
+            let quota = exact(usage.quota_bytes);
             match usage.state {
                 QuotaState::Near => tracing::warn!(pool, used, quota, resets, "the pool is near its quota"),
                 QuotaState::Over => tracing::warn!(pool, used, quota, resets, "the pool is over its quota"),
@@ -298,6 +333,7 @@ impl Budget {
         if self.record == self.saved {
             return;
         }
+
         let bytes = serde_json::to_vec(&self.record).unwrap_or_default();
         // Without a gate, the record only serves `agent status`.
         let written = match self.gate {

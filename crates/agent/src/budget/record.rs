@@ -41,6 +41,7 @@ impl GateState {
         });
         let policy = policy.with(PolicyChange { near_at: own.near_at, close_at: own.close_at, warn_only: None });
 
+        // A threshold is a share of the budget, in which `WHOLE` stands for 100%.
         let used = u128::from(pool.used_bytes) * u128::from(WHOLE);
         let has_reached = |share: u64| used > 0 && used >= u128::from(budget) * u128::from(share);
         if has_reached(policy.close_at) && !policy.warn_only {
@@ -56,8 +57,9 @@ impl GateState {
 /// Returns the budget that currently limits a pool, if any.
 pub(super) fn budget(name: &str, pool: &PoolHeadroom) -> Option<u64> {
     match pool.gate {
-        // An opening lasts until the cluster stops reporting it, so no gate closes during an outage.
-        Some(gate) => gate.budget_bytes.filter(|_| gate.open_until.is_none()),
+        // An operator has opened the gate. That lasts until the cluster stops reporting it, even during an outage.
+        Some(gate) if gate.open_until.is_some() => None,
+        Some(gate) => gate.budget_bytes,
         // Version 0.4 reports only the effective quota. In these two cases, it is unlikely that anybody set it.
         None if pool.quota_bytes == 0 || name.starts_with(AUTOMATIC_PREFIX) => None,
         None => Some(pool.quota_bytes),
@@ -85,6 +87,7 @@ pub(crate) struct Entry {
 /// The entries by team.
 pub(crate) type Entries = BTreeMap<String, Entry>;
 
+/// The cluster's last response, and what the gate has made of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Record {

@@ -87,17 +87,19 @@ pub struct CounterConfig {
     pub(crate) settings: CounterSettings,
 }
 
-pub(super) fn decide(all: Vec<CounterSettings>, under: &Label) -> Result<Vec<CounterConfig>, AgentError> {
+/// Validates the counters. `defaults` has the agent's host and index.
+pub(super) fn decide(all: Vec<CounterSettings>, defaults: &Label) -> Result<Vec<CounterConfig>, AgentError> {
     if all.len() > MAX_COUNTERS {
         return Err(AgentError::config(format!("found {} counters, but the limit is {MAX_COUNTERS}", all.len())));
     }
+
     let mut counters: Vec<CounterConfig> = Vec::new();
     for settings in all {
         let metric = settings.metric.clone();
-        let refused = |why: String| AgentError::config(format!("counter {metric}: {why}"));
-        let counter = CounterConfig::decide(settings, under).map_err(refused)?;
+        let invalid = |reason: String| AgentError::config(format!("counter {metric}: {reason}"));
+        let counter = CounterConfig::decide(settings, defaults).map_err(invalid)?;
         if counters.iter().any(|other| other.overlaps(&counter)) {
-            return Err(refused(
+            return Err(invalid(
                 "another counter can select the same series, which would count twice: give them different values \
                  for a label in `match`"
                     .to_owned(),
@@ -109,45 +111,52 @@ pub(super) fn decide(all: Vec<CounterSettings>, under: &Label) -> Result<Vec<Cou
 }
 
 impl CounterConfig {
-    fn decide(settings: CounterSettings, under: &Label) -> Result<CounterConfig, String> {
+    fn decide(settings: CounterSettings, defaults: &Label) -> Result<CounterConfig, String> {
         let url = Url::parse(settings.url.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or("invalid url: expected a URL such as http://127.0.0.1:3903/metrics")?;
         if !url.username().is_empty() || url.password().is_some() {
             return Err("url must not contain credentials: use user and password_file".to_owned());
         }
+
         let names = settings.matching.keys().chain(&settings.slave_label).chain(&settings.sourcetype_label);
         let is_invalid = |name: &&String| name.is_empty() || name.contains(['{', '}', '=', '"', '*', ' ']);
         if let Some(name) = names.chain([&settings.metric]).find(is_invalid) {
             return Err(format!("invalid metric or label name `{name}`: to select series by label, use `match`"));
         }
-        if settings.slave_label.is_some() && !(is_name(&under.host) && under.host.chars().count() <= MAX_HOST_CHARS) {
+        if settings.slave_label.is_some()
+            && !(is_name(&defaults.host) && defaults.host.chars().count() <= MAX_HOST_CHARS)
+        {
             return Err(format!("slave_label needs a host of 1 to {MAX_HOST_CHARS} characters without `/`"));
         }
+
         let sourcetype = settings.sourcetype.clone().unwrap_or_default();
-        let label = Label { sourcetype, source: settings.metric.clone(), ..under.clone() };
+        let label = Label { sourcetype, source: settings.metric.clone(), ..defaults.clone() };
         if [&label.sourcetype, &label.source, &label.host, &label.index].iter().any(|text| text.len() > MAX_LABEL_BYTES)
         {
             return Err(format!("a metric, sourcetype, host or index is longer than {MAX_LABEL_BYTES} bytes"));
         }
+
         let key = serde_json::json!([url.as_str(), settings.metric, settings.matching]).to_string();
         Ok(CounterConfig { key, url, label, settings })
     }
 
+    /// Returns true if both counters can select the same series.
     fn overlaps(&self, other: &CounterConfig) -> bool {
-        let differs =
-            |(label, value)| other.settings.matching.get::<String>(label).is_some_and(|other| other.is_disjoint(value));
-        self.url == other.url
-            && self.settings.metric == other.settings.metric
-            && !self.settings.matching.iter().any(differs)
+        let is_same_metric = self.url == other.url && self.settings.metric == other.settings.metric;
+        let has_disjoint_label = self.settings.matching.iter().any(|(label, condition)| {
+            other.settings.matching.get(label).is_some_and(|other_condition| other_condition.is_disjoint(condition))
+        });
+        is_same_metric && !has_disjoint_label
     }
 
     /// Returns the validated connection settings. They omit the URL's query, which only counters can have.
     pub(crate) fn endpoint(&self) -> Result<EndpointConfig, String> {
-        let given = ConnectionKeys::from(&self.settings);
-        if given.user.is_some() != given.password_file.is_some() || given.user.is_some() && given.token_file.is_some() {
+        let keys = ConnectionKeys::from(&self.settings);
+        let has_user = keys.user.is_some();
+        if has_user != keys.password_file.is_some() || (has_user && keys.token_file.is_some()) {
             return Err("set either user and password_file, or token_file".to_owned());
         }
-        given.decide(&[self.shown_url().to_owned()], None)
+        keys.decide(&[self.shown_url().to_owned()], None)
     }
 
     /// Returns true if the counter's series are reported as one slave per team.

@@ -134,6 +134,7 @@ impl ConnectionKeys {
         if !(1..=MAX_URLS).contains(&urls.len()) {
             return Err(format!("invalid url: expected 1 to {MAX_URLS} URLs"));
         }
+
         let urls = urls.iter().map(|text| url(text)).collect::<Result<Vec<_>, _>>()?;
         let proxy = self.proxy.as_deref().filter(|url| !url.is_empty()).map(Proxy::new);
         let proxy = proxy.transpose().map_err(|error| error.to_string())?;
@@ -155,6 +156,7 @@ impl ConnectionKeys {
             }
             _ => return Err("set only one of ca, ca_sha256 and certificate_sha256".to_owned()),
         };
+
         let plain: Vec<&Url> = urls.iter().filter(|url| url.scheme() == "http").collect();
         let has_tls_settings = trust != Trust::System || self.client_cert.is_some();
         if plain.iter().any(|url| has_tls_settings || !is_loopback(url)) {
@@ -199,7 +201,7 @@ fn is_loopback(url: &Url) -> bool {
 }
 
 fn fingerprint(setting: &str, text: &str) -> Result<String, String> {
-    // openssl prints "sha256 Fingerprint=AB:CD:…"
+    // The text may be the output of openssl, such as "sha256 Fingerprint=AB:CD:…".
     let hash = text.rsplit('=').next().unwrap_or(text).trim().replace(':', "").to_ascii_lowercase();
     let is_hash = hash.len() == 64 && hash.bytes().all(|digit| digit.is_ascii_hexdigit());
     is_hash.then_some(hash).ok_or_else(|| format!("{setting} must be 64 hex digits"))

@@ -78,15 +78,18 @@ impl GateSettings {
             }
             Some(_) | None => {}
         }
+
         let has_program = |command: &Vec<String>| command.first().is_some_and(|path| Path::new(path).is_absolute());
         if !self.command.as_ref().is_none_or(has_program) {
             return Err("command must start with a program's absolute path, such as [\"/usr/bin/logger\"]".to_owned());
         }
+
         let close_at = share("close_at", self.close_at.as_deref())?;
         let near_at = share("near_at", self.near_at.as_deref())?;
         if close_at.is_some() && near_at >= close_at {
             return Err("near_at must be less than close_at".to_owned());
         }
+
         Ok(GateConfig {
             file: self.file,
             format: self.format.unwrap_or_default(),
@@ -99,9 +102,9 @@ impl GateSettings {
 }
 
 /// Reads a string, and shows the expected form if the value is a number.
-fn percentage<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+fn percentage<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     let expected = |_not_a_string| serde::de::Error::custom("expected a percentage in quotes, such as '98%'");
-    String::deserialize(from).map(Some).map_err(expected)
+    String::deserialize(deserializer).map(Some).map_err(expected)
 }
 
 /// Parses a percentage into basis points.

@@ -73,8 +73,11 @@ impl Glob {
 
     /// Returns the only name that matches, if there is no `*`, `?` or `[…]`.
     pub(crate) fn only_name(&self) -> Option<Vec<u8>> {
+        if !self.expanded.is_empty() {
+            return None;
+        }
         let byte = |token: &Token| if let Token::Byte(byte) = token { Some(*byte) } else { None };
-        self.written.iter().map(byte).collect::<Option<_>>().filter(|_| self.expanded.is_empty())
+        self.written.iter().map(byte).collect()
     }
 }
 
@@ -83,35 +86,42 @@ pub(crate) fn has_brackets(text: &str) -> bool {
     text.contains(['[', '{'])
 }
 
-/// Expands the braces in a pattern.
+/// Expands the braces in a pattern, from left to right. For example, `{a,b}{1..2}` yields `a1`, `a2`, `b1` and `b2`.
 pub(crate) fn expand(text: &str) -> Result<Vec<String>, PatternError> {
     let mut done = Vec::new();
-    let mut open = vec![text.to_owned()];
-    while let Some(next) = open.pop() {
+    let mut pending = vec![text.to_owned()];
+    while let Some(next) = pending.pop() {
         match braces(&next) {
-            Some((from, to, options)) => {
-                let whole = |option: &String| format!("{}{option}{}", &next[..from], &next[to..]);
-                open.extend(options.iter().rev().map(whole));
+            Some(Braces { start, end, options }) => {
+                let substitute = |option: &String| format!("{}{option}{}", &next[..start], &next[end..]);
+                pending.extend(options.iter().rev().map(substitute));
             }
             None => done.push(next),
         }
-        if open.len() + done.len() > MAX_ALTERNATIVES {
+        if pending.len() + done.len() > MAX_ALTERNATIVES {
             return Err(PatternError::TooMany(text.to_owned()));
         }
     }
     Ok(done)
 }
 
-/// Finds the first braces with alternatives, and returns their start, their end and the alternatives.
-fn braces(text: &str) -> Option<(usize, usize, Vec<String>)> {
+/// A pair of braces at the bytes `start..end` of a pattern, and the alternatives in it.
+struct Braces {
+    start: usize,
+    end: usize,
+    options: Vec<String>,
+}
+
+/// Finds the first braces with alternatives.
+fn braces(text: &str) -> Option<Braces> {
     let bytes = text.as_bytes();
     let mut from = 0;
     while from < bytes.len() {
         match bytes[from] {
             b'\\' => from += 1,
             b'{' => {
-                if let Some((to, options)) = alternatives(text, from) {
-                    return Some((from, to, options));
+                if let Some((end, options)) = alternatives(text, from) {
+                    return Some(Braces { start: from, end, options });
                 }
             }
             _ => {}
@@ -128,6 +138,7 @@ fn alternatives(text: &str, from: usize) -> Option<(usize, Vec<String>)> {
     let mut begin = from + 1;
     let mut options = Vec::new();
     let mut at = from;
+
     while at < bytes.len() {
         match bytes[at] {
             b'\\' => at += 1,
@@ -158,16 +169,19 @@ fn sequence(text: &str) -> Option<Vec<String>> {
     if !is_number(first) || !is_number(last) {
         return None;
     }
+
     let padded = [first, last].iter().any(|text| text.len() > 1 && text.starts_with('0'));
     let width = if padded { first.len().max(last.len()) } else { 0 };
-    let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
+    let first: u32 = first.parse().ok()?;
+    let last: u32 = last.parse().ok()?;
     let name = |number: u32| format!("{number:0width$}");
+
     // Generate one more than the limit, so that the caller notices the excess.
-    let most = MAX_ALTERNATIVES + 1;
+    let limit = MAX_ALTERNATIVES + 1;
     Some(if first <= last {
-        (first..=last).take(most).map(name).collect()
+        (first..=last).take(limit).map(name).collect()
     } else {
-        (last..=first).rev().take(most).map(name).collect()
+        (last..=first).rev().take(limit).map(name).collect()
     })
 }
 
@@ -175,6 +189,7 @@ fn tokens(text: &str) -> Vec<Token> {
     let bytes = text.as_bytes();
     let mut at = 0;
     let mut tokens = Vec::new();
+
     while at < bytes.len() {
         let token = match bytes[at] {
             b'*' => Token::Star,
@@ -204,11 +219,14 @@ fn class(text: &[u8]) -> Option<(usize, Token)> {
     let first = if negated { 2 } else { 1 };
     let mut at = first;
     let mut ranges = Vec::new();
+
     loop {
         let byte = *text.get(at)?;
+        // A `]` in the first position is a member of the class.
         if byte == b']' && at > first {
             return Some((at + 1, Token::Class { negated, ranges }));
         }
+
         if let Some((length, named)) = named_class(&text[at..]) {
             ranges.extend(named);
             at += length;
@@ -238,48 +256,54 @@ fn named_class(text: &[u8]) -> Option<(usize, Vec<RangeInclusive<u8>>)> {
     classes.into_iter().find(|(name, _)| text.starts_with(name.as_bytes())).map(|(name, ranges)| (name.len(), ranges))
 }
 
-/// Returns true if a name matches. The running time is at most proportional to the product of both lengths, for any
-/// pattern.
+/// Returns true if a name matches.
+///
+/// A `*` first matches nothing. After a mismatch, the most recent `*` takes one more byte, and matching resumes behind
+/// it. For example, `*.log` fails on `a.b.log` while the star has 0, 1 or 2 bytes, and succeeds with 3. Earlier stars
+/// are never revisited, so the running time is at most proportional to the product of both lengths.
 fn matches(pattern: &[Token], name: &[u8]) -> bool {
-    let mut p = 0;
-    let mut n = 0;
-    let mut star = None;
-    while n < name.len() {
-        let mut width = 1;
-        let one = match pattern.get(p) {
+    let mut pattern_at = 0;
+    let mut name_at = 0;
+    // This holds the position of the most recent star in the pattern, and the end of its match in the name.
+    let mut last_star: Option<(usize, usize)> = None;
+
+    while name_at < name.len() {
+        let matched_bytes: Option<usize> = match pattern.get(pattern_at) {
             Some(Token::Star) => {
-                star = Some((p, n));
-                p += 1;
-                continue;
+                last_star = Some((pattern_at, name_at));
+                Some(0)
             }
-            Some(Token::Any) => {
-                width = letter(&name[n..]).len();
-                true
-            }
-            Some(Token::Byte(byte)) => *byte == name[n],
+            Some(Token::Any) => Some(first_character(&name[name_at..]).len()),
+            Some(Token::Byte(byte)) => (*byte == name[name_at]).then_some(1),
             Some(Token::Class { negated, ranges }) => {
-                let letter = letter(&name[n..]);
-                width = letter.len();
-                letter.iter().all(|byte| ranges.iter().any(|range| range.contains(byte))) != *negated
+                let character = first_character(&name[name_at..]);
+                let is_member = character.iter().all(|byte| ranges.iter().any(|range| range.contains(byte)));
+                (is_member != *negated).then_some(character.len())
             }
-            None => false,
+            None => None,
         };
-        match star {
-            _ if one => (p, n) = (p + 1, n + width),
-            Some((at, from)) => {
-                star = Some((at, from + 1));
-                (p, n) = (at + 1, from + 1);
-            }
-            None => return false,
+
+        if let Some(length) = matched_bytes {
+            pattern_at += 1;
+            name_at += length;
+        } else if let Some((star_at, star_end)) = last_star {
+            pattern_at = star_at + 1;
+            name_at = star_end + 1;
+            last_star = Some((star_at, name_at));
+        } else {
+            return false;
         }
     }
-    pattern[p..].iter().all(|token| *token == Token::Star)
+    pattern[pattern_at..].iter().all(|token| *token == Token::Star)
 }
 
 /// Returns the bytes of the first character, in UTF-8.
-fn letter(name: &[u8]) -> &[u8] {
-    let more = name[1..].iter().take_while(|byte| (0x80..0xc0).contains(*byte)).count();
-    &name[..=if name[0] < 0xc0 { 0 } else { more }]
+fn first_character(name: &[u8]) -> &[u8] {
+    if name[0] < 0xc0 {
+        return &name[..1];
+    }
+    let continuation_bytes = name[1..].iter().take_while(|byte| (0x80..0xc0).contains(*byte)).count();
+    &name[..=continuation_bytes]
 }
 
 #[cfg(test)]
@@ -320,7 +344,7 @@ mod tests {
             ("a{01..12}", "a09", true),
             ("*.{log,json}", "x.json", true),
             ("a\\[1]{,x}", "a[1]x", true),
-            // exactly as it is written
+            // A pattern also matches its own literal text.
             ("app[12].log", "app[12].log", true),
             ("{a,b}", "{a,b}", true),
             ("{a}", "{a}", true),

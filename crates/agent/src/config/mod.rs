@@ -186,12 +186,19 @@ pub struct Watch {
     label: Label,
     /// Sourcetypes by name; the first pattern that matches counts.
     sourcetypes: Vec<(Glob, String)>,
-    /// Patterns of excluded files; the flag says whether the whole path is compared.
-    exclude: Vec<(Glob, bool)>,
+    exclude: Vec<Exclusion>,
     has_default_exclude: bool,
     pub(crate) count_compressed: bool,
     pub(crate) existing: Option<Existing>,
     format: Option<WatchFormat>,
+}
+
+/// A pattern for excluded files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Exclusion {
+    pattern: Glob,
+    /// True if the pattern is compared with the whole path instead of the file name.
+    is_for_path: bool,
 }
 
 /// An agent's complete configuration, with defaults filled in.
@@ -237,43 +244,44 @@ impl AgentSettings {
     /// # Errors
     /// Fails if the file cannot be read, or has an unknown setting.
     pub fn read(path: &Path) -> Result<AgentSettings, AgentError> {
-        let failed = |why: String| AgentError::config(format!("{}: {why}", path.display()));
+        let failed = |reason: String| AgentError::config(format!("{}: {reason}", path.display()));
         let text = text::read_at_most(path, MAX_FILE_BYTES).map_err(|error| failed(error.to_string()))?;
         let mut settings: AgentSettings = toml::from_str(&text)
             .map_err(|error| failed(text::parse_error(&text, error.span().map(|span| span.start), error.message())))?;
+
         for watch in &mut settings.watch {
-            paths::make_absolute(watch, path).map_err(|why| failed(format!("watch {}: {why}", watch.path)))?;
+            paths::make_absolute(watch, path).map_err(|reason| failed(format!("watch {}: {reason}", watch.path)))?;
         }
         Ok(settings)
     }
 
-    /// Merges two sources: these settings take precedence over those in `under`; the watches of both are kept.
+    /// Merges two sources: these settings take precedence over those in `fallback`; the watches of both are kept.
     #[must_use]
-    pub fn over(self, under: AgentSettings) -> AgentSettings {
+    pub fn over(self, fallback: AgentSettings) -> AgentSettings {
         AgentSettings {
-            slave: self.slave.or(under.slave),
-            state_dir: self.state_dir.or(under.state_dir),
-            host: self.host.or(under.host),
-            index: self.index.or(under.index),
-            pool: self.pool.or(under.pool),
-            scan_interval_ms: self.scan_interval_ms.or(under.scan_interval_ms),
-            spool_bytes: self.spool_bytes.or(under.spool_bytes),
-            existing: self.existing.or(under.existing),
-            metrics_listen: self.metrics_listen.or(under.metrics_listen),
-            ephemeral: self.ephemeral || under.ephemeral,
-            log: self.log.or(under.log),
-            log_format: self.log_format.or(under.log_format),
-            addr: if self.addr.is_empty() { under.addr } else { self.addr },
-            ca: self.ca.or(under.ca),
-            proxy: self.proxy.or(under.proxy),
-            user: self.user.or(under.user),
-            password_file: self.password_file.or(under.password_file),
-            token_file: self.token_file.or(under.token_file),
-            id_token_file: self.id_token_file.or(under.id_token_file),
-            watch: self.watch.into_iter().chain(under.watch).collect(),
-            counter: self.counter.into_iter().chain(under.counter).collect(),
-            gate: self.gate.or(under.gate),
-            source: self.source.into_iter().chain(under.source).collect(),
+            slave: self.slave.or(fallback.slave),
+            state_dir: self.state_dir.or(fallback.state_dir),
+            host: self.host.or(fallback.host),
+            index: self.index.or(fallback.index),
+            pool: self.pool.or(fallback.pool),
+            scan_interval_ms: self.scan_interval_ms.or(fallback.scan_interval_ms),
+            spool_bytes: self.spool_bytes.or(fallback.spool_bytes),
+            existing: self.existing.or(fallback.existing),
+            metrics_listen: self.metrics_listen.or(fallback.metrics_listen),
+            ephemeral: self.ephemeral || fallback.ephemeral,
+            log: self.log.or(fallback.log),
+            log_format: self.log_format.or(fallback.log_format),
+            addr: if self.addr.is_empty() { fallback.addr } else { self.addr },
+            ca: self.ca.or(fallback.ca),
+            proxy: self.proxy.or(fallback.proxy),
+            user: self.user.or(fallback.user),
+            password_file: self.password_file.or(fallback.password_file),
+            token_file: self.token_file.or(fallback.token_file),
+            id_token_file: self.id_token_file.or(fallback.id_token_file),
+            watch: self.watch.into_iter().chain(fallback.watch).collect(),
+            counter: self.counter.into_iter().chain(fallback.counter).collect(),
+            gate: self.gate.or(fallback.gate),
+            source: self.source.into_iter().chain(fallback.source).collect(),
         }
     }
 
@@ -282,25 +290,27 @@ impl AgentSettings {
     /// # Errors
     /// Fails if a required setting is missing, or the cluster would not accept a value.
     pub fn decide(self) -> Result<AgentConfig, AgentError> {
-        let refused = |why: String| Err(AgentError::config(why));
+        let refused = |reason: String| Err(AgentError::config(reason));
         let Some(state_dir) = self.state_dir else {
             return refused("state_dir is required: set it in the configuration file or with --state-dir".to_owned());
         };
-        for (what, name) in [("slave", &self.slave), ("pool", &self.pool)] {
+        for (setting, name) in [("slave", &self.slave), ("pool", &self.pool)] {
             if let Some(name) = name.as_ref().filter(|name| !is_name(name)) {
                 return refused(format!(
-                    "invalid {what} name `{name}`: expected 1 to {MAX_NAME_CHARS} characters without `/`"
+                    "invalid {setting} name `{name}`: expected 1 to {MAX_NAME_CHARS} characters without `/`"
                 ));
             }
         }
+
         let spool_bytes = self.spool_bytes.unwrap_or(SPOOL_BYTES);
         let scan_interval_ms = self.scan_interval_ms.unwrap_or(SCAN_INTERVAL_MS);
         if !SPOOL_RANGE.contains(&spool_bytes) || scan_interval_ms == 0 {
-            let (least, most) = SPOOL_RANGE.into_inner();
+            let (min, max) = SPOOL_RANGE.into_inner();
             return refused(format!(
-                "spool_bytes must be between {least} and {most}, and scan_interval_ms must be at least 1"
+                "spool_bytes must be between {min} and {max}, and scan_interval_ms must be at least 1"
             ));
         }
+
         let measures = !self.watch.is_empty() || !self.counter.is_empty();
         if self.gate.is_some() && !measures {
             return refused("a gate requires a [[counter]] or a [[watch]]".to_owned());
@@ -312,6 +322,7 @@ impl AgentSettings {
                 self.watch.len()
             ));
         }
+
         let is_default_host = self.host.is_none();
         let host = self.host.unwrap_or_else(hostname);
         let label = Label { host, index: self.index.unwrap_or_default(), ..Label::default() };
@@ -319,6 +330,7 @@ impl AgentSettings {
         let watches = self.watch.into_iter().map(|watch| Watch::decide(watch, &label, existing));
         let watches = watches.collect::<Result<_, _>>()?;
         let gate = self.gate.map(GateSettings::decide).transpose();
+
         Ok(AgentConfig {
             slave: self.slave,
             state_dir,
@@ -331,7 +343,7 @@ impl AgentSettings {
             spool_bytes,
             watches,
             counters: counter::decide(self.counter, &label)?,
-            gate: gate.map_err(|why| AgentError::config(format!("gate: {why}")))?,
+            gate: gate.map_err(|reason| AgentError::config(format!("gate: {reason}")))?,
             sources: source::decide(self.source)?,
             log: self.log.unwrap_or_else(|| LOG.to_owned()),
             log_format: self.log_format.unwrap_or_default(),
@@ -341,14 +353,14 @@ impl AgentSettings {
 }
 
 impl Watch {
-    fn decide(mut watch: WatchSettings, under: &Label, existing: Option<Existing>) -> Result<Watch, AgentError> {
+    /// Validates a watch. `defaults` and `existing` are the top-level settings, which it can override.
+    fn decide(mut watch: WatchSettings, defaults: &Label, existing: Option<Existing>) -> Result<Watch, AgentError> {
         watch.path = paths::resolve_parents(&watch.path)
-            .map_err(|why| AgentError::config(format!("watch {}: {why}", watch.path)))?;
-        let refused = |why: String| AgentError::config(format!("watch {}: {why}", watch.path));
-        // Splunk renames a full log to `license_usage.log.1`, and its unread lines must still be found.
-        let path = if watch.format.is_some() { format!("{}*", watch.path) } else { watch.path.clone() };
-        let labelled = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
-        if watch.format.is_some() && (labelled || !watch.sourcetypes.is_empty()) {
+            .map_err(|reason| AgentError::config(format!("watch {}: {reason}", watch.path)))?;
+        let refused = |reason: String| AgentError::config(format!("watch {}: {reason}", watch.path));
+
+        let has_labels = watch.sourcetype.is_some() || watch.host.is_some() || watch.index.is_some();
+        if watch.format.is_some() && (has_labels || !watch.sourcetypes.is_empty()) {
             return Err(refused(
                 "sourcetype, host and index are read from the log itself; remove these settings".to_owned(),
             ));
@@ -358,27 +370,33 @@ impl Watch {
                 "existing = \"recent\" is only supported for license usage logs: use count or skip".to_owned(),
             ));
         }
+
+        // Splunk renames a full log to `license_usage.log.1`, and its unread lines must still be found.
+        let path = if watch.format.is_some() { format!("{}*", watch.path) } else { watch.path.clone() };
         let pattern = Pattern::parse(&path).map_err(|error| refused(error.to_string()))?;
+
         let label = Label {
             sourcetype: watch.sourcetype.clone().unwrap_or_default(),
             source: String::new(),
-            host: watch.host.clone().unwrap_or_else(|| under.host.clone()),
-            index: watch.index.clone().unwrap_or_else(|| under.index.clone()),
+            host: watch.host.clone().unwrap_or_else(|| defaults.host.clone()),
+            index: watch.index.clone().unwrap_or_else(|| defaults.index.clone()),
         };
         let mut sourcetypes: Vec<(String, String)> = watch.sourcetypes.clone().into_iter().collect();
-        // Longest pattern first, because it is the most specific.
+        // The longest pattern comes first, because it is the most specific.
         sourcetypes.sort_by_key(|(pattern, _)| std::cmp::Reverse(pattern.len()));
         let names = [&label.sourcetype, &label.host, &label.index];
         if names.into_iter().chain(sourcetypes.iter().map(|(_, name)| name)).any(|word| word.len() > MAX_LABEL_BYTES) {
             return Err(refused(format!("a sourcetype, host or index is longer than {MAX_LABEL_BYTES} bytes")));
         }
+
         let parse = |text: &str| Glob::parse(text).map_err(|error| refused(error.to_string()));
         let sourcetypes = sourcetypes.into_iter().map(|(pattern, name)| Ok((parse(&pattern)?, name)));
-        let compressed = if watch.count_compressed == Some(true) { &[][..] } else { &COMPRESSED_NAMES[..] };
-        let by_default = || compressed.iter().chain(&EDITOR_NAMES).map(|name| (*name).to_owned()).collect();
-        let exclude: Vec<String> = watch.exclude.clone().unwrap_or_else(by_default);
-        let names_compressed = COMPRESSED_NAMES.iter().any(|name| watch.path.ends_with(name.trim_start_matches('*')));
-        let exclude = exclude.iter().map(|pattern| Ok((parse(pattern)?, pattern.contains('/'))));
+        let exclude = watch.exclude.clone().unwrap_or_else(|| default_exclusions(&watch));
+        let exclude =
+            exclude.iter().map(|text| Ok(Exclusion { pattern: parse(text)?, is_for_path: text.contains('/') }));
+        let has_compressed_name =
+            COMPRESSED_NAMES.iter().any(|name| watch.path.ends_with(name.trim_start_matches('*')));
+
         Ok(Watch {
             pattern,
             unrotated: Pattern::parse(&watch.path).map_err(|error| refused(error.to_string()))?,
@@ -386,7 +404,7 @@ impl Watch {
             sourcetypes: sourcetypes.collect::<Result<_, AgentError>>()?,
             exclude: exclude.collect::<Result<_, AgentError>>()?,
             has_default_exclude: watch.exclude.is_none(),
-            count_compressed: watch.count_compressed.unwrap_or(names_compressed),
+            count_compressed: watch.count_compressed.unwrap_or(has_compressed_name),
             existing: watch.existing.or(existing),
             format: watch.format,
             name: watch.path,
@@ -401,9 +419,10 @@ impl Watch {
     /// Returns true if a file or directory is excluded.
     pub(crate) fn excludes(&self, path: &Path) -> bool {
         let name = path.file_name().unwrap_or_default().as_bytes();
-        self.exclude
-            .iter()
-            .any(|(pattern, whole)| pattern.matches(if *whole { path.as_os_str().as_bytes() } else { name }))
+        self.exclude.iter().any(|exclusion| {
+            let text = if exclusion.is_for_path { path.as_os_str().as_bytes() } else { name };
+            exclusion.pattern.matches(text)
+        })
     }
 
     /// Returns true if the `exclude` setting names a file. The default does not keep a rotated log from being unpacked.
@@ -429,12 +448,17 @@ impl Watch {
     }
 }
 
+fn default_exclusions(watch: &WatchSettings) -> Vec<String> {
+    let compressed = if watch.count_compressed == Some(true) { &[][..] } else { &COMPRESSED_NAMES[..] };
+    compressed.iter().chain(&EDITOR_NAMES).map(|name| (*name).to_owned()).collect()
+}
+
 fn is_name(name: &str) -> bool {
     let fits = (1..=MAX_NAME_CHARS).contains(&name.chars().count());
     fits && !name.trim().is_empty() && !name.chars().any(|letter| letter.is_control() || letter == '/')
 }
 
-/// This machine's host name; empty if it is unknown.
+/// Returns this machine's host name, which is empty if it is unknown.
 pub(crate) fn hostname() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }

@@ -16,6 +16,7 @@ pub(super) fn make_absolute(watch: &mut WatchSettings, config_file: &Path) -> Re
     if watch.path.starts_with('~') {
         return Err("`~` is not expanded; use an absolute path".to_owned());
     }
+
     let directory = config_file.parent().filter(|parent| !parent.as_os_str().is_empty());
     let directory = canonicalize(directory.unwrap_or(Path::new(".")))?;
     let absolute = |path: &str| resolve_parents(&to_text(directory.join(path).components().collect())?);

@@ -54,6 +54,7 @@ fn parts(text: &str, glob: impl Fn(&str) -> Glob) -> Result<Vec<Part>, PatternEr
     if !path.is_absolute() {
         return Err(PatternError::Relative(text.to_owned()));
     }
+
     let mut parts = Vec::new();
     for component in path.components() {
         match component {

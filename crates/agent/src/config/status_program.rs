@@ -36,16 +36,19 @@ impl ProgramConfig {
         let path = settings.program.clone().filter(|path| path.is_absolute());
         let path =
             path.ok_or("program must be the absolute path of the status program, such as /opt/flexnet/lmutil")?;
+
         let (usage_args, expiry_args) = match settings.kind {
             SourceKind::Flexnet => (arguments(settings, "lmstat", "-a")?, Some(arguments(settings, "lmstat", "-i")?)),
             SourceKind::Rlm => (arguments(settings, "rlmstat", "-a")?, None),
             _ if settings.server.is_some() => return Err("server does not apply to kind command; use args".to_owned()),
             _ => (settings.args.clone().unwrap_or_default(), None),
         };
+
         if settings.features.as_ref().is_some_and(|all| !(1..=MAX_PATTERNS).contains(&all.len())) {
             return Err(format!("features must have 1 to {MAX_PATTERNS} names or patterns"));
         }
-        let pattern = |text: &String| Ok((text.clone(), Glob::parse(text).map_err(|why| format!("features: {why}"))?));
+        let pattern =
+            |text: &String| Ok((text.clone(), Glob::parse(text).map_err(|reason| format!("features: {reason}"))?));
         Ok(ProgramConfig {
             path,
             usage_args,
@@ -65,11 +68,14 @@ fn arguments(settings: &SourceSettings, tool: &str, option: &str) -> Result<Vec<
     if settings.args.is_some() {
         return Err("args only applies to kind command".to_owned());
     }
+
     let is_valid = |server: &&str| !server.trim().is_empty() && !server.starts_with('-') && !server.contains('\0');
     let server = settings.server.as_deref().filter(is_valid);
     let server = server.ok_or("server must be PORT@HOST or the path of a license file, such as 27000@licenses")?;
-    let is_tool = settings.program.as_ref().is_some_and(|path| path.ends_with(tool));
-    Ok([tool, option, "-c", server].into_iter().skip(usize::from(is_tool)).map(str::to_owned).collect())
+
+    let is_link = settings.program.as_ref().is_some_and(|path| path.ends_with(tool));
+    let subcommand = if is_link { None } else { Some(tool) };
+    Ok(subcommand.into_iter().chain([option, "-c", server]).map(str::to_owned).collect())
 }
 
 fn time(key: &str, ms: u64) -> Result<Duration, String> {

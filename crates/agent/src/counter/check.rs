@@ -40,8 +40,13 @@ pub struct CheckedSeries {
 /// # Errors
 /// Fails if the settings are invalid or have no counters.
 pub async fn check_counters(settings: AgentSettings) -> Result<CheckedCounters, AgentError> {
-    let stored_slave = || Some(spool::peek(&Disk::new(settings.state_dir.as_ref()?)).ok()??.slave);
+    let stored_slave = || {
+        let disk = Disk::new(settings.state_dir.as_ref()?);
+        spool::peek(&disk).ok().flatten().map(|state| state.slave)
+    };
     let own_slave = settings.slave.clone().or_else(stored_slave);
+
+    // A check needs no state directory, but the settings are only valid with one.
     let config = AgentSettings { state_dir: Some(Default::default()), ..settings }.decide()?;
     if config.counters.is_empty() {
         return Err(AgentError::config("the configuration has no [[counter]]"));
@@ -49,18 +54,24 @@ pub async fn check_counters(settings: AgentSettings) -> Result<CheckedCounters, 
 
     let mut checked = CheckedCounters::default();
     for counter in config.counters {
-        let about = |why: &str| format!("counter {} at {}: {why}", counter.settings.metric, counter.shown_url());
-        let mut endpoint = Endpoint::new(counter.clone(), None).map_err(|why| AgentError::config(about(&why)))?;
+        let describe =
+            |reason: &str| format!("counter {} at {}: {reason}", counter.settings.metric, counter.shown_url());
+        let mut endpoint =
+            Endpoint::new(counter.clone(), None).map_err(|reason| AgentError::config(describe(&reason)))?;
         let scrape = match endpoint.scrape().await {
             Ok(scrape) => scrape,
-            Err(why) => {
-                checked.problems.push(about(&format!("cannot scrape: {why}")));
+            Err(reason) => {
+                checked.problems.push(describe(&format!("cannot scrape: {reason}")));
                 continue;
             }
         };
 
-        checked.problems.extend(scrape.problem(&counter.settings).as_deref().map(about));
-        checked.problems.extend(scrape.series.is_empty().then(|| about(NO_SERIES)));
+        if let Some(problem) = scrape.problem(&counter.settings) {
+            checked.problems.push(describe(&problem));
+        }
+        if scrape.series.is_empty() {
+            checked.problems.push(describe(NO_SERIES));
+        }
         checked.series.extend(scrape.series.into_values().map(|series| CheckedSeries {
             url: counter.shown_url().to_owned(),
             series: series.name,
@@ -70,6 +81,7 @@ pub async fn check_counters(settings: AgentSettings) -> Result<CheckedCounters, 
             samples: series.samples,
         }));
     }
+
     checked.series.sort_by(|one, other| one.series.cmp(&other.series));
     Ok(checked)
 }

@@ -28,6 +28,13 @@ pub(crate) struct Endpoint {
     login: Option<Login>,
 }
 
+/// A response, with the server's time and this machine's uptime when it arrived.
+struct TimedBody {
+    body: Vec<u8>,
+    scraped_ms: i64,
+    uptime_ms: Option<i64>,
+}
+
 impl Endpoint {
     pub(crate) fn new(config: CounterConfig, disk: Option<&Disk>) -> Result<Endpoint, String> {
         let endpoint = config.endpoint()?;
@@ -50,31 +57,38 @@ impl Endpoint {
         }
 
         let fetched = timeout(TIMEOUT, Box::pin(self.fetch())).await;
-        let (body, scraped_ms, uptime_ms) = fetched.map_err(|_cause| format!("timed out after {TIMEOUT:?}"))??;
+        let TimedBody { body, scraped_ms, uptime_ms } =
+            fetched.map_err(|_cause| format!("timed out after {TIMEOUT:?}"))??;
         let settings = self.config.settings.clone();
         let parse = move || Scrape::parse(&String::from_utf8_lossy(&body), &settings, scraped_ms, uptime_ms);
         blocking(parse).await.map_err(|error| error.to_string())?
     }
 
-    /// Returns the response's body, with the server's time and this machine's uptime when it arrived.
-    async fn fetch(&mut self) -> Result<(Vec<u8>, i64, Option<i64>), String> {
+    async fn fetch(&mut self) -> Result<TimedBody, String> {
         if let Some(metrics) = simulated(|machine| machine.metrics()) {
-            return Ok((metrics.into_bytes(), now_ms().cast_signed(), uptime_ms()));
+            return Ok(TimedBody {
+                body: metrics.into_bytes(),
+                scraped_ms: now_ms().cast_signed(),
+                uptime_ms: uptime_ms(),
+            });
         }
 
-        let response = self.http.open(&self.config.url, "text/plain;version=0.0.4").await.map_err(|failed| {
-            if failed.status == Some(StatusCode::UNAUTHORIZED)
+        let response = self.http.open(&self.config.url, "text/plain;version=0.0.4").await.map_err(|failure| {
+            if failure.status == Some(StatusCode::UNAUTHORIZED)
                 && let Some(login) = self.login.as_mut().filter(|login| login.has_files())
             {
                 login.refuse(None, now_ms());
             }
-            if failed.status.is_some() { format!("HTTP status {}", failed.why) } else { failed.why }
+            if failure.status.is_some() { format!("HTTP status {}", failure.reason) } else { failure.reason }
         })?;
-        self.login.iter_mut().for_each(Login::accept);
+        if let Some(login) = &mut self.login {
+            login.accept();
+        }
+
         let date = response.headers().get(DATE).and_then(|date| DateTime::parse_from_rfc2822(date.to_str().ok()?).ok());
         let scraped_ms = date.map_or_else(|| now_ms().cast_signed(), |date| date.timestamp_millis());
         let uptime_ms = uptime_ms();
-        let body = http::body(response, MAX_RESPONSE_BYTES).await.map_err(|failed| failed.why)?;
-        Ok((body, scraped_ms, uptime_ms))
+        let body = http::body(response, MAX_RESPONSE_BYTES).await.map_err(|failure| failure.reason)?;
+        Ok(TimedBody { body, scraped_ms, uptime_ms })
     }
 }

@@ -50,7 +50,7 @@ pub fn parse(text: &str) -> impl Iterator<Item = Result<Line<'_>, String>> {
             None if text.trim_matches(BLANKS).is_empty() || text == "# EOF" => Ok(None),
             None => Err("the line is incomplete"),
         };
-        parsed.map_err(|why| format!("line {number}: {why}")).transpose()
+        parsed.map_err(|reason| format!("line {number}: {reason}")).transpose()
     })
 }
 
@@ -69,6 +69,7 @@ fn type_line(mut cursor: Cursor<'_>) -> Option<Line<'_>> {
     Some(Line::Type { name: cursor.name().ok()?, kind: cursor.word() })
 }
 
+/// Parses `name{label="value",...} value timestamp`. The labels and the timestamp are optional.
 fn sample(mut cursor: Cursor<'_>) -> Result<Sample<'_>, &'static str> {
     let mut name = if cursor.0.starts_with('{') { None } else { Some(cursor.bare_name()?.into()) };
     let mut labels = Vec::new();
@@ -89,16 +90,19 @@ fn sample(mut cursor: Cursor<'_>) -> Result<Sample<'_>, &'static str> {
             }
         }
     }
+
     labels.sort_unstable();
     if labels.windows(2).any(|pair| pair[0].0 == pair[1].0) {
         return Err("duplicate label name");
     }
     labels.retain(|(_, value)| !value.is_empty());
+
     let value = cursor.word().parse().map_err(|_cause| "invalid value")?;
     // OpenMetrics allows an exemplar after the timestamp.
     let mut rest = Cursor(cursor.0.split('#').next().unwrap_or_default());
     let timestamp = rest.word();
-    if !(timestamp.is_empty() || timestamp.parse::<f64>().is_ok()) || !rest.word().is_empty() {
+    let is_valid = timestamp.is_empty() || timestamp.parse::<f64>().is_ok();
+    if !is_valid || !rest.word().is_empty() {
         return Err("invalid timestamp");
     }
     Ok(Sample { name: name.ok_or("expected a metric name")?, labels, value })
@@ -108,6 +112,7 @@ fn sample(mut cursor: Cursor<'_>) -> Result<Sample<'_>, &'static str> {
 struct Cursor<'a>(&'a str);
 
 impl<'a> Cursor<'a> {
+    /// Consumes a character if it comes next, and returns whether it did.
     fn eat(&mut self, wanted: char) -> bool {
         self.0 = self.0.trim_start_matches(BLANKS);
         let rest = self.0.strip_prefix(wanted);
@@ -137,11 +142,13 @@ impl<'a> Cursor<'a> {
         if self.0.trim_start_matches(BLANKS).starts_with('"') { self.quoted() } else { self.bare_name().map(Cow::from) }
     }
 
+    /// Reads a quoted string, which is borrowed unless it contains an escape sequence.
     fn quoted(&mut self) -> Result<Cow<'a, str>, &'static str> {
         const UNTERMINATED: &str = "unterminated string";
         if !self.eat('"') {
             return Err("expected a quoted string");
         }
+
         let mut unescaped = String::new();
         loop {
             let (plain, rest) = self.0.split_at(self.0.find(['"', '\\']).ok_or(UNTERMINATED)?);
@@ -150,6 +157,7 @@ impl<'a> Cursor<'a> {
                 self.0 = rest.as_str();
                 return Ok(if unescaped.is_empty() { plain.into() } else { (unescaped + plain).into() });
             }
+
             unescaped.push_str(plain);
             match rest.next().ok_or(UNTERMINATED)? {
                 'n' => unescaped.push('\n'),

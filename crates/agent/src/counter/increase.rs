@@ -3,10 +3,21 @@
 //! A series counts in full only with evidence that it began while the agent was watching: its process started later,
 //! its value fell, or it is new in a known process. Its absence from a response is no such evidence. For the
 //! same reason, an empty response is no baseline for a process that has been running for a while.
+//!
+//! For example, these are successive scrapes of one series:
+//!
+//! ```text
+//! value  process                          counted
+//!   500  running before the agent began         0  (the baseline)
+//!   800  the same                             300
+//!   100  the same                             100  (the counter was reset)
+//!   150  started since the last scrape        150
+//!   900  another that was already running       0  (a new baseline)
+//! ```
 
 use super::scrape::{Scrape, Series};
 use crate::dating::SLOT_MS;
-use crate::spool::counters::{CounterChange, CounterState, Known, Previous, Process, SeriesId, Value};
+use crate::spool::counters::{CounterChange, CounterState, PreviousScrape, Process, SeriesId, SeriesState, Value};
 
 /// The largest value that is taken as a number of bytes (1 EiB).
 const MAX_VALUE: f64 = (1_u64 << 60) as f64;
@@ -46,6 +57,8 @@ pub(crate) struct Increase<'a> {
     pub(crate) bytes: Vec<(&'a Series, u64)>,
 }
 
+/// Returns the growth since the stored scrape. `resets_when_missing` is the setting for exporters that drop an idle
+/// series, and later start it again from zero.
 pub(crate) fn increase<'a>(
     stored: &CounterState,
     scrape: &'a Scrape,
@@ -56,12 +69,13 @@ pub(crate) fn increase<'a>(
     if matches!(continuity, Continuity::First | Continuity::Switched) && !is_baseline(scrape, resets_when_missing) {
         // As after a failed attempt, only a process that starts from now on counts from zero.
         let previous =
-            Previous::Failed { at_ms: now_ms, uptime_ms: scrape.process.and_then(|process| process.uptime_ms) };
+            PreviousScrape::Failed { at_ms: now_ms, uptime_ms: scrape.process.and_then(|process| process.uptime_ms) };
         let change = stored.previous.is_none().then_some(CounterChange { previous, series: Vec::new() });
         return Increase { continuity, since_ms: now_ms, change, bytes: Vec::new() };
     }
 
-    let (mut changed, mut bytes) = (Vec::new(), Vec::new());
+    let mut changed = Vec::new();
+    let mut bytes = Vec::new();
     for (id, series) in &scrape.series {
         let old = stored.series.get(id).copied();
         let (new, grown) = advance(starting_point(old, continuity), series, now_ms);
@@ -75,17 +89,30 @@ pub(crate) fn increase<'a>(
     changed.extend(missing(stored, scrape, continuity, resets_when_missing, now_ms));
 
     let is_same = changed.is_empty() && is_current(stored.previous, scrape.process, now_ms);
-    let previous = Previous::Scraped { at_ms: Some(now_ms), process: scrape.process };
+    let previous = PreviousScrape::Scraped { at_ms: Some(now_ms), process: scrape.process };
     let change = (!is_same).then_some(CounterChange { previous, series: changed });
 
-    let mut since_ms = match stored.previous {
-        Some(Previous::Failed { at_ms, .. } | Previous::Scraped { at_ms: Some(at_ms), .. }) => at_ms,
-        Some(Previous::Scraped { at_ms: None, .. }) | None => now_ms,
-    };
-    if let Some(process) = scrape.process.filter(|_| continuity == Continuity::Restarted) {
-        since_ms = since_ms.max(now_ms.saturating_add_signed(process.started_ms - process.scraped_ms));
-    }
+    let since_ms = growth_start_ms(stored.previous, scrape.process, continuity, now_ms);
     Increase { continuity, since_ms, change, bytes }
+}
+
+/// Returns the time of the previous attempt to scrape, or the start of a restarted process if that is later.
+fn growth_start_ms(
+    previous: Option<PreviousScrape>,
+    process: Option<Process>,
+    continuity: Continuity,
+    now_ms: u64,
+) -> u64 {
+    let previous_ms = match previous {
+        Some(PreviousScrape::Failed { at_ms, .. } | PreviousScrape::Scraped { at_ms: Some(at_ms), .. }) => at_ms,
+        Some(PreviousScrape::Scraped { at_ms: None, .. }) | None => now_ms,
+    };
+    match process {
+        Some(process) if continuity == Continuity::Restarted => {
+            previous_ms.max(now_ms.saturating_add_signed(process.started_ms - process.scraped_ms))
+        }
+        _ => previous_ms,
+    }
 }
 
 /// Returns true if the series that a process adds after this response can be counted from zero.
@@ -94,9 +121,9 @@ fn is_baseline(scrape: &Scrape, resets_when_missing: bool) -> bool {
     !scrape.series.is_empty() || resets_when_missing || scrape.process.is_some_and(is_fresh)
 }
 
-/// Returns what a series is compared with.
-fn starting_point(old: Option<Known>, continuity: Continuity) -> Known {
-    let fresh = |value| Known { value: Value::new(value), missing_ms: None, conflict_ms: None };
+/// Returns what a series is compared with. A value of NaN makes its next value the baseline.
+fn starting_point(old: Option<SeriesState>, continuity: Continuity) -> SeriesState {
+    let fresh = |value| SeriesState { value: Value::new(value), missing_ms: None, conflict_ms: None };
     match continuity {
         Continuity::First | Continuity::Switched => fresh(f64::NAN),
         Continuity::Same => old.unwrap_or(fresh(0.0)),
@@ -105,12 +132,13 @@ fn starting_point(old: Option<Known>, continuity: Continuity) -> Known {
 }
 
 /// Returns the new state of a series that is in the response, and the bytes to count.
-fn advance(old: Known, series: &Series, now_ms: u64) -> (Known, u64) {
+fn advance(old: SeriesState, series: &Series, now_ms: u64) -> (SeriesState, u64) {
     let conflict_ms = if series.has_conflict { Some(now_ms) } else { old.conflict_ms };
-    let unchanged = Known { value: old.value, missing_ms: None, conflict_ms };
-    let new = Known { value: Value::new(series.value), ..unchanged };
+    let unchanged = SeriesState { value: old.value, missing_ms: None, conflict_ms };
+    let new = SeriesState { value: Value::new(series.value), ..unchanged };
 
-    let (counted, value) = (old.value.get(), series.value);
+    let counted = old.value.get();
+    let value = series.value;
     if !(0.0..=MAX_VALUE).contains(&value) {
         return (unchanged, 0);
     }
@@ -122,10 +150,11 @@ fn advance(old: Known, series: &Series, now_ms: u64) -> (Known, u64) {
         return (new, value as u64 - counted as u64);
     }
 
+    // The value fell. That is a reset, unless the series has had conflicting samples.
     match conflict_ms {
         None => (new, value as u64),
         Some(at_ms) if now_ms.abs_diff(at_ms) < CONFLICT_MS => (unchanged, 0),
-        Some(_) => (Known { conflict_ms: None, ..new }, 0),
+        Some(_) => (SeriesState { conflict_ms: None, ..new }, 0),
     }
 }
 
@@ -136,7 +165,7 @@ fn missing(
     continuity: Continuity,
     resets_when_missing: bool,
     now_ms: u64,
-) -> Vec<(SeriesId, Option<Known>)> {
+) -> Vec<(SeriesId, Option<SeriesState>)> {
     let mut missing: Vec<_> = stored.series.iter().filter(|(id, _)| !scrape.series.contains_key(*id)).collect();
     if resets_when_missing || continuity == Continuity::Restarted {
         return missing.into_iter().map(|(id, _)| (*id, None)).collect();
@@ -151,7 +180,7 @@ fn missing(
 
     let mut changes: Vec<_> = missing.drain(..surplus).map(|(id, _)| (*id, None)).collect();
     for (id, old) in missing {
-        let new = Known { missing_ms: old.missing_ms.or(Some(now_ms)), ..starting_point(Some(*old), continuity) };
+        let new = SeriesState { missing_ms: old.missing_ms.or(Some(now_ms)), ..starting_point(Some(*old), continuity) };
         if new != *old {
             changes.push((*id, Some(new)));
         }
@@ -160,35 +189,44 @@ fn missing(
 }
 
 /// Returns true if the stored scrape is from the same process and the same quarter of an hour, and so the same day.
-fn is_current(previous: Option<Previous>, now: Option<Process>, now_ms: u64) -> bool {
-    let Some(Previous::Scraped { at_ms: Some(at_ms), process }) = previous else { return false };
+fn is_current(previous: Option<PreviousScrape>, now: Option<Process>, now_ms: u64) -> bool {
+    let Some(PreviousScrape::Scraped { at_ms: Some(at_ms), process }) = previous else { return false };
     let start = |process: Option<Process>| process.map(|process| process.started_ms);
     start(process) == start(now) && at_ms / SLOT_MS == now_ms / SLOT_MS
 }
 
-fn continuity(previous: Option<Previous>, process: Option<Process>, now_ms: u64) -> Continuity {
+fn continuity(previous: Option<PreviousScrape>, process: Option<Process>, now_ms: u64) -> Continuity {
     match (previous, process) {
-        (Some(Previous::Scraped { process: Some(before), .. }), Some(now)) => compare(before, now),
-        (Some(Previous::Scraped { .. }), _) => Continuity::Same,
-        (Some(Previous::Failed { at_ms, uptime_ms }), Some(now)) => {
+        (Some(PreviousScrape::Scraped { process: Some(before), .. }), Some(now)) => compare(before, now),
+        (Some(PreviousScrape::Scraped { .. }), _) => Continuity::Same,
+        (Some(PreviousScrape::Failed { at_ms, uptime_ms }), Some(now)) => {
             // Comparing durations works even if the two machines' clocks differ, or this one's was set forward.
-            let by_uptime = now.uptime_ms.zip(uptime_ms).map(|(now, before)| now - before).filter(|ms| *ms >= 0);
+            let by_uptime = elapsed_ms(uptime_ms, now.uptime_ms);
             let watched_ms = now_ms.saturating_sub(at_ms).cast_signed().min(by_uptime.unwrap_or(i64::MAX));
-            let is_new = (-MAX_JITTER_MS..=watched_ms + MAX_JITTER_MS).contains(&(now.scraped_ms - now.started_ms));
+            let process_age_ms = now.scraped_ms - now.started_ms;
+            let is_new = (-MAX_JITTER_MS..=watched_ms + MAX_JITTER_MS).contains(&process_age_ms);
             if is_new { Continuity::Restarted } else { Continuity::First }
         }
-        (Some(Previous::Failed { .. }), None) | (None, _) => Continuity::First,
+        (Some(PreviousScrape::Failed { .. }), None) | (None, _) => Continuity::First,
     }
 }
 
+/// Returns the time between two uptimes, unless one is unknown or a reboot has made it negative.
+fn elapsed_ms(before_ms: Option<i64>, now_ms: Option<i64>) -> Option<i64> {
+    let elapsed_ms = now_ms? - before_ms?;
+    (elapsed_ms >= 0).then_some(elapsed_ms)
+}
+
+/// Relates the processes of two scrapes by their start times.
 fn compare(before: Process, now: Process) -> Continuity {
-    let moved = now.started_ms - before.started_ms;
+    let start_shift = now.started_ms - before.started_ms;
     // Setting the clock also moves a start time that is derived from the boot time.
-    let elapsed = now.uptime_ms.zip(before.uptime_ms).map(|(now, before)| now - before).filter(|ms| *ms >= 0);
+    let elapsed = elapsed_ms(before.uptime_ms, now.uptime_ms);
     let clock_step = elapsed.map_or(0, |elapsed| now.scraped_ms - before.scraped_ms - elapsed);
-    if moved.abs() <= MAX_JITTER_MS || (moved - clock_step).abs() <= MAX_JITTER_MS {
+
+    if start_shift.abs() <= MAX_JITTER_MS || (start_shift - clock_step).abs() <= MAX_JITTER_MS {
         Continuity::Same
-    } else if moved > 0 && now.started_ms >= before.scraped_ms - MAX_JITTER_MS {
+    } else if start_shift > 0 && now.started_ms >= before.scraped_ms - MAX_JITTER_MS {
         Continuity::Restarted
     } else {
         Continuity::Switched

@@ -37,6 +37,13 @@ pub(crate) struct Scrape {
     pub(crate) series: BTreeMap<SeriesId, Series>,
 }
 
+/// A process's start time in a response.
+struct StartTime {
+    /// True if the metric has neither a prefix nor labels.
+    is_standard: bool,
+    seconds: f64,
+}
+
 impl Scrape {
     /// Parses a response. For the two times, see [`Process`].
     pub(crate) fn parse(
@@ -48,28 +55,30 @@ impl Scrape {
         let mut series = BTreeMap::new();
         let mut starts = Vec::new();
         for line in exposition::parse(text) {
-            match line.map_err(|why| format!("the response is not in the Prometheus text format: {why}"))? {
+            match line.map_err(|reason| format!("the response is not in the Prometheus text format: {reason}"))? {
                 Line::Type { name, kind: "gauge" } if name == settings.metric => {
                     return Err("the metric is a gauge, not a counter".to_owned());
                 }
                 Line::Sample(sample) if is_selected(&sample, settings) => {
                     series
                         .entry(id(&sample))
-                        .and_modify(|series: &mut Series| series.repeat(sample.value))
-                        .or_insert_with(|| Series::of(&sample, settings));
+                        .and_modify(|series: &mut Series| series.add_duplicate(sample.value))
+                        .or_insert_with(|| Series::new(&sample, settings));
                     if series.len() > MAX_SERIES {
                         return Err(format!("the metric has more than {MAX_SERIES} series: select fewer with `match`"));
                     }
                 }
                 Line::Sample(sample) if sample.name.ends_with(START_TIME) && sample.label("instance").is_empty() => {
-                    starts.push((sample.name == START_TIME && sample.labels.is_empty(), sample.value));
+                    let is_standard = sample.name == START_TIME && sample.labels.is_empty();
+                    starts.push(StartTime { is_standard, seconds: sample.value });
                 }
                 Line::Sample(_) | Line::Type { .. } => {}
             }
         }
+
         // A program may also relay the start times of other processes, which say nothing about its own counters.
-        let own = starts.iter().find(|(is_standard, _)| *is_standard || starts.len() == 1);
-        let started = own.map(|(_, seconds)| *seconds).filter(|seconds| (1.0..MAX_START_SECONDS).contains(seconds));
+        let own = starts.iter().find(|start| start.is_standard || starts.len() == 1);
+        let started = own.map(|start| start.seconds).filter(|seconds| (1.0..MAX_START_SECONDS).contains(seconds));
         let process = started.map(|seconds| Process { started_ms: (seconds * 1e3) as i64, scraped_ms, uptime_ms });
         Ok(Scrape { process, series })
     }
@@ -88,15 +97,16 @@ impl Scrape {
 }
 
 impl Series {
-    fn of(sample: &Sample<'_>, settings: &CounterSettings) -> Series {
+    fn new(sample: &Sample<'_>, settings: &CounterSettings) -> Series {
         let label = |name: &Option<String>| name.as_deref().map_or("", |name| sample.label(name));
         let sourcetype = label(&settings.sourcetype_label);
         // An `@` would let one team's name match another team's pattern, and a slave's name cannot contain the others.
-        let valid = |letter: char| if letter.is_control() || "/@*".contains(letter) { '_' } else { letter };
+        let sanitize = |letter: char| if letter.is_control() || "/@*".contains(letter) { '_' } else { letter };
         let labels: Vec<String> = sample.labels.iter().map(|(name, value)| format!("{name}={value:?}")).collect();
+
         Series {
             name: format!("{}{{{}}}", sample.name, labels.join(",")),
-            team: label(&settings.slave_label).trim().chars().take(MAX_NAME_CHARS).map(valid).collect(),
+            team: label(&settings.slave_label).trim().chars().take(MAX_NAME_CHARS).map(sanitize).collect(),
             sourcetype: sourcetype[..sourcetype.floor_char_boundary(MAX_LABEL_BYTES)].to_owned(),
             value: sample.value,
             samples: 1,
@@ -104,7 +114,7 @@ impl Series {
         }
     }
 
-    fn repeat(&mut self, value: f64) {
+    fn add_duplicate(&mut self, value: f64) {
         self.samples += 1;
         self.has_conflict |= value.to_bits() != self.value.to_bits();
         self.value = self.value.max(value);

@@ -185,47 +185,54 @@ pub(crate) enum Comparison {
 /// Compares a file with what is known about it.
 pub(crate) fn compare(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
     for _ in 0..MAX_COMPARE_ATTEMPTS {
-        let seen = compare_once(file, before)?;
-        if seen != Comparison::Unstable {
-            return Ok(seen);
+        let comparison = compare_once(file, before)?;
+        if comparison != Comparison::Unstable {
+            return Ok(comparison);
         }
     }
     Ok(Comparison::Unstable)
 }
 
-/// The head is read first and checked again last, which detects a file that was truncated in between.
+/// Makes one attempt to compare a file. The head is read first and checked again last, which detects a file that was
+/// truncated in between.
 fn compare_once(file: &File, before: Option<&Mark>) -> io::Result<Comparison> {
-    let first = file.metadata()?;
-    let Some(head) = Fingerprint::read(file, 0, first.len().min(HEAD_BYTES))? else { return Ok(Comparison::Unstable) };
-    let created_ns = creation_time(&first);
-    let grown = match before {
-        Some(mark) => is_same_time(mark.created_ns, created_ns) && mark.is_prefix_of(file, first.len())?,
+    let metadata = file.metadata()?;
+    let Some(head) = Fingerprint::read(file, 0, metadata.len().min(HEAD_BYTES))? else {
+        return Ok(Comparison::Unstable);
+    };
+    let created_ns = creation_time(&metadata);
+    let is_appended = match before {
+        Some(mark) => is_same_time(mark.created_ns, created_ns) && mark.is_prefix_of(file, metadata.len())?,
         None => true,
     };
-    let mut offset = first.len();
+
+    let mut offset = metadata.len();
     let Some(mut tail) = read_tail(file, offset)? else { return Ok(Comparison::Unstable) };
     if holes::is_hole(&tail) {
         // The program has reserved space for what it has yet to write.
-        let from = if grown { before.map_or(0, |mark| mark.offset) } else { 0 };
+        let from = if is_appended { before.map_or(0, |mark| mark.offset) } else { 0 };
         offset = holes::end_of_data(file, from, offset)?;
         let Some(bytes) = read_tail(file, offset)? else { return Ok(Comparison::Unstable) };
         tail = bytes;
     }
-    if file.metadata()?.len() < first.len() || !head.is_at(file, 0)? {
+
+    if file.metadata()?.len() < metadata.len() || !head.is_at(file, 0)? {
         return Ok(Comparison::Unstable);
     }
+
+    // The head must not cover reserved space, which will still be written to.
     let head = if head.length > offset { Fingerprint::read(file, 0, offset)?.unwrap_or_default() } else { head };
     let mark = Mark { offset, created_ns, head, tail: Fingerprint::of(&tail) };
-    Ok(if grown { Comparison::Grown(mark) } else { Comparison::Rewritten(mark) })
+    Ok(if is_appended { Comparison::Grown(mark) } else { Comparison::Rewritten(mark) })
 }
 
 /// The data that was added to a file.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Growth {
     pub(crate) bytes: u64,
-    /// The mark of its beginning, if it has become long.
+    /// The mark of the file's first [`LONG_BYTES`], if it has just reached that length.
     pub(crate) long: Option<Mark>,
-    /// Its metadata while it had these bytes.
+    /// The file's metadata while it had these bytes.
     pub(crate) stamp: Stamp,
     /// True if the file still had the content of both marks afterwards. If not, whatever was read from it since the
     /// comparison may be of other content.
@@ -249,7 +256,8 @@ const fn is_same_time(one: u64, other: u64) -> bool {
 }
 
 impl Mark {
-    /// This mark of a file that may turn out to be another log than its beginning suggests: its bytes do not count yet.
+    /// Returns this mark for a file whose bytes do not count yet, because it may turn out to be another log than its
+    /// beginning suggests. An empty tail encodes that.
     pub(crate) fn uncertain(&self) -> Mark {
         Mark { tail: Fingerprint::of(&[]), ..*self }
     }
@@ -316,6 +324,7 @@ pub(crate) fn is_prefix(copy: &File, original: &File, size: u64) -> io::Result<b
     if size > original.metadata()?.len() {
         return Ok(false);
     }
+
     let head = size.min(HEAD_BYTES);
     let tail = size.min(MIN_TAIL_BYTES);
     let same = |from, length| -> io::Result<bool> {
@@ -325,11 +334,14 @@ pub(crate) fn is_prefix(copy: &File, original: &File, size: u64) -> io::Result<b
     Ok(same(0, head)? && same(size - tail, tail)?)
 }
 
-/// How many bytes are the same at the beginning of two files, if the first `same` bytes are known to be. Files that
-/// differ in one block are taken to differ in all later ones, as logs do that were copied and then continued.
-pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u64> {
+/// Returns the length of the common prefix of two files, whose first `known_length` bytes are known to be equal.
+///
+/// This is a binary search for the first block of [`HEAD_BYTES`] that differs. It assumes that all later blocks differ
+/// too, as they do in logs that were copied and then continued. For example, if block 2 is the first to differ, and
+/// does so at its byte 100, the result is 2 * 1,024 + 100.
+pub(crate) fn common_length(one: &File, other: &File, known_length: u64) -> io::Result<u64> {
     let size = one.metadata()?.len().min(other.metadata()?.len());
-    let block = |index: u64| -> io::Result<Option<usize>> {
+    let first_difference_in = |index: u64| -> io::Result<Option<usize>> {
         let from = index * HEAD_BYTES;
         let length = HEAD_BYTES.min(size - from);
         let (Some(left), Some(right)) = (bytes_at(one, from, length)?, bytes_at(other, from, length)?) else {
@@ -337,23 +349,25 @@ pub(crate) fn common_length(one: &File, other: &File, same: u64) -> io::Result<u
         };
         Ok(left.iter().zip(&right).position(|(left, right)| left != right))
     };
-    let mut low = same / HEAD_BYTES;
+
+    let mut low = known_length / HEAD_BYTES;
     let mut high = size.div_ceil(HEAD_BYTES);
     // Unrelated logs can have equal blocks, such as the middle of a stack trace, so the search must not skip the first.
-    if low < high && block(low)?.is_some() {
+    if low < high && first_difference_in(low)?.is_some() {
         high = low;
     }
     while low < high {
         let middle = low + (high - low) / 2;
-        match block(middle)? {
+        match first_difference_in(middle)? {
             None => low = middle + 1,
             Some(_) => high = middle,
         }
     }
+
     if low * HEAD_BYTES >= size {
         return Ok(size);
     }
-    Ok(low * HEAD_BYTES + block(low)?.unwrap_or_default() as u64)
+    Ok(low * HEAD_BYTES + first_difference_in(low)?.unwrap_or_default() as u64)
 }
 
 /// Returns true if a file's content is older than the file's last change: it was copied or restored with its
@@ -407,11 +421,11 @@ mod tests {
         assert!(
             matches!(compare(&reader, Some(&second)).expect("read"), Comparison::Rewritten(mark) if mark.offset == 3)
         );
-        // longer than before, but not the same beginning
+        // The file is longer than before, but has another beginning.
         fs::write(&path, vec![b'y'; 6_000]).expect("written");
         let rewritten = compare(&reader, Some(&second)).expect("read");
         assert!(matches!(rewritten, Comparison::Rewritten(mark) if mark.offset == 6_000));
-        // the same head, but other bytes before the counted end
+        // The file has the same head, but other bytes before the counted end.
         let mut same_head = vec![b'y'; 2_000];
         same_head.extend([b'z'; 8_000]);
         let before = grown(compare(&reader, None).expect("read"));

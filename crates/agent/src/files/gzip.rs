@@ -1,4 +1,9 @@
 //! Measures the content of a gzip file in one pass, with constant memory.
+//!
+//! An archive often holds a log that was partly counted before it was compressed. A [`Mark`] describes such counted
+//! content by its length and by hashes of its first bytes (the *head*) and its last bytes (the *tail*). For example, if
+//! an archive unpacks to 7,000 bytes, and a mark's tail is found to end at byte 5,000, only 2,000 bytes are new. Long
+//! runs of NUL bytes were holes in the log, and do not count.
 
 use std::cmp::Reverse;
 use std::io::{self, Read};
@@ -68,7 +73,7 @@ pub(crate) struct Unpacker {
     hole_bytes: u64,
     /// The length of the run of NUL bytes before `offset`.
     nul_bytes: u64,
-    /// The marks that are yet to be compared. The next one is the last.
+    /// The marks that are yet to be compared, by descending offset.
     marks: Vec<Mark>,
     /// The end of the longest content that has matched.
     pub(crate) counted: Position,

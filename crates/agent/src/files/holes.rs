@@ -4,6 +4,9 @@
 //!
 //! The file system reports data ranges in whole blocks. Within the first and last block, and on file systems without
 //! hole support, a long run of NUL bytes next to the data is treated as a hole.
+//!
+//! For example, a log is truncated at 10,000 bytes, and its program writes 50 more at the old offset. With blocks of 4
+//! KiB, the file system reports data from 8,192 to 10,050. Trimming the 1,808 leading NUL bytes leaves the 50.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -29,11 +32,15 @@ pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
     while at < to {
         let (begin, end) = next_data(file, at, to)?;
         if begin == to {
+            // Only a hole follows, but its end may be data that has not been flushed.
             let (first, last) =
                 trim(file, at.max(to.saturating_sub(UNWRITTEN)), to, MIN_HOLE_BYTES, Some(MIN_HOLE_BYTES))?;
             return Ok(sum + (last - first));
         }
-        let (first, last) = trim(file, begin, end, min_hole_bytes(begin > at), (end < to).then_some(1))?;
+
+        let min_leading = min_hole_bytes(begin > at);
+        let min_trailing = if end < to { Some(1) } else { None };
+        let (first, last) = trim(file, begin, end, min_leading, min_trailing)?;
         sum += last - first;
         at = end;
     }
@@ -44,18 +51,19 @@ pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
 /// follows.
 pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> {
     let mut at = from;
-    let mut found = from;
+    let mut data_end = from;
     while at < size {
         let (begin, end) = next_data(file, at, size)?;
-        let before = min_hole_bytes(begin > at && begin < size);
+        let min_leading = min_hole_bytes(begin > at && begin < size);
+        // If only a hole follows, its end may be data that has not been flushed.
         let begin = if begin == size { at.max(size.saturating_sub(UNWRITTEN)) } else { begin };
-        let (first, last) = trim(file, begin, end, before, Some(min_hole_bytes(end < size)))?;
+        let (first, last) = trim(file, begin, end, min_leading, Some(min_hole_bytes(end < size)))?;
         if last > first {
-            found = last;
+            data_end = last;
         }
         at = end;
     }
-    Ok(found)
+    Ok(data_end)
 }
 
 /// Returns true if these bytes belong to a hole.
@@ -84,22 +92,24 @@ fn next_data(file: &File, at: u64, to: u64) -> io::Result<(u64, u64)> {
 
 /// Returns the shortest run of NUL bytes that belongs to a hole: any, if the file system reports a hole right beside
 /// it.
-const fn min_hole_bytes(hole: bool) -> u64 {
-    if hole { 1 } else { MIN_HOLE_BYTES }
+const fn min_hole_bytes(is_beside_hole: bool) -> u64 {
+    if is_beside_hole { 1 } else { MIN_HOLE_BYTES }
 }
 
-/// Returns the range without a run of at least `before` NUL bytes at its beginning and, if `after` is given, of at
-/// least so many at its end.
-fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io::Result<(u64, u64)> {
+/// Trims NUL bytes from both ends of a range, and returns the new range. A leading run is removed if it has at least
+/// `min_leading` bytes, and a trailing run if it has at least `min_trailing`. With `None`, the end stays as it is.
+fn trim(file: &File, from: u64, to: u64, min_leading: u64, min_trailing: Option<u64>) -> io::Result<(u64, u64)> {
+    // Find the first byte that is not NUL.
     let mut first = from;
     loop {
         if first >= to {
-            return Ok(if to - from < before { (from, to) } else { (to, to) });
+            return Ok(if to - from < min_leading { (from, to) } else { (to, to) });
         }
         if first - from >= MAX_SEARCHED_BYTES {
             // The range is too large to read, so bound the data by the space that the file occupies on disk.
             return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
         }
+
         let chunk = read(file, first, to.min(first + chunk_length(first - from)))?;
         if chunk.is_empty() {
             // The file was truncated concurrently.
@@ -111,9 +121,20 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
         }
         first += chunk.len() as u64;
     }
+
+    let start = if first - from < min_leading { from } else { first };
+    let Some(min_trailing) = min_trailing else { return Ok((start, to)) };
+
+    let last = start_of_trailing_nuls(file, first, to)?;
+    let end = if to - last < min_trailing { to } else { last };
+    Ok((start, end))
+}
+
+/// Returns the offset after the last byte in a range that is not NUL.
+fn start_of_trailing_nuls(file: &File, from: u64, to: u64) -> io::Result<u64> {
     let mut last = to;
-    while after.is_some() && last > first && to - last < MAX_SEARCHED_BYTES {
-        let chunk = read(file, first.max(last.saturating_sub(chunk_length(to - last))), last)?;
+    while last > from && to - last < MAX_SEARCHED_BYTES {
+        let chunk = read(file, from.max(last.saturating_sub(chunk_length(to - last))), last)?;
         if chunk.is_empty() {
             break;
         }
@@ -123,11 +144,10 @@ fn trim(file: &File, from: u64, to: u64, before: u64, after: Option<u64>) -> io:
         }
         last -= chunk.len() as u64;
     }
-    let after = after.unwrap_or(u64::MAX);
-    Ok((if first - from < before { from } else { first }, if to - last < after { to } else { last }))
+    Ok(last)
 }
 
-/// Returns a few bytes suffice in the usual case: a log neither begins nor ends with NUL bytes.
+/// Returns the size of the next read. The first is small, because a log rarely begins or ends with NUL bytes.
 const fn chunk_length(searched: u64) -> u64 {
     if searched == 0 { MIN_HOLE_BYTES } else { CHUNK }
 }
@@ -186,7 +206,7 @@ mod tests {
     fn a_file_system_that_does_not_know_holes_is_read() {
         let line = "a line of a log\n";
         let file = tempfile::tempfile().expect("a file");
-        // written NUL bytes look like a hole on such a file system
+        // On such a file system, written NUL bytes look like a hole.
         file.write_all_at(&vec![0; 300_000], 0).expect("written");
         file.write_all_at(line.as_bytes(), 300_000).expect("written");
         assert_eq!(data_bytes(&file.into(), 0, 300_016).expect("read"), 16);

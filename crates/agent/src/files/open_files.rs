@@ -49,6 +49,7 @@ impl OpenFiles {
         if let Some(file) = self.get(id) {
             return Ok(Some(file.clone()));
         }
+
         let file = match open(path) {
             Ok(file) => file,
             // The file was moved or deleted since it was found. The next scan handles that.

@@ -16,13 +16,13 @@ const MAX_FILE_SYNCS: usize = 32;
 /// The files whose offsets have changed in a scan.
 #[derive(Debug, Default)]
 pub(crate) struct Syncs {
-    by_device: BTreeMap<u64, Unsynced>,
+    by_device: BTreeMap<u64, PendingSync>,
     /// True if the last attempt failed, so that a lasting failure is logged once.
     has_failed: bool,
 }
 
 #[derive(Debug)]
-enum Unsynced {
+enum PendingSync {
     Files(Vec<File>),
     /// The whole file system that this file is on.
     FileSystem(File),
@@ -30,16 +30,16 @@ enum Unsynced {
 
 impl Syncs {
     pub(crate) fn add(&mut self, id: FileId, file: &File) {
-        let unsynced = self.by_device.entry(id.device()).or_insert(Unsynced::Files(Vec::new()));
+        let unsynced = self.by_device.entry(id.device()).or_insert(PendingSync::Files(Vec::new()));
         match unsynced {
-            Unsynced::Files(files) if files.len() < MAX_FILE_SYNCS => files.push(file.clone()),
+            PendingSync::Files(files) if files.len() < MAX_FILE_SYNCS => files.push(file.clone()),
             // Other systems cannot sync a file system. Syncing now bounds the number of open files.
-            Unsynced::Files(files) if cfg!(not(target_os = "linux")) => {
+            PendingSync::Files(files) if cfg!(not(target_os = "linux")) => {
                 files.push(file.clone());
                 self.finish();
             }
-            Unsynced::Files(_) => *unsynced = Unsynced::FileSystem(file.clone()),
-            Unsynced::FileSystem(_) => {}
+            PendingSync::Files(_) => *unsynced = PendingSync::FileSystem(file.clone()),
+            PendingSync::FileSystem(_) => {}
         }
     }
 
@@ -49,13 +49,15 @@ impl Syncs {
         if self.by_device.is_empty() {
             return;
         }
+
         let mut results = Vec::new();
         for unsynced in std::mem::take(&mut self.by_device).into_values() {
             match unsynced {
-                Unsynced::Files(files) => results.extend(files.iter().map(File::sync)),
-                Unsynced::FileSystem(file) => results.push(file.sync_file_system()),
+                PendingSync::Files(files) => results.extend(files.iter().map(File::sync)),
+                PendingSync::FileSystem(file) => results.push(file.sync_file_system()),
             }
         }
+
         let error = results.into_iter().filter_map(Result::err).find(|error| !is_unsupported(error));
         if !self.has_failed
             && let Some(error) = &error

@@ -42,8 +42,17 @@ pub(crate) fn tail_of(end: &[u8], size: u64) -> &[u8] {
     &end[end.len() - find_tail(end, end.len() as u64 == size).length..]
 }
 
-/// Walks back over the lines until one has a time of day. A line with any number is enough, unless the log ends in
-/// indented lines: an exception's message often has a number too.
+/// Finds the start of the last record in the last `bytes` of a log, by walking back over the lines.
+///
+/// A line with a time of day begins a record. Failing that, the last unindented line with any digit does. The search
+/// for a time ends early once such a line is known and [`MIN_TAIL_BYTES`] are covered, unless those bytes include
+/// indented lines. They suggest a stack trace, whose message often has a number too:
+///
+/// ```text
+/// 23:59:07 request failed      <- the tail begins here
+/// IOException: error 104
+///     at Socket.read           (and 20 more such lines)
+/// ```
 fn find_tail(bytes: &[u8], is_whole_file: bool) -> Tail {
     let min_length = bytes.len().min(MIN_TAIL_BYTES as usize);
     // Text begins after the last NUL byte, so the tail of a binary file stays short.
@@ -53,6 +62,7 @@ fn find_tail(bytes: &[u8], is_whole_file: bool) -> Tail {
 
     let mut end = text.len();
     let mut ends_in_trace = false;
+    // This is the tail's length if it begins at the last unindented line with a digit.
     let mut numbered_length = None;
     for start in line_starts {
         let line = &text[start..end];

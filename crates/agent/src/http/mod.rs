@@ -20,22 +20,22 @@ const MAX_REDIRECTS: usize = 3;
 
 /// The reason why a server could not be read.
 #[derive(Debug)]
-pub(crate) struct Failed {
+pub(crate) struct ReadError {
     pub(crate) problem: Problem,
     /// The response's status, if that was the reason.
     pub(crate) status: Option<StatusCode>,
     /// A human-readable description, which never quotes the response body.
-    pub(crate) why: String,
+    pub(crate) reason: String,
 }
 
-impl Failed {
-    pub(crate) fn new(problem: Problem, why: impl Into<String>) -> Failed {
-        Failed { problem, status: None, why: why.into() }
+impl ReadError {
+    pub(crate) fn new(problem: Problem, reason: impl Into<String>) -> ReadError {
+        ReadError { problem, status: None, reason: reason.into() }
     }
 
     /// Appends advice to the description.
-    pub(crate) fn hint(self, hint: &str) -> Failed {
-        Failed { why: format!("{}; {hint}", self.why), ..self }
+    pub(crate) fn hint(self, hint: &str) -> ReadError {
+        ReadError { reason: format!("{}; {hint}", self.reason), ..self }
     }
 }
 
@@ -70,28 +70,36 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     /// Returns the body of a 200 response. `url` must be one of the configured URLs or below one. The caller sets the
     /// timeout.
-    pub(crate) async fn get(&self, url: &Url, accept: &str, max_bytes: usize) -> Result<Vec<u8>, Failed> {
+    pub(crate) async fn get(&self, url: &Url, accept: &str, max_bytes: usize) -> Result<Vec<u8>, ReadError> {
         body(self.open(url, accept).await?, max_bytes).await
     }
 
     /// Like [`Endpoint::get`], but returns the response before its body has been read.
-    pub(crate) async fn open(&self, url: &Url, accept: &str) -> Result<Response, Failed> {
+    pub(crate) async fn open(&self, url: &Url, accept: &str) -> Result<Response, ReadError> {
         let mut url = url.clone();
         for redirects in 0..=MAX_REDIRECTS {
             let request = self.authorized(self.client.get(url.clone()).header(ACCEPT, accept))?;
             let turn = AddressTurn::begin(&url);
             let response = request.send().await.map_err(HttpError::from).map_err(|error| {
-                let after =
+                let prefix =
                     if redirects == 0 { String::new() } else { format!("after a redirect to {}: ", origin(&url)) };
-                Failed::new(Problem::Unreachable, after + &diagnosis::describe(&error, &self.config.transport, &url))
+                ReadError::new(
+                    Problem::Unreachable,
+                    prefix + &diagnosis::describe(&error, &self.config.transport, &url),
+                )
             })?;
             turn.succeed();
+
             let status = response.status();
             if status == StatusCode::OK {
                 return Ok(response);
             }
-            let location = response.headers().get(LOCATION).filter(|_| status.is_redirection());
-            match location.and_then(|location| url.join(location.to_str().ok()?).ok()) {
+            if !status.is_redirection() {
+                return Err(refused(status));
+            }
+
+            let location = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+            match location.and_then(|location| url.join(location).ok()) {
                 Some(target) if self.may_follow(&target) => url = target,
                 Some(target) => {
                     let hint = format!(
@@ -104,7 +112,7 @@ impl Endpoint {
                 None => return Err(refused(status)),
             }
         }
-        Err(Failed::new(Problem::Error, format!("the server sent more than {MAX_REDIRECTS} redirects in a row")))
+        Err(ReadError::new(Problem::Error, format!("the server sent more than {MAX_REDIRECTS} redirects in a row")))
     }
 
     /// Returns true if the credential may be sent to the target of a redirect. A pinned certificate identifies the
@@ -121,10 +129,11 @@ impl Endpoint {
     }
 
     /// Adds the credential. Its file is read each time, so that it can be replaced while the agent runs.
-    fn authorized(&self, request: RequestBuilder) -> Result<RequestBuilder, Failed> {
+    fn authorized(&self, request: RequestBuilder) -> Result<RequestBuilder, ReadError> {
         let Some((scheme, file)) = &self.config.credential else { return Ok(request) };
         let text = quartermaster_types::text::read(file);
-        let text = text.map_err(|error| Failed::new(Problem::Unauthorized, format!("{}: {error}", file.display())))?;
+        let text =
+            text.map_err(|error| ReadError::new(Problem::Unauthorized, format!("{}: {error}", file.display())))?;
         Ok(match scheme {
             Scheme::Basic { user } => request.basic_auth(user, text.lines().next()),
             Scheme::Bearer => request.bearer_auth(text.trim()),
@@ -138,19 +147,21 @@ pub(crate) fn origin(url: &Url) -> String {
     url.origin().ascii_serialization()
 }
 
-fn refused(status: StatusCode) -> Failed {
-    let failed = |problem| Failed { problem, status: Some(status), why: status.to_string() };
+fn refused(status: StatusCode) -> ReadError {
+    let failure = |problem| ReadError { problem, status: Some(status), reason: status.to_string() };
     match status {
-        StatusCode::UNAUTHORIZED => failed(Problem::Unauthorized).hint("check the credential settings and their files"),
-        StatusCode::FORBIDDEN => failed(Problem::Forbidden),
-        _ => failed(Problem::Error),
+        StatusCode::UNAUTHORIZED => {
+            failure(Problem::Unauthorized).hint("check the credential settings and their files")
+        }
+        StatusCode::FORBIDDEN => failure(Problem::Forbidden),
+        _ => failure(Problem::Error),
     }
 }
 
 /// Reads the body of a response.
-pub(crate) async fn body(response: Response, max_bytes: usize) -> Result<Vec<u8>, Failed> {
+pub(crate) async fn body(response: Response, max_bytes: usize) -> Result<Vec<u8>, ReadError> {
     http::read_body(response, max_bytes).await.map_err(|error| match error {
-        HttpError::TooLarge(_) => Failed::new(Problem::TooLarge, error.to_string()),
-        _ => Failed::new(Problem::Unreadable, "the response is truncated"),
+        HttpError::TooLarge(_) => ReadError::new(Problem::TooLarge, error.to_string()),
+        _ => ReadError::new(Problem::Unreadable, "the response is truncated"),
     })
 }

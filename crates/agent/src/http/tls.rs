@@ -19,7 +19,8 @@ pub(super) fn config(transport: &Transport) -> Result<ClientConfig, String> {
     let provider = Arc::new(crypto::aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
     let builder = builder.map_err(|error| error.to_string())?;
-    let pinned = |pin| Arc::new(Pinned { pin, algorithms: provider.signature_verification_algorithms });
+
+    let pinned = |pin| Arc::new(PinVerifier { pin, algorithms: provider.signature_verification_algorithms });
     let builder = match &transport.trust {
         Trust::Nothing => builder.with_root_certificates(RootCertStore::empty()),
         Trust::System => {
@@ -40,6 +41,7 @@ pub(super) fn config(transport: &Transport) -> Result<ClientConfig, String> {
             builder.dangerous().with_custom_certificate_verifier(pinned(Pin::Certificates(hashes.clone())))
         }
     };
+
     let Some(identity) = transport.identity.clone() else { return Ok(builder.with_no_client_auth()) };
     let client = ClientCertificate { identity, provider };
     client.load()?;
@@ -80,6 +82,7 @@ impl ClientCertificate {
                 key_file.display()
             )
         })?;
+
         let key = self.provider.key_provider.load_private_key(key);
         let key = key.map_err(|error| format!("{}: {error}", key_file.display()))?;
         let certified = public_key(&chain[0]).map_err(|error| format!("{}: {error}", cert.display()))?;
@@ -92,7 +95,10 @@ impl ClientCertificate {
 
 impl ResolvesClientCert for ClientCertificate {
     fn resolve(&self, _issuers: &[&[u8]], _schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.load().inspect_err(|why| tracing::warn!(why, "cannot load the client certificate")).ok().map(Arc::new)
+        self.load()
+            .inspect_err(|reason| tracing::warn!(why = reason, "cannot load the client certificate"))
+            .ok()
+            .map(Arc::new)
     }
 
     fn has_certs(&self) -> bool {
@@ -110,7 +116,7 @@ enum Pin {
 
 /// Verifies a server by a fingerprint. The server must still prove that it has its certificate's key.
 #[derive(Debug)]
-struct Pinned {
+struct PinVerifier {
     pin: Pin,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -123,7 +129,7 @@ fn unproven_key() -> Error {
     )
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -133,7 +139,7 @@ impl ServerCertVerifier for Pinned {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let found = hash(certificate);
-        let why = match &self.pin {
+        let reason = match &self.pin {
             Pin::Certificates(pins) if pins.contains(&found) => return Ok(ServerCertVerified::assertion()),
             Pin::Certificates(pins) if chain.iter().any(|issuer| pins.contains(&hash(issuer))) => {
                 "certificate_sha256 is the fingerprint of the server's CA: set it as ca_sha256 instead".to_owned()
@@ -162,7 +168,7 @@ impl ServerCertVerifier for Pinned {
                 }
             },
         };
-        Err(Error::General(why))
+        Err(Error::General(reason))
     }
 
     fn verify_tls12_signature(
@@ -173,6 +179,7 @@ impl ServerCertVerifier for Pinned {
     ) -> Result<HandshakeSignatureValid, Error> {
         let key = public_key(certificate)?;
         let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_cause| CertificateError::BadEncoding)?;
+
         // In TLS 1.2, a scheme does not determine the curve, so it maps to several algorithms.
         let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
         let mut algorithms = schemes.flat_map(|(_, algorithms)| algorithms.iter());

@@ -1,5 +1,8 @@
-//! Handles reports whose day may be final. Before each request with such reports, the agent asks whether the cluster
-//! accepts late usage, because an upgrade or a restore can change that.
+//! Handles reports that have waited so long that their license day may be final.
+//!
+//! The cluster refuses an ordinary report for a final day as too old, but may accept it as *late usage* on a separate
+//! route. Before each request with such reports, the agent asks whether the cluster accepts late usage, because an
+//! upgrade or a restore can change that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,24 +34,29 @@ pub(crate) enum LateUsage {
     NotAsked,
     Unavailable,
     Accepted {
+        /// The cluster time to send with reports that have never been sent; see [`Backlog::wrap`].
         unsent_at: Timestamp,
     },
 }
 
+/// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Stored {
+struct BacklogFile {
+    /// The name of the cluster's time zone; empty if it is unknown.
     zone: String,
     /// For each pending report that was first sent as part of a backlog, a cluster time before that attempt.
     unsent_ms: BTreeMap<String, u64>,
     left_out_bytes: u64,
 }
 
+/// What the agent needs to date and to send old reports.
 #[derive(Debug)]
 pub(crate) struct Backlog {
     disk: Disk,
-    stored: Stored,
-    saved: Stored,
+    stored: BacklogFile,
+    /// The value of `stored` that is on disk.
+    saved: BacklogFile,
     zone: Option<Zone>,
     /// The answer for the next request.
     answer: LateUsage,
@@ -68,7 +76,7 @@ fn key(slave: &str, report: &SealedReport) -> String {
 
 impl Backlog {
     pub(crate) fn open(disk: Disk) -> Backlog {
-        let stored: Stored = disk.read_json(NAME).unwrap_or_default();
+        let stored: BacklogFile = disk.read_json(NAME).unwrap_or_default();
         Backlog {
             disk,
             zone: zone(&stored.zone),
@@ -159,12 +167,8 @@ impl Backlog {
 
     /// Writes the file if it has changed. Losing it can cause a visible refusal, but cannot count a report twice.
     pub(super) fn save(&mut self) {
-        if self.stored == self.saved {
-            return;
-        }
-        match self.disk.replace(NAME, &serde_json::to_vec(&self.stored).unwrap_or_default()) {
-            Ok(_) => self.saved.clone_from(&self.stored),
-            Err(error) => tracing::warn!(%error, "cannot write {}", self.disk.path(NAME).display()),
+        if let Err(error) = self.disk.write_json_if_changed(NAME, &self.stored, &mut self.saved) {
+            tracing::warn!(%error, "cannot write {}", self.disk.path(NAME).display());
         }
     }
 }
@@ -184,11 +188,14 @@ impl Meter {
 
     /// Returns true if a pending report may belong to a final day.
     pub(crate) fn has_backlog(&self, now_ms: u64) -> bool {
-        let old = 1..now_ms.saturating_sub(MIN_LATE_AGE_MS);
+        // A time of 0 stands for the current day.
+        let late_times_ms = 1..now_ms.saturating_sub(MIN_LATE_AGE_MS);
         let mut pending = self.state().slaves().flat_map(|(_, slave)| &slave.sealed);
-        self.backlog.must_ask || pending.any(|report| old.contains(&report.at_ms))
+        self.backlog.must_ask || pending.any(|report| late_times_ms.contains(&report.at_ms))
     }
 
+    /// Decides what becomes of a report that the cluster has refused as too old. `late_usage` is what the agent knew
+    /// when it sent the report.
     pub(super) fn handle_too_old(
         &mut self,
         late_usage: LateUsage,

@@ -1,4 +1,4 @@
-//! Writes scrapes to the spool.
+//! Counts the scrapes of Prometheus counters: writes their new values and their growth to the spool together.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -11,7 +11,7 @@ use crate::dating::Usage;
 use crate::error::AgentError;
 use crate::meter::Meter;
 use crate::meter::teams::MAX_TEAMS;
-use crate::spool::counters::{CounterChange, CounterState, Previous};
+use crate::spool::counters::{CounterChange, CounterState, PreviousScrape};
 use crate::spool::origin::Origin;
 use crate::spool::state::{Label, Step, total};
 
@@ -25,7 +25,7 @@ type Rows = BTreeMap<Option<String>, BTreeMap<Label, u64>>;
 
 /// The latest scrape of a counter in this process.
 #[derive(Debug)]
-pub(super) struct Latest {
+pub(super) struct LatestScrape {
     began: Instant,
     /// The time of the latest scrape that was counted, which the spool omits if nothing has changed.
     counted_ms: u64,
@@ -41,11 +41,12 @@ impl Meter {
         self.metrics = counters.iter().map(|counter| counter.label.source.clone()).collect();
 
         let is_removed = |key: &&String| counters.iter().all(|counter| counter.key != **key);
-        let removed = self.state().counters.keys().filter(is_removed).cloned().map(Step::ForgottenCounter);
-        let steps: Vec<Step> = removed.collect();
+        let removed_keys = self.state().counters.keys().filter(is_removed);
+        let steps: Vec<Step> = removed_keys.cloned().map(Step::ForgottenCounter).collect();
         if steps.is_empty() {
             return Ok(());
         }
+
         // Rewriting removes the frames that older versions cannot read.
         let written = self.spool.commit(steps).and_then(|()| self.spool.rewrite());
         written.map_err(|error| AgentError::new(format!("cannot write to the spool: {error}")))
@@ -64,9 +65,10 @@ impl Meter {
         if latest.is_some_and(|latest| latest.began > began) {
             return Ok(None);
         }
+
         let counted_ms = latest.map_or(0, |latest| latest.counted_ms);
         let slaves = scrape.series.values().filter_map(|series| counter.slave_of(&series.team)).collect();
-        self.scrapes.insert(counter.key.clone(), Latest { began, counted_ms, slaves });
+        self.scrapes.insert(counter.key.clone(), LatestScrape { began, counted_ms, slaves });
 
         self.forget_idle_teams(now_ms)?;
         if self.state().pending_weight() >= self.spool_bytes || self.state().others.len() >= MAX_WAITING_SLAVES {
@@ -76,16 +78,18 @@ impl Meter {
         let unknown = CounterState::default();
         let stored = self.state().counters.get(&counter.key).unwrap_or(&unknown);
         let increase = increase(stored, scrape, counter.settings.resets_when_missing, now_ms);
-        let mut rows = rows(counter, &increase.bytes);
+        let mut rows = group_by_slave(counter, &increase.bytes);
         let has_overflow = self.combine_surplus_teams(counter, &mut rows);
 
+        let usage = to_usage(&rows, increase.since_ms.max(counted_ms), now_ms);
         let mut steps = Vec::from_iter(increase.change.map(|change| Step::Scraped(counter.key.clone(), change)));
-        steps.extend(self.report_usage(&usage(&rows, increase.since_ms.max(counted_ms), now_ms), now_ms));
+        steps.extend(self.report_usage(&usage, now_ms));
         let committed = self.spool.commit(steps);
         self.make_room();
         if let Err(error) = committed {
             return self.give_up_or_wait(&error).map(|()| Some("cannot write to the spool".to_owned()));
         }
+
         self.scrapes.entry(counter.key.clone()).and_modify(|latest| latest.counted_ms = now_ms);
         self.active_ms.extend(rows.into_keys().flatten().map(|slave| (slave, now_ms)));
 
@@ -117,7 +121,8 @@ impl Meter {
             return Ok(());
         }
 
-        let change = CounterChange { previous: Previous::Failed { at_ms: now_ms, uptime_ms }, series: Vec::new() };
+        let change =
+            CounterChange { previous: PreviousScrape::Failed { at_ms: now_ms, uptime_ms }, series: Vec::new() };
         self.spool
             .commit(vec![Step::Scraped(counter.key.clone(), change)])
             .or_else(|error| self.give_up_or_wait(&error))
@@ -130,10 +135,14 @@ impl Meter {
             return false;
         }
 
-        let rank = |(slave, rows): (&Option<String>, &BTreeMap<Label, u64>)| {
-            Some((self.state().others.contains_key(slave.as_ref()?), total(rows.values().copied()), slave.clone()))
-        };
-        let ranked: BTreeSet<_> = rows.iter().filter_map(rank).collect();
+        // New teams sort before known ones, and then small ones before large ones.
+        let mut ranked = BTreeSet::new();
+        for (slave, team_rows) in rows.iter() {
+            let Some(name) = slave else { continue };
+            let is_known = self.state().others.contains_key(name);
+            ranked.insert((is_known, total(team_rows.values().copied()), slave.clone()));
+        }
+
         for (_, _, slave) in ranked.into_iter().take(surplus) {
             for (label, bytes) in rows.remove(&slave).unwrap_or_default() {
                 add(rows, counter.slave_of(OTHER_TEAM), label, bytes);
@@ -143,7 +152,7 @@ impl Meter {
     }
 }
 
-fn usage(rows: &Rows, from_ms: u64, to_ms: u64) -> Vec<Usage> {
+fn to_usage(rows: &Rows, from_ms: u64, to_ms: u64) -> Vec<Usage> {
     let mut all = Vec::new();
     for (owner, rows) in rows {
         for (label, &bytes) in rows {
@@ -160,7 +169,7 @@ fn usage(rows: &Rows, from_ms: u64, to_ms: u64) -> Vec<Usage> {
     all
 }
 
-fn rows(counter: &CounterConfig, grown: &[(&Series, u64)]) -> Rows {
+fn group_by_slave(counter: &CounterConfig, grown: &[(&Series, u64)]) -> Rows {
     let mut rows = Rows::new();
     for (series, bytes) in grown {
         let mut label = counter.label.clone();

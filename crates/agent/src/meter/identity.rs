@@ -115,13 +115,14 @@ impl Meter {
             if !former.sealed.is_empty() {
                 continue;
             }
+
             let has_never_reported = former.next == 1;
             if has_never_reported || former.epoch.starts_with(EPOCH_PREFIX) || *name == state.slave {
                 steps.push(Step::ForgottenSlave(name.clone()));
             } else {
                 let epoch = format!("{EPOCH_PREFIX}{}", fresh_id());
-                steps.push(Step::Renumbered { epoch, after: former.next }.of(Some(name)));
-                steps.push(Step::Sealed { at_ms: now_ms }.of(Some(name)));
+                steps.push(Step::Renumbered { epoch, after: former.next }.for_slave(Some(name)));
+                steps.push(Step::Sealed { at_ms: now_ms }.for_slave(Some(name)));
             }
         }
 

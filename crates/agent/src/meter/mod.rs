@@ -1,5 +1,11 @@
 //! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
 //! reports.
+//!
+//! Each slave has at most one *open* report, which collects rows. *Sealing* gives it a sequence number, after which it
+//! never changes and can be sent. Both happen through [`Step`]s, which take effect once the spool has stored them.
+//!
+//! An agent can report for several slaves. An `owner` of `None` is the agent's own slave, and any other is a team or an
+//! indexer. The *weight* of a row or a report is an upper limit for its size in a request.
 
 pub(crate) mod backlog;
 pub(crate) mod counters;
@@ -26,7 +32,7 @@ use crate::scan::tailer::Tailer;
 use crate::scan::usage_log::UsageLogs;
 use crate::scan::{MAX_REPORT_BYTES, MAX_REPORT_ROWS};
 use crate::spool::Spool;
-use crate::spool::kept::Kept;
+use crate::spool::kept::RetainedReports;
 use crate::spool::known_cluster::KnownCluster;
 use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, Label, OpenReport, Step};
@@ -36,6 +42,7 @@ const MAX_ROUND_BYTES: u64 = 32 << 20;
 
 /// The usage of one slave that shares an origin and a quarter of an hour, and can therefore be in one report.
 struct DatedRows {
+    /// The time of the first usage that was added.
     at_ms: u64,
     origin: Origin,
     rows: BTreeMap<Label, u64>,
@@ -55,13 +62,16 @@ pub(crate) enum MeasureResult {
     Full,
 }
 
+/// The agent's measuring and reporting, apart from the network and the timers.
 #[derive(Debug)]
 pub(crate) struct Meter {
     pub(crate) spool: Spool,
     tailer: Tailer,
     pub(crate) pool: Option<String>,
+    /// The limit for the size of pending and retained reports together.
     pub(crate) spool_bytes: u64,
-    pub(crate) kept: Kept,
+    /// The acknowledged reports that a restored cluster may need again.
+    pub(crate) kept: RetainedReports,
     pub(crate) cluster: KnownCluster,
     /// True once a cluster has identified itself to this process.
     pub(crate) has_answer: bool,
@@ -73,7 +83,7 @@ pub(crate) struct Meter {
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
     /// The latest scrape of each counter, by key.
-    scrapes: BTreeMap<String, counters::Latest>,
+    scrapes: BTreeMap<String, counters::LatestScrape>,
     /// The names of the counters' metrics.
     metrics: BTreeSet<String>,
     /// The time at which each team last had usage, or at which this process first saw it.
@@ -82,6 +92,7 @@ pub(crate) struct Meter {
     pub(crate) is_tracked: bool,
     /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
     pub(crate) is_slave: bool,
+    /// True while measuring is paused because the spool is full.
     full: bool,
 }
 
@@ -90,7 +101,7 @@ impl Meter {
         let (logs, files): (Vec<_>, Vec<_>) = watches.into_iter().partition(Watch::is_usage_log);
         let cluster = KnownCluster::open(spool.disk().clone());
         Meter {
-            kept: Kept::open(spool.disk().clone(), spool_bytes, cluster.resend_to()),
+            kept: RetainedReports::open(spool.disk().clone(), spool_bytes, cluster.resend_to()),
             cluster,
             has_answer: false,
             resending: None,
@@ -136,9 +147,10 @@ impl Meter {
     pub(crate) fn measure(&mut self, now_ms: u64) -> Result<MeasureResult, AgentError> {
         let pending = self.state().pending_weight();
         let room = self.spool_bytes.saturating_sub(pending);
-        if (room == 0) != self.full {
-            self.full = room == 0;
-            if self.full {
+        let is_full = room == 0;
+        if is_full != self.full {
+            self.full = is_full;
+            if is_full {
                 tracing::error!(pending, "the spool is full; measuring is paused until the cluster accepts reports");
             } else {
                 tracing::info!(pending, "the spool has free space again; measuring has resumed");
@@ -147,18 +159,22 @@ impl Meter {
         if self.full {
             return Ok(MeasureResult::Full);
         }
-        let logs = self.usage_logs.read(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES));
-        let round = self.tailer.scan(self.spool.state(), now_ms, room.min(MAX_ROUND_BYTES), &logs);
-        let mut steps = round.steps;
-        steps.extend(self.report_usage(&round.usage, now_ms));
+
+        let max_weight = room.min(MAX_ROUND_BYTES);
+        let logs = self.usage_logs.read(self.spool.state(), now_ms, max_weight);
+        let scan = self.tailer.scan(self.spool.state(), now_ms, max_weight, &logs);
+        let mut steps = scan.steps;
+        steps.extend(self.report_usage(&scan.usage, now_ms));
         steps.extend(logs.steps);
-        self.note_first_scans(&round.usage, now_ms);
+        self.note_first_scans(&scan.usage, now_ms);
+
+        // The new offsets and their rows are written together, so that each byte counts once even after a crash.
         let committed = self.spool.commit(steps);
         self.make_room();
         match committed {
             Ok(()) => {
-                self.tailer.end_scan(self.spool.state(), round.is_complete, now_ms);
-                Ok(if round.more || logs.more { MeasureResult::More } else { MeasureResult::All })
+                self.tailer.end_scan(self.spool.state(), scan.is_complete, now_ms);
+                Ok(if scan.more || logs.more { MeasureResult::More } else { MeasureResult::All })
             }
             Err(error) => {
                 self.tailer.forget_observations();
@@ -187,28 +203,46 @@ impl Meter {
 
     /// Returns the steps that date usage, and add it to the reports of its slaves.
     ///
-    /// A report has one time and one origin. Each usage is therefore divided among the days on which it can have been
-    /// written, and the shares are grouped by slave, origin and quarter of an hour. Each group becomes a sealed report,
-    /// except that a slave's newest watched usage stays open, so that the next scans can add to it.
+    /// A report has one time and one [`Origin`], which says whether its bytes were written under a watch or before it.
     ///
-    /// For example, a log has grown by 3,000 bytes between Monday at 18:00 and now, Wednesday at 00:00:05. Monday had 6 of
-    /// those 30 hours, so it gets a sealed report of 599 bytes, and Tuesday one of 2,400. The last byte opens Wednesday's.
-    fn report_usage(&self, all: &[Usage], now_ms: u64) -> Vec<Step> {
+    /// 1. Each usage is spread evenly over the time in which it can have been written, and is cut at the cluster's
+    ///    midnights. Each share gets a time on its day. Usage within one day stays whole, and gets the end of its
+    ///    period. If the cluster's time zone is unknown, the cuts are made at every quarter of an hour instead.
+    /// 2. Each slave's shares are grouped by origin and quarter of an hour. Content that predates its watch comes
+    ///    first, and then watched usage, oldest first.
+    /// 3. The first group joins the slave's open report if it is watched usage from the same quarter of an hour.
+    ///    Otherwise, that report is sealed first.
+    /// 4. Each group is sealed as a report, except that the last one stays open for later scans if it is watched usage.
+    ///
+    /// For example, a log has grown by 3,000 bytes between Monday at 18:00 and now, Wednesday at 00:00:05:
+    ///
+    /// ```text
+    /// day        duration  bytes  report
+    /// Monday     6 hours     599  sealed
+    /// Tuesday    24 hours  2,400  sealed
+    /// Wednesday  5 seconds     1  open
+    /// ```
+    ///
+    /// If a scan at 00:10 finds 40 more bytes, the open report grows to 41. If a scan at 00:16 then finds 7, the 41 are
+    /// sealed, and the 7 open the next report.
+    fn report_usage(&self, usages: &[Usage], now_ms: u64) -> Vec<Step> {
         let mut steps = Vec::new();
-        for (owner, groups) in self.date_usage(all, now_ms) {
+        for (owner, groups) in self.date_usage(usages, now_ms) {
             if let Some(team) = owner {
                 steps.extend(self.enroll(team, now_ms));
             }
 
             // Only the first group can continue the report that is open now.
-            let mut open = self.state().of(owner).and_then(|slave| slave.open.as_ref());
-            let count = groups.len();
+            let mut open = self.state().slave_state(owner).and_then(|slave| slave.open.as_ref());
+            let group_count = groups.len();
             for (index, DatedRows { at_ms, origin, rows }) in groups.into_values().enumerate() {
-                steps.extend(self.report_rows(open.take(), origin, rows, at_ms).into_iter().map(|step| step.of(owner)));
+                for step in self.report_rows(open.take(), origin, rows, at_ms) {
+                    steps.push(step.for_slave(owner));
+                }
 
-                let stays_open = index + 1 == count && origin == Origin::Watched;
+                let stays_open = index + 1 == group_count && origin == Origin::Watched;
                 if !stays_open {
-                    steps.push(Step::Sealed { at_ms }.of(owner));
+                    steps.push(Step::Sealed { at_ms }.for_slave(owner));
                 }
             }
         }
@@ -216,10 +250,10 @@ impl Meter {
     }
 
     /// Divides usage among its days, and groups the shares by slave. A slave's groups are ordered by origin and time.
-    fn date_usage<'a>(&self, all: &'a [Usage], now_ms: u64) -> BTreeMap<Option<&'a String>, RowGroups> {
-        let divider = Divider::new(self.backlog.zone(), all, |label| weight(label, u64::MAX), now_ms);
+    fn date_usage<'a>(&self, usages: &'a [Usage], now_ms: u64) -> BTreeMap<Option<&'a String>, RowGroups> {
+        let divider = Divider::new(self.backlog.zone(), usages, |label| weight(label, u64::MAX), now_ms);
         let mut slaves: BTreeMap<_, RowGroups> = BTreeMap::new();
-        for usage in all {
+        for usage in usages {
             let groups = slaves.entry(usage.owner.as_ref()).or_default();
             for (at_ms, bytes) in divider.shares(usage) {
                 let empty = DatedRows { at_ms, origin: usage.origin, rows: BTreeMap::new() };
@@ -242,46 +276,61 @@ impl Meter {
     ) -> Vec<Step> {
         let mut steps = Vec::new();
         let seal = Step::Sealed { at_ms };
-        let (mut size, mut count) = match open {
-            Some(open) if origin != Origin::Watched || open.at_ms / SLOT_MS != at_ms / SLOT_MS => {
+
+        // These include the rows that the open report already has.
+        let mut report_weight = 0;
+        let mut report_row_count = 0;
+        if let Some(open) = open {
+            let can_continue = origin == Origin::Watched && open.at_ms / SLOT_MS == at_ms / SLOT_MS;
+            if can_continue {
+                report_weight = open.weight;
+                report_row_count = open.rows.len();
+            } else {
                 steps.push(seal.clone());
-                (0, 0)
             }
-            Some(open) => (open.weight, open.rows.len()),
-            None => (0, 0),
-        };
-        let mut chunk = Vec::new();
-        let mut chunk_weight = 0;
-        for (label, bytes) in rows {
-            let weight = weight(&label, u64::MAX);
-            if size + weight > MAX_REPORT_BYTES.min(self.request_bytes) || count == MAX_REPORT_ROWS {
-                steps.push(Step::Measured {
-                    at_ms,
-                    rows: origin.mark(std::mem::take(&mut chunk)),
-                    weight: chunk_weight,
-                });
-                steps.push(seal.clone());
-                (size, count, chunk_weight) = (0, 0, 0);
-            }
-            size += weight;
-            chunk_weight += weight;
-            count += 1;
-            chunk.push((label, bytes));
         }
-        steps.push(Step::Measured { at_ms, rows: origin.mark(chunk), weight: chunk_weight });
+
+        let max_weight = MAX_REPORT_BYTES.min(self.request_bytes);
+        let mut new_rows = Vec::new();
+        let mut new_weight = 0;
+        for (label, bytes) in rows {
+            let row_weight = weight(&label, u64::MAX);
+            if report_weight + row_weight > max_weight || report_row_count == MAX_REPORT_ROWS {
+                let rows = origin.mark(std::mem::take(&mut new_rows));
+                steps.push(Step::Measured { at_ms, rows, weight: new_weight });
+                steps.push(seal.clone());
+                report_weight = 0;
+                report_row_count = 0;
+                new_weight = 0;
+            }
+
+            report_weight += row_weight;
+            report_row_count += 1;
+            new_weight += row_weight;
+            new_rows.push((label, bytes));
+        }
+
+        steps.push(Step::Measured { at_ms, rows: origin.mark(new_rows), weight: new_weight });
         steps
     }
 
-    /// Seals the open report. While other reports wait for the cluster, rows keep accumulating instead, unless `all` is
-    /// set, which also seals the other slaves' reports. If nothing was measured, an empty report shows that the slave
-    /// is alive.
-    pub(crate) fn seal(&mut self, now_ms: u64, all: bool) -> Result<(), AgentError> {
-        let state = self.state();
-        let is_due = |(owner, slave): &(Option<&String>, &AgentState)| {
+    /// Seals the open report of the agent's own slave. If nothing was measured, an empty report shows that the slave is
+    /// alive. While earlier reports wait for the cluster, nothing is sealed, and the rows keep accumulating.
+    ///
+    /// With `flush_all`, seals every slave's open report instead, and makes no empty ones.
+    pub(crate) fn seal(&mut self, now_ms: u64, flush_all: bool) -> Result<(), AgentError> {
+        let mut steps = Vec::new();
+        for (owner, slave) in self.state().slaves() {
             let has_rows = slave.open.is_some();
-            if all { has_rows } else { owner.is_none() && slave.sealed.is_empty() && (self.is_slave || has_rows) }
-        };
-        let steps = state.slaves().filter(is_due).map(|(owner, _)| Step::Sealed { at_ms: now_ms }.of(owner)).collect();
+            let is_due = if flush_all {
+                has_rows
+            } else {
+                owner.is_none() && slave.sealed.is_empty() && (self.is_slave || has_rows)
+            };
+            if is_due {
+                steps.push(Step::Sealed { at_ms: now_ms }.for_slave(owner));
+            }
+        }
         self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
     }
 }

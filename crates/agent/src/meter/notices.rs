@@ -42,9 +42,10 @@ struct Entry {
     sequence: u64,
 }
 
+/// The content of the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Stored {
+struct NoticesFile {
     /// The cluster that has the entries that are marked as sent.
     cluster: String,
     /// The time at which the state directory was created, unless an older version did that.
@@ -57,15 +58,16 @@ struct Stored {
 #[derive(Debug)]
 pub(crate) struct Notices {
     disk: Disk,
-    stored: Stored,
-    saved: Stored,
+    stored: NoticesFile,
+    /// The value of `stored` that is on disk.
+    saved: NoticesFile,
     /// The time at which this process last repeated its notices.
     repeated_ms: Option<u64>,
 }
 
 impl Notices {
     pub(super) fn open(disk: Disk) -> Notices {
-        let stored: Stored = disk.read_json(NAME).unwrap_or_default();
+        let stored: NoticesFile = disk.read_json(NAME).unwrap_or_default();
         Notices { disk, saved: stored.clone(), stored, repeated_ms: None }
     }
 
@@ -78,9 +80,11 @@ impl Notices {
     /// Adds a counted report to its day's notice, if it has content from before the state directory was created.
     fn note_counted(&mut self, slave: &str, report: &SealedReport, period: ContentPeriod) {
         let is_same_day = |entry: &&Entry| {
-            let SlaveNotice { slave: known, kind, subject, to, .. } = &entry.notice;
-            (known.as_str(), *kind, subject) == (slave, NoticeKind::ExistingContent, &report.epoch)
-                && (period.day_start_ms..=period.to_ms).contains(&to.millis())
+            let known = &entry.notice;
+            known.slave == slave
+                && known.kind == NoticeKind::ExistingContent
+                && known.subject == report.epoch
+                && (period.day_start_ms..=period.to_ms).contains(&known.to.millis())
         };
         let known_from_ms = self.stored.entries.iter().rfind(is_same_day).map(|entry| entry.notice.from.millis());
         let from_ms = known_from_ms.map_or(period.from_ms, |known_ms| known_ms.min(period.from_ms));
@@ -103,6 +107,7 @@ impl Notices {
 
     /// Sets the host name that the cluster should compare with the slave's pool, or withdraws it.
     pub(crate) fn set_host_name(&mut self, slave: &str, host: Option<&str>, now_ms: u64) {
+        // The rounded time changes once per interval, and a notice that has changed is sent again.
         let to_ms = now_ms - now_ms % HOST_NAME_INTERVAL_MS;
         let current = host.map(|host| notice(slave, NoticeKind::HostName, host, 0, to_ms));
         self.replace(NoticeKind::HostName, current.into_iter().collect());
@@ -117,6 +122,7 @@ impl Notices {
         self.save();
     }
 
+    /// Adds or updates the gaps, and replaces the notices about unreadable paths.
     fn set_missing_data(&mut self, slave: &str, all: &[MissingData]) {
         let mut unreadable = Vec::new();
         for mut current in summarize(slave, all) {
@@ -151,6 +157,7 @@ impl Notices {
         }
     }
 
+    /// Adds or updates a notice. If it is new or has changed, it will be sent.
     fn put(&mut self, notice: SlaveNotice) {
         let entry = self.entry(notice.clone());
         if entry.notice != notice {
@@ -194,12 +201,8 @@ impl Notices {
 
     /// Writes the file if it has changed.
     pub(super) fn save(&mut self) {
-        if self.stored == self.saved {
-            return;
-        }
-        match self.disk.replace(NAME, &serde_json::to_vec(&self.stored).unwrap_or_default()) {
-            Ok(_) => self.saved.clone_from(&self.stored),
-            Err(error) => tracing::warn!(%error, "cannot write {}", self.disk.path(NAME).display()),
+        if let Err(error) = self.disk.write_json_if_changed(NAME, &self.stored, &mut self.saved) {
+            tracing::warn!(%error, "cannot write {}", self.disk.path(NAME).display());
         }
     }
 }
@@ -221,6 +224,7 @@ impl Meter {
             return Vec::new();
         }
 
+        // A restored cluster has a new id, and may have lost any notice.
         if notices.stored.cluster != self.cluster.id() {
             self.cluster.id().clone_into(&mut notices.stored.cluster);
             notices.stored.entries.iter_mut().for_each(|entry| entry.is_sent = false);
@@ -267,7 +271,7 @@ impl Meter {
 
     /// Notes a counted report if it has content that predates the state directory.
     pub(super) fn note_existing_content(&mut self, owner: Option<&String>, request: &Report, now_ms: u64) {
-        let Stored { created_ms: Some(created_ms), existing_since_ms, .. } = self.notices.stored else { return };
+        let NoticesFile { created_ms: Some(created_ms), existing_since_ms, .. } = self.notices.stored else { return };
         let Some(report) = self.pending(owner, request) else { return };
         if Origin::of(&report.rows) == Origin::Watched || report.at_ms > created_ms + SLOT_MS {
             return;
@@ -284,6 +288,7 @@ impl Meter {
         };
         let to_ms = if is_dated { report.at_ms } else { now_ms };
         let period = ContentPeriod { from_ms: since_ms, day_start_ms: day_start_ms(zone, to_ms), to_ms };
+
         let report = report.clone();
         self.notices.note_counted(&request.slave, &report, period);
     }

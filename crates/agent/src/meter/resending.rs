@@ -18,7 +18,8 @@ use crate::spool::state::SealedReport;
 #[derive(Debug)]
 pub(crate) struct Resending {
     segment: u64,
-    left: VecDeque<KeptReport>,
+    /// The reports that have not been resent yet.
+    remaining: VecDeque<KeptReport>,
     /// Reports that were rejected for a reason that may be temporary.
     refused: Vec<KeptReport>,
 }
@@ -42,11 +43,13 @@ impl Meter {
             // An unrelated cluster must not count reports that another one has already counted.
             Relation::Other => self.kept.clear(),
         }
+
         if relation != Relation::Same {
             self.resending = None;
             self.cluster.follow(cluster, self.kept.newest())?;
             self.kept.resend_up_to(self.cluster.resend_to());
         }
+
         self.has_answer = true;
         self.kept.drop_covered(cluster.backup, now_ms);
         self.kept.retry_refused(now_ms);
@@ -85,17 +88,24 @@ impl Meter {
     /// all are counted again.
     pub(crate) fn begin_resending(&mut self) -> Batch {
         let late_usage = self.backlog.take_answer();
+
+        // Load the next segment that has any readable reports.
         while self.resending.is_none() {
-            let Some(segment) = self.kept.to_resend().filter(|_| self.has_answer) else { return self.empty_batch() };
-            let left: VecDeque<KeptReport> = self.kept.read(segment).into();
-            if left.is_empty() {
+            // Nothing is resent until this process knows which cluster it is talking to.
+            if !self.has_answer {
+                return self.empty_batch();
+            }
+            let Some(segment) = self.kept.to_resend() else { return self.empty_batch() };
+            let remaining: VecDeque<KeptReport> = self.kept.read(segment).into();
+            if remaining.is_empty() {
                 self.kept.remove(segment);
             } else {
-                self.resending = Some(Resending { segment, left, refused: Vec::new() });
+                self.resending = Some(Resending { segment, remaining, refused: Vec::new() });
             }
         }
+
         let mut batch = Batch { is_resent: true, late_usage, ..self.empty_batch() };
-        for KeptReport { slave, report } in self.resending.iter().flat_map(|resending| &resending.left) {
+        for KeptReport { slave, report } in self.resending.iter().flat_map(|resending| &resending.remaining) {
             let weight = report.weight + MAX_REPORT_HEAD_BYTES;
             if batch.reports.len() == MAX_REQUEST_REPORTS
                 || (!batch.reports.is_empty() && batch.weight + weight > self.request_bytes)
@@ -121,37 +131,41 @@ impl Meter {
         delivery: &Delivery,
         now_ms: u64,
     ) -> Result<ResponseOutcome, AgentError> {
-        // If the segment is gone, the response came from a cluster that was restored again in the meantime.
-        let Some(mut resending) = self.resending.take_if(|_| delivery.cluster.is_some()) else {
+        if delivery.cluster.is_none() {
             return Ok(ResponseOutcome::Retry);
-        };
-        let mut done = Vec::new();
+        }
+        // If the segment is gone, the response came from a cluster that was restored again in the meantime.
+        let Some(mut resending) = self.resending.take() else { return Ok(ResponseOutcome::Retry) };
+
+        let mut to_retain = Vec::new();
         let mut too_old = 0;
-        let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
-        for ((kept, report), result) in resending.left.iter().zip(&batch.reports).zip(&delivery.response.results) {
+        let mut refusals_by_reason: BTreeMap<&str, u64> = BTreeMap::new();
+        for ((kept, report), result) in resending.remaining.iter().zip(&batch.reports).zip(&delivery.response.results) {
             match verdict(result, report, false) {
-                Verdict::Counted => done.push(kept.clone()),
+                Verdict::Counted => to_retain.push(kept.clone()),
                 Verdict::TooOld if batch.late_usage == LateUsage::Unavailable => too_old += 1,
                 Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {
                     if batch.lists_refusals() {
-                        done.push(kept.clone());
+                        to_retain.push(kept.clone());
                     }
                 }
                 Verdict::TooOld | Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
-                    *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
+                    *refusals_by_reason.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
                     resending.refused.push(kept.clone());
                 }
             }
         }
-        self.keep(delivery.cluster.as_ref(), done, now_ms);
+
+        self.keep(delivery.cluster.as_ref(), to_retain, now_ms);
         if too_old > 0 {
             tracing::warn!(reports = too_old, "the restored cluster rejected reports that are too old");
         }
-        for (reason, reports) in refused {
+        for (reason, reports) in refusals_by_reason {
             tracing::error!(reports, reason, "the restored cluster rejected reports; will retry later");
         }
-        resending.left.drain(..batch.reports.len());
-        if resending.left.is_empty() {
+
+        resending.remaining.drain(..batch.reports.len());
+        if resending.remaining.is_empty() {
             self.kept.resent(resending.segment, resending.refused, now_ms);
         } else {
             self.resending = Some(resending);

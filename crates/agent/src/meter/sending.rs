@@ -41,7 +41,7 @@ pub(crate) struct Batch {
     pub(crate) late_usage: LateUsage,
     /// The slave of each report: `None` is the agent itself.
     pub(crate) owners: Vec<Option<String>>,
-    /// Slaves with reports that were never sent before, and up to which sequence reports had been sent.
+    /// For each slave with reports that are sent for the first time, the last sequence that had been sent before.
     pub(crate) sent_before: BTreeMap<Option<String>, u64>,
     /// Upper limit for its size, in bytes.
     pub(crate) weight: u64,
@@ -56,6 +56,11 @@ impl Batch {
     /// like one that was counted.
     pub(super) const fn lists_refusals(&self) -> bool {
         !self.backlog.is_empty()
+    }
+
+    /// Returns true if this request is the first to carry that sequence number of a slave.
+    fn is_first_with(&self, owner: Option<&String>, sequence: u64) -> bool {
+        self.sent_before.get(&owner.cloned()).is_some_and(|sent| sequence > *sent)
     }
 }
 
@@ -94,7 +99,11 @@ impl Meter {
                 LateUsage::Accepted { unsent_at } if Origin::of(&report.rows) == Origin::Watched => Some(unsent_at),
                 _ => None,
             };
-            let fits_route = batch.reports.is_empty() || unsent_at.is_none() == batch.backlog.is_empty();
+
+            // The first report decides the route. Once one of a slave's reports has to wait, so do its later ones.
+            let is_late = unsent_at.is_some();
+            let is_late_batch = !batch.backlog.is_empty();
+            let fits_route = batch.reports.is_empty() || is_late == is_late_batch;
             if !fits_route || waiting.contains(&owner) {
                 waiting.insert(owner);
                 continue;
@@ -106,7 +115,7 @@ impl Meter {
             }
             if slave.is_unsent(report) {
                 batch.sent_before.insert(owner.cloned(), slave.sent.unwrap_or_default());
-                steps.insert(owner, Step::Sent(report.sequence).of(owner));
+                steps.insert(owner, Step::Sent(report.sequence).for_slave(owner));
             }
 
             let request = self.request(&slave.slave, report);
@@ -139,15 +148,16 @@ impl Meter {
             self.request_bytes = (batch.weight / 2).clamp(MIN_REQUEST_BYTES, MAX_REQUEST_BYTES);
             return Ok(());
         }
-        let steps = batch.sent_before.iter().map(|(owner, sequence)| Step::Sent(*sequence).of(owner.as_ref()));
+        let steps = batch.sent_before.iter().map(|(owner, sequence)| Step::Sent(*sequence).for_slave(owner.as_ref()));
         self.spool.commit(steps.collect()).or_else(|error| self.give_up_or_wait(&error))
     }
 
     /// Returns the pending report that a request was made from.
     pub(super) fn pending(&self, owner: Option<&String>, request: &Report) -> Option<&SealedReport> {
-        self.state().of(owner)?.report(request.epoch.as_deref()?, request.sequence?)
+        self.state().slave_state(owner)?.report(request.epoch.as_deref()?, request.sequence?)
     }
 
+    /// Converts a sealed report to the form in which it is sent.
     pub(crate) fn request(&self, slave: &str, report: &SealedReport) -> Report {
         Report {
             slave: slave.to_owned(),
@@ -175,32 +185,33 @@ impl Meter {
         if batch.is_resent {
             return self.handle_resent_response(batch, delivery, now_ms);
         }
-        let (mut steps, mut kept) = (Vec::new(), Vec::new());
+
+        let mut steps = Vec::new();
+        let mut kept = Vec::new();
         let mut outcome = ResponseOutcome::All;
         let mut left_out = Vec::new();
         let mut refused: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut taken: BTreeMap<Option<&String>, BTreeSet<u64>> = BTreeMap::new();
+        let mut used_by_clone: BTreeMap<Option<&String>, BTreeSet<u64>> = BTreeMap::new();
         for ((report, owner), result) in batch.reports.iter().zip(&batch.owners).zip(&response.results) {
             let owner = owner.as_ref();
             let epoch = report.epoch.clone().unwrap_or_default();
             let sequence = report.sequence.unwrap_or_default();
-            let sent_before = batch.sent_before.get(&owner.cloned());
-            let is_first = !*repeated
-                && self.state().of(owner).is_some_and(|slave| slave.epoch == epoch)
-                && sent_before.is_some_and(|sent| sequence > *sent);
+            let is_current_epoch = self.state().slave_state(owner).is_some_and(|slave| slave.epoch == epoch);
+            let is_first = !*repeated && is_current_epoch && batch.is_first_with(owner, sequence);
+
             match verdict(result, report, is_first) {
                 Verdict::Counted => {
                     self.note_existing_content(owner, report, now_ms);
                     kept.extend(self.to_keep(owner, report, now_ms));
-                    steps.push(Step::Counted { epoch, sequence }.of(owner));
+                    steps.push(Step::Counted { epoch, sequence }.for_slave(owner));
                 }
-                Verdict::Renumber => drop(taken.entry(owner).or_default().insert(sequence)),
+                Verdict::Renumber => drop(used_by_clone.entry(owner).or_default().insert(sequence)),
                 Verdict::TooOld => match self.handle_too_old(batch.late_usage, owner, report, result, now_ms)? {
                     TooOld::Retry => outcome = ResponseOutcome::Retry,
-                    TooOld::SetAside => steps.push(Step::SetAside { epoch, sequence }.of(owner)),
+                    TooOld::SetAside => steps.push(Step::SetAside { epoch, sequence }.for_slave(owner)),
                     TooOld::LeftOut { bytes } => {
                         left_out.push(bytes);
-                        steps.push(Step::SetAside { epoch, sequence }.of(owner));
+                        steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                     }
                 },
                 Verdict::SetAside if self.set_aside(report, result)? => {
@@ -209,11 +220,11 @@ impl Meter {
                     } else {
                         self.note_refusal(owner, report, result.reason.as_deref().unwrap_or_default(), now_ms);
                     }
-                    steps.push(Step::SetAside { epoch, sequence }.of(owner));
+                    steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
                 // The account may no longer report for a former id, and an empty report is not worth waiting for.
                 Verdict::Wait if report.rows.is_empty() && self.identity.is_former(&report.slave) => {
-                    steps.push(Step::SetAside { epoch, sequence }.of(owner));
+                    steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {
                     *refused.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
@@ -221,20 +232,26 @@ impl Meter {
                 }
             }
         }
+
         for (reason, reports) in refused {
             tracing::error!(reports, reason, "the cluster rejected reports; will retry");
         }
+
+        // If the client had to repeat the request, an earlier attempt may still be counted.
         if !*repeated {
-            steps.extend(self.reset_uncounted(batch, &taken));
-            if !taken.is_empty() {
+            steps.extend(self.reset_uncounted(batch, &used_by_clone));
+            if !used_by_clone.is_empty() {
                 outcome = ResponseOutcome::Retry;
             }
         }
+
+        // Whatever is derived from a report is saved before the spool forgets that report.
         self.notices.save();
         self.keep(cluster.as_ref(), kept, now_ms);
         if let Err(error) = self.spool.commit(steps) {
             return self.give_up_or_wait(&error).map(|()| ResponseOutcome::Retry);
         }
+
         self.backlog.settle(self.spool.state(), total(left_out.into_iter()));
         self.retire_former_slaves(now_ms)?;
         Ok(outcome)
@@ -246,10 +263,10 @@ impl Meter {
         let mut steps = Vec::new();
         for (owner, before) in &batch.sent_before {
             let owner = owner.as_ref();
-            steps.push(Step::Sent(*before).of(owner));
-            if let Some((slave, taken)) = self.state().of(owner).zip(taken.get(&owner)) {
+            steps.push(Step::Sent(*before).for_slave(owner));
+            if let Some((slave, taken)) = self.state().slave_state(owner).zip(taken.get(&owner)) {
                 log_copy(slave, taken);
-                steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.of(owner));
+                steps.push(Step::Renumbered { epoch: next_epoch(slave), after: *before }.for_slave(owner));
             }
         }
         steps
@@ -259,18 +276,19 @@ impl Meter {
     pub(crate) fn set_aside(&mut self, report: &Report, result: &ReportResult) -> Result<bool, AgentError> {
         let bytes = total(report.rows.iter().map(|row| row.bytes));
         let disk = self.spool.disk();
-        let kept = disk.open(REFUSED).and_then(|file| {
+        let written = disk.open(REFUSED).and_then(|file| {
             let end = file.metadata()?.len();
             let line = serde_json::json!({ "reason": result.reason, "report": report });
-            let kept = end < MAX_REFUSED_BYTES;
-            if kept {
+            let has_room = end < MAX_REFUSED_BYTES;
+            if has_room {
                 disk.write_at(&file, format!("{line}\n").as_bytes(), end)?;
                 disk.sync(&file)?;
             }
-            Ok(kept)
+            Ok(has_room)
         });
+
         let reason = result.reason.as_deref().unwrap_or_default();
-        match kept {
+        match written {
             Ok(true) => {
                 tracing::error!(
                     sequence = report.sequence,
@@ -298,8 +316,8 @@ fn oldest_first(state: &AgentState) -> impl Iterator<Item = (Option<&String>, &A
     let mut slaves: Vec<_> = state.slaves().filter(|(_, slave)| !slave.sealed.is_empty()).collect();
     slaves.sort_by_key(|(_, slave)| slave.sealed.front().map(|report| report.at_ms));
     let longest = slaves.iter().map(|(_, slave)| slave.sealed.len()).max().unwrap_or_default();
-    (0..longest).flat_map(move |number| {
-        slaves.clone().into_iter().filter_map(move |(owner, slave)| Some((owner, slave, slave.sealed.get(number)?)))
+    (0..longest).flat_map(move |position| {
+        slaves.clone().into_iter().filter_map(move |(owner, slave)| Some((owner, slave, slave.sealed.get(position)?)))
     })
 }
 
@@ -326,6 +344,7 @@ pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first: bool) ->
         return Verdict::Wait;
     }
     match (result.status.as_str(), result.reason.as_deref()) {
+        // The cluster has seen a sequence number that this agent never sent.
         ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed")) if is_first => Verdict::Renumber,
         _ if result.is_counted() => Verdict::Counted,
         (_, Some("too_old")) if report.time.is_some() => Verdict::TooOld,

@@ -1,4 +1,7 @@
-//! The slaves of teams. A team gets one with its first bytes, and loses it when it is idle and fully acknowledged.
+//! Manages the slaves of teams. A counter can divide its bytes among teams, and each team is reported as the slave
+//! `TEAM@HOST`. A team gets its slave with its first bytes, and loses it when it is idle and fully acknowledged.
+//!
+//! These slaves are *transient*: a prefix in their epoch tells the cluster not to expect regular reports from them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,11 +34,11 @@ impl Meter {
             // The team may have been here before. The time exceeds every sequence number that it used then.
             None => {
                 let fresh = AgentState { next: now_ms + 1, ..AgentState::new(slave.clone(), epoch, false) };
-                vec![Step::Other(Box::new(fresh)), Step::Sent(now_ms).of(Some(slave))]
+                vec![Step::Other(Box::new(fresh)), Step::Sent(now_ms).for_slave(Some(slave))]
             }
             // Version 0.4 created this slave.
             Some(known) if is_team(slave) && !is_transient(known) && known.sealed.is_empty() => {
-                vec![Step::Renumbered { epoch, after: known.next }.of(Some(slave))]
+                vec![Step::Renumbered { epoch, after: known.next }.for_slave(Some(slave))]
             }
             Some(_) => Vec::new(),
         }
@@ -56,8 +59,13 @@ impl Meter {
         settled.sort_unstable();
 
         // A cluster that does not track agents needs empty reports for idle teams.
-        let kept = settled.partition_point(|(idle_ms, _)| *idle_ms <= MAX_IDLE_MS || !self.is_tracked).min(MAX_TEAMS);
-        let steps = settled.drain(kept..).map(|(_, name)| Step::ForgottenSlave(name.clone())).collect();
+        let recent_count = if self.is_tracked {
+            settled.partition_point(|(idle_ms, _)| *idle_ms <= MAX_IDLE_MS)
+        } else {
+            settled.len()
+        };
+        let forgotten = settled.drain(recent_count.min(MAX_TEAMS)..);
+        let steps = forgotten.map(|(_, name)| Step::ForgottenSlave(name.clone())).collect();
         self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
     }
 
@@ -67,15 +75,18 @@ impl Meter {
         let others = &self.state().others;
         let mut due = BTreeSet::new();
         if heartbeat {
-            let known = self.exposed_teams().filter_map(|name| others.get_key_value(name));
-            due.extend(known.filter(|(_, slave)| !self.is_tracked || !is_transient(slave)).map(|(name, _)| name));
+            for (name, slave) in self.exposed_teams().filter_map(|name| others.get_key_value(name)) {
+                if !self.is_tracked || !is_transient(slave) {
+                    due.insert(name);
+                }
+            }
         }
         due.extend(others.iter().filter(|(_, slave)| slave.open.is_some()).map(|(name, _)| name));
 
         let mut steps = Vec::new();
         for name in due.into_iter().filter(|name| others[*name].sealed.is_empty()) {
             steps.extend(self.enroll(name, now_ms));
-            steps.push(Step::Sealed { at_ms: now_ms }.of(Some(name)));
+            steps.push(Step::Sealed { at_ms: now_ms }.for_slave(Some(name)));
         }
         self.spool.commit(steps).or_else(|error| self.give_up_or_wait(&error))
     }

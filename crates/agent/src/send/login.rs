@@ -23,7 +23,8 @@ const LOCK_OUT_MS: u64 = 16 * 60_000;
 /// The longest lockout that a cluster can be configured with.
 const MAX_LOCK_OUT_MS: u64 = 24 * 3_600_000;
 
-/// A file's inode, size and times, which change whenever it is written, replaced or touched.
+/// A file's inode, size and times, which change whenever it is written, replaced or touched. It is `None` for a missing
+/// file. Stamps are only compared as a whole, and are stored as JSON arrays.
 type Stamp = Option<(u64, u64, i64, i64, i64, i64)>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +33,7 @@ struct RefusedLogin {
     wait_ms: u64,
     /// The longest lockout so far.
     lock_out_ms: u64,
+    /// The credential files as they were when the login was rejected.
     files: Vec<Stamp>,
 }
 
@@ -76,10 +78,15 @@ impl Login {
 
     fn stamps(&self) -> Vec<Stamp> {
         let stamp = |path: &PathBuf| {
-            let about = fs::metadata(path).ok()?;
-            let changed = (about.ctime(), about.ctime_nsec());
-            let written = (about.mtime(), about.mtime_nsec());
-            Some((about.ino(), about.size(), changed.0, changed.1, written.0, written.1))
+            let metadata = fs::metadata(path).ok()?;
+            Some((
+                metadata.ino(),
+                metadata.size(),
+                metadata.ctime(),
+                metadata.ctime_nsec(),
+                metadata.mtime(),
+                metadata.mtime_nsec(),
+            ))
         };
         self.files.iter().map(stamp).collect()
     }
@@ -109,18 +116,20 @@ impl Login {
         let refused = self.refused.as_mut().filter(|refused| refused.files == stamps)?;
         // The clock may have been set back.
         refused.at_ms = refused.at_ms.min(now_ms);
-        let left = (refused.at_ms + refused.wait_ms).checked_sub(now_ms).filter(|left| *left > 0)?;
-        Some(Duration::from_millis(left))
+        let remaining_ms =
+            (refused.at_ms + refused.wait_ms).checked_sub(now_ms).filter(|remaining_ms| *remaining_ms > 0)?;
+        Some(Duration::from_millis(remaining_ms))
     }
 
     /// Records that the cluster refused the credential that was read last.
-    pub(crate) fn refuse(&mut self, asked: Option<Duration>, now_ms: u64) {
+    pub(crate) fn refuse(&mut self, retry_after: Option<Duration>, now_ms: u64) {
         // Use the lockout time that the node reports, if any.
-        let asked_ms =
-            asked.map(|asked| u64::try_from(asked.as_millis()).unwrap_or(u64::MAX).min(MAX_LOCK_OUT_MS) + 1_000);
-        let before_ms = self.refused.as_ref().map_or(LOCK_OUT_MS, |refused| refused.lock_out_ms);
-        let lock_out_ms = before_ms.max(asked_ms.unwrap_or_default());
-        let wait_ms = asked_ms.unwrap_or(lock_out_ms);
+        let retry_after_ms = retry_after
+            .map(|retry_after| u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX).min(MAX_LOCK_OUT_MS) + 1_000);
+        let previous_lock_out_ms = self.refused.as_ref().map_or(LOCK_OUT_MS, |refused| refused.lock_out_ms);
+        let lock_out_ms = previous_lock_out_ms.max(retry_after_ms.unwrap_or_default());
+        let wait_ms = retry_after_ms.unwrap_or(lock_out_ms);
+
         tracing::error!(
             files = ?self.files,
             seconds = wait_ms / 1_000,
@@ -128,6 +137,7 @@ impl Login {
                  modified or touched",
             self.server
         );
+
         let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.read.clone() };
         self.write(&serde_json::to_vec(&refused).unwrap_or_default());
         self.refused = Some(refused);
@@ -179,13 +189,13 @@ mod tests {
         login.will_read();
         assert_eq!(login.wait(0), None);
         login.refuse(None, MINUTE);
-        // also after a restart, and when the clock is set back
+        // The backoff survives a restart, and a clock that is set back.
         for mut login in [login, open()] {
             assert_eq!(login.wait(2 * MINUTE), Some(Duration::from_mins(15)));
             assert_eq!(login.wait(17 * MINUTE), None);
             assert_eq!(login.wait(0), Some(Duration::from_mins(16)));
         }
-        // locked out for longer, then refused again
+        // The user is locked out for longer, and is then refused again.
         let mut login = open();
         login.will_read();
         for (asked, seconds) in [(Some(30), 31), (None, 16 * 60), (Some(7_200), 7_201), (None, 7_201)] {

@@ -24,6 +24,7 @@ const NODES: &str = "nodes";
 
 #[derive(Debug)]
 pub(crate) struct Connection<C> {
+    /// Reads the credential and makes a client.
     connect: C,
     login: Login,
     disk: Disk,
@@ -47,9 +48,11 @@ pub(crate) async fn send<C: Fn() -> Result<Client, ClientError>>(
     if connection.login.has_changed() {
         connection.client = None;
     }
+
     let nodes = connection.nodes()?;
     let sending = Box::pin(nodes.send_reading(request));
     let (sent, mut connection) = if connection.is_accepted {
+        // Release the lock for the duration of the request.
         drop(connection);
         (sending.await, shared.lock().await)
     } else {
@@ -116,6 +119,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
             self.client = None;
             result = self.try_nodes(reports, left).await;
         }
+
         if let Ok(delivery) = &result {
             self.learn(&delivery.nodes);
         }
@@ -162,10 +166,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
     /// Updates the login state after a request.
     fn note(&mut self, error: Option<&ClientError>) {
         self.has_failed = error.is_some();
-        self.is_accepted = error.is_none_or(|error| self.is_accepted && !is_refused(error));
         match error {
-            None => self.login.accept(),
+            None => {
+                self.is_accepted = true;
+                self.login.accept();
+            }
             Some(error) if is_refused(error) => {
+                self.is_accepted = false;
                 self.login.refuse(error.retry_after(), now_ms());
                 // Do not prompt again for a typed password.
                 if self.login.has_files() {

@@ -6,9 +6,9 @@ use serde_json::Value;
 
 use super::fetch::{Server, missing};
 use super::fields::{meter, number, text};
-use super::found::Found;
+use super::found::Findings;
 use super::shape::Shape;
-use crate::http::Failed;
+use crate::http::ReadError;
 
 const PERMISSION: &str = "the cluster privilege monitor";
 /// The amount of memory that one resource unit covers.
@@ -33,40 +33,32 @@ const OS: Shape = Shape::Object(&[], &[("mem", MEMORY), ("cgroup", CGROUP)]);
 const NODE: Shape = Shape::Object(&[], &[("roles", Shape::List(&Shape::Scalar)), ("os", OS)]);
 const NODES: Shape = Shape::Object(&[], &[("_nodes", Shape::Object(&["total"], &[])), ("nodes", Shape::Values(&NODE))]);
 
-pub(super) async fn read(server: Server<'_>) -> Result<Found, Failed> {
+/// Reads the license, and then the usage that it limits. A license limits either resource units or nodes.
+pub(super) async fn read(server: Server<'_>) -> Result<Findings, ReadError> {
     let response = license(server).await?;
     let license = &response["license"];
     let (id, kind) = text(&license["uid"]).zip(text(&license["type"])).ok_or_else(|| missing("license"))?;
     let time = |field: &str| number(&license[field]).map(Timestamp::from_millis);
-    let most_nodes = number(&license["max_nodes"]);
-    let most_units = number(&license["max_resource_units"]);
-    let (unit, amount) = if most_units.is_some() { (RESOURCE_UNITS, most_units) } else { ("nodes", most_nodes) };
-    let mut found = Found::default();
-    found.verdict.unlicensed = license["status"] == "expired" || license["status"] == "invalid";
-    let licensed = match nodes(server, "_nodes/_all/http").await {
-        Ok(nodes) => Some(nodes.iter().filter(|node| needs_license(node)).count() as u64),
-        Err(Failed { status: Some(StatusCode::GONE), .. }) => {
-            found.note("nodes are not counted because a serverless project does not list them");
-            None
-        }
-        // An expired cluster refuses some reads, which is not a problem of its own.
-        Err(failed) if failed.problem == SourceProblem::Forbidden && found.verdict.unlicensed => None,
-        Err(failed) => {
-            found.partial = Some(failed);
-            None
-        }
-    };
-    found.meters.push(meter("nodes", "nodes", most_nodes, licensed));
-    if most_units.is_some() {
+    let max_nodes = number(&license["max_nodes"]);
+    let max_units = number(&license["max_resource_units"]);
+    let (unit, amount) = if max_units.is_some() { (RESOURCE_UNITS, max_units) } else { ("nodes", max_nodes) };
+
+    let mut findings = Findings::default();
+    findings.verdict.unlicensed = license["status"] == "expired" || license["status"] == "invalid";
+    let licensed_nodes = count_licensed_nodes(server, &mut findings).await;
+    findings.meters.push(meter("nodes", "nodes", max_nodes, licensed_nodes));
+
+    if max_units.is_some() {
         let mut units = None;
-        if licensed.is_some() {
-            let stats = found.optional("memory usage", nodes(server, "_nodes/stats/os").await);
+        if licensed_nodes.is_some() {
+            let stats = findings.optional("memory usage", nodes(server, "_nodes/stats/os").await);
             units = stats.and_then(|nodes| resource_units(&nodes));
         }
-        found.meters.push(meter(unit, unit, most_units, units));
-        found.verdict.estimated.push(unit.to_owned());
+        findings.meters.push(meter(unit, unit, max_units, units));
+        findings.verdict.estimated.push(unit.to_owned());
     }
-    found.licenses.push(SourceLicense {
+
+    findings.licenses.push(SourceLicense {
         id,
         label: text(&license["issued_to"]).unwrap_or_else(|| kind.clone()),
         kind,
@@ -76,33 +68,52 @@ pub(super) async fn read(server: Server<'_>) -> Result<Found, Failed> {
         amount,
         unit: unit.to_owned(),
     });
-    Ok(found)
+    Ok(findings)
 }
 
-async fn license(server: Server<'_>) -> Result<Value, Failed> {
+/// Returns the number of nodes that need a license. If that is unknown, the reason is added to `findings`.
+async fn count_licensed_nodes(server: Server<'_>, findings: &mut Findings) -> Option<u64> {
+    match nodes(server, "_nodes/_all/http").await {
+        Ok(nodes) => Some(nodes.iter().filter(|node| needs_license(node)).count() as u64),
+        Err(ReadError { status: Some(StatusCode::GONE), .. }) => {
+            findings.note("nodes are not counted because a serverless project does not list them");
+            None
+        }
+        // An expired cluster refuses some reads, which is not a problem of its own.
+        Err(failure) if failure.problem == SourceProblem::Forbidden && findings.verdict.unlicensed => None,
+        Err(failure) => {
+            findings.partial = Some(failure);
+            None
+        }
+    }
+}
+
+async fn license(server: Server<'_>) -> Result<Value, ReadError> {
     // Without this parameter, version 7 shows an enterprise license as platinum. Versions before 7.6 reject it with
     // status 400. No other error may lead to the second request, or the license would appear to change.
     let response = match server.get("_license?accept_enterprise=true", PERMISSION, LICENSE).await {
-        Err(Failed { status: Some(StatusCode::BAD_REQUEST), .. }) => server.get("_license", PERMISSION, LICENSE).await,
+        Err(ReadError { status: Some(StatusCode::BAD_REQUEST), .. }) => {
+            server.get("_license", PERMISSION, LICENSE).await
+        }
         other => other,
     };
-    response.map_err(|failed| match failed.status {
-        Some(StatusCode::BAD_REQUEST) => failed.hint(
+    response.map_err(|failure| match failure.status {
+        Some(StatusCode::BAD_REQUEST) => failure.hint(
             "the server has no license API; OpenSearch and the OSS distribution have no license, so remove this source",
         ),
-        Some(StatusCode::NOT_FOUND) => failed.hint("the cluster has no license or is still starting, or url is wrong"),
-        _ => failed,
+        Some(StatusCode::NOT_FOUND) => failure.hint("the cluster has no license or is still starting, or url is wrong"),
+        _ => failure,
     })
 }
 
 /// Returns all nodes of the cluster. Fails if some did not respond, because a count would be too low.
-async fn nodes(server: Server<'_>, path: &str) -> Result<Vec<Value>, Failed> {
+async fn nodes(server: Server<'_>, path: &str) -> Result<Vec<Value>, ReadError> {
     let mut response = server.get(path, PERMISSION, NODES).await?;
     let total = number(&response["_nodes"]["total"]).unwrap_or(0);
     let Some(Value::Array(nodes)) = response.get_mut("nodes").map(Value::take) else { return Err(missing("nodes")) };
     if (nodes.len() as u64) < total {
-        let why = format!("GET /{path}: only {} of {total} nodes were read", nodes.len());
-        return Err(Failed::new(SourceProblem::Error, why));
+        let reason = format!("GET /{path}: only {} of {total} nodes were read", nodes.len());
+        return Err(ReadError::new(SourceProblem::Error, reason));
     }
     Ok(nodes)
 }
@@ -115,11 +126,13 @@ fn needs_license(node: &Value) -> bool {
 
 /// Returns the nodes' memory in resource units, rounded up, or `None` if the memory of a node is unknown.
 fn resource_units(nodes: &[Value]) -> Option<u64> {
-    let memory = |os: &Value| {
+    let mut bytes: u64 = 0;
+    for node in nodes {
+        let os = &node["os"];
         let total = number(&os["mem"]["adjusted_total_in_bytes"]).or_else(|| number(&os["mem"]["total_in_bytes"]))?;
         // Older versions report the host's memory for a node in a container.
-        Some(total.min(number(&os["cgroup"]["memory"]["limit_in_bytes"]).unwrap_or(total)))
-    };
-    let bytes = nodes.iter().try_fold(0, |sum: u64, node| Some(sum.saturating_add(memory(&node["os"])?)))?;
+        let container_limit = number(&os["cgroup"]["memory"]["limit_in_bytes"]).unwrap_or(total);
+        bytes = bytes.saturating_add(total.min(container_limit));
+    }
     (bytes > 0).then(|| bytes.div_ceil(RESOURCE_UNIT_BYTES))
 }

@@ -5,7 +5,7 @@ use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
 use super::shape::Shape;
-use crate::http::{Endpoint, Failed};
+use crate::http::{Endpoint, ReadError};
 
 /// Maximum size of a response. A Splunk pool lists about 100 bytes for each of its indexers.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -20,32 +20,33 @@ pub(super) struct Server<'a> {
 impl Server<'_> {
     /// Returns what `shape` keeps of the JSON at a path below the URL. The path may have a query. `permission` is what
     /// the server requires for it.
-    pub(super) async fn get(self, path: &str, permission: &str, shape: Shape) -> Result<Value, Failed> {
+    pub(super) async fn get(self, path: &str, permission: &str, shape: Shape) -> Result<Value, ReadError> {
         let fetch = async {
             let url = Url::parse(&format!("{}/{path}", self.url.as_str().trim_end_matches('/')));
-            let url = url.map_err(|error| Failed::new(Problem::Error, error.to_string()))?;
+            let url = url.map_err(|error| ReadError::new(Problem::Error, error.to_string()))?;
             let body = self.endpoint.get(&url, "application/json", MAX_RESPONSE_BYTES).await?;
-            shape.parse(&body).map_err(|_cause| Failed::new(Problem::Unreadable, "the response is not valid JSON"))
+            shape.parse(&body).map_err(|_cause| ReadError::new(Problem::Unreadable, "the response is not valid JSON"))
         };
-        fetch.await.map_err(|failed| {
+
+        fetch.await.map_err(|failure| {
             let route = path.split('?').next().unwrap_or(path);
-            let failed = Failed { why: format!("GET /{route}: {}", failed.why), ..failed };
-            if failed.problem == Problem::Forbidden {
-                failed.hint(&format!("grant the user {permission}"))
+            let failure = ReadError { reason: format!("GET /{route}: {}", failure.reason), ..failure };
+            if failure.problem == Problem::Forbidden {
+                failure.hint(&format!("grant the user {permission}"))
             } else {
-                failed
+                failure
             }
         })
     }
 }
 
 /// Returns the error for a response that lacks a required field.
-pub(super) fn missing(what: &str) -> Failed {
-    Failed::new(Problem::Unreadable, format!("the response has no {what}: check the kind and url settings"))
+pub(super) fn missing(field: &str) -> ReadError {
+    ReadError::new(Problem::Unreadable, format!("the response has no {field}: check the kind and url settings"))
 }
 
 /// Returns true if the server does not offer a route to this user, as opposed to failing for the moment.
-pub(super) fn is_unavailable(failed: &Failed) -> bool {
+pub(super) fn is_unavailable(failure: &ReadError) -> bool {
     let transient = [StatusCode::UNAUTHORIZED, StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS];
-    failed.status.is_some_and(|status| status.is_client_error() && !transient.contains(&status))
+    failure.status.is_some_and(|status| status.is_client_error() && !transient.contains(&status))
 }

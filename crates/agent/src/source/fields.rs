@@ -6,7 +6,8 @@ use serde_json::Value;
 /// Maximum length of a text that the cluster accepts, in characters.
 pub(super) const MAX_TEXT_CHARS: usize = 200;
 
-/// A whole number, also as a float or in quotes. `None` for a negative one, which means unlimited or unknown.
+/// Parses a whole number, which may also be a float or in quotes. Returns `None` for a negative one, which means
+/// unlimited or unknown.
 #[expect(
     clippy::cast_sign_loss,
     clippy::cast_possible_truncation,
@@ -31,7 +32,7 @@ pub(super) fn text(value: &Value) -> Option<String> {
     value.as_str().map(tidy).filter(|text| !text.is_empty())
 }
 
-/// Volumes are counted by day; all else is a gauge.
+/// Returns a meter. One that measures bytes starts from zero each day, and any other is a gauge.
 pub(super) fn meter(name: &str, unit: &str, limit: Option<u64>, used: Option<u64>) -> SourceMeter {
     SourceMeter { name: tidy(name), unit: unit.to_owned(), daily: unit == "bytes", limit, used, read_at: None }
 }

@@ -6,13 +6,14 @@ use quartermaster_types::api::{
 
 use super::fetch::is_unavailable;
 use super::fields::tidy;
-use crate::http::Failed;
+use crate::http::ReadError;
 
 /// The data read from a source.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct Findings {
     pub(super) licenses: Vec<SourceLicense>,
     pub(super) meters: Vec<SourceMeter>,
+    /// The server's own view of its state: violations, warnings and messages.
     pub(super) verdict: SourceVerdict,
     /// True if a part of the verdict could not be read this time, so that the cluster must keep the previous one.
     pub(super) is_verdict_partial: bool,
@@ -22,17 +23,19 @@ pub(super) struct Found {
     /// The lines of a status program that were not understood. In a partial survey, the first says what is down.
     pub(super) unclear: Vec<String>,
     /// Why the reading is incomplete.
-    pub(super) partial: Option<Failed>,
+    pub(super) partial: Option<ReadError>,
 }
 
-impl Found {
+impl Findings {
     /// Returns the result of a request that a source can do without. If the server does not offer the route to this
     /// user, that is only noted. Any other error makes the reading incomplete.
-    pub(super) fn optional<T>(&mut self, what: &str, result: Result<T, Failed>) -> Option<T> {
+    pub(super) fn optional<T>(&mut self, subject: &str, result: Result<T, ReadError>) -> Option<T> {
         match result {
             Ok(value) => return Some(value),
-            Err(failed) if is_unavailable(&failed) => self.note(&format!("cannot read {what}: {}", failed.why)),
-            Err(failed) => self.partial = self.partial.take().or(Some(failed)),
+            Err(failure) if is_unavailable(&failure) => {
+                self.note(&format!("cannot read {subject}: {}", failure.reason))
+            }
+            Err(failure) => self.partial = self.partial.take().or(Some(failure)),
         }
         None
     }

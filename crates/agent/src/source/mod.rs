@@ -29,12 +29,12 @@ use reqwest::Url;
 use tokio::time::{Instant, timeout};
 
 use self::fetch::Server;
-use self::found::Found;
+use self::found::Findings;
 use self::status::StatusProgram;
 use crate::config::endpoint::EndpointConfig;
 use crate::config::source::{Access, SourceConfig, SourceSettings, decide};
 use crate::error::AgentError;
-use crate::http::{Clients, Endpoint, Failed, origin};
+use crate::http::{Clients, Endpoint, ReadError, origin};
 
 /// Timeout for all requests to one source together.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,7 +51,7 @@ const MIDNIGHT: Duration = Duration::from_secs(120);
 
 /// The result of reading a source.
 #[derive(Debug)]
-pub struct Checked {
+pub struct CheckedSource {
     /// The source's name.
     pub name: String,
     /// The report to send to the cluster.
@@ -62,7 +62,7 @@ pub struct Checked {
     pub unclear: Vec<String>,
 }
 
-impl Checked {
+impl CheckedSource {
     /// Returns the state that the source has according to this reading.
     #[must_use]
     pub fn state(&self) -> SourceState {
@@ -104,7 +104,7 @@ impl Reader {
             let method = match config.access.clone() {
                 Access::Program(program) => Method::Program(Box::new(StatusProgram::new(config.kind, program))),
                 Access::Http(http) => {
-                    let invalid = |why| AgentError::config(format!("source {}: {why}", config.name));
+                    let invalid = |reason| AgentError::config(format!("source {}: {reason}", config.name));
                     let endpoint = clients.endpoint(EndpointConfig::clone(&http)).map_err(invalid)?;
                     Method::Http(Box::new(Api { config: *http, endpoint, preferred: AtomicUsize::new(0) }))
                 }
@@ -114,136 +114,167 @@ impl Reader {
         sources.into_iter().map(reader).collect()
     }
 
-    async fn read(&self) -> Checked {
+    async fn read(&self) -> CheckedSource {
         let program = match &self.method {
             Method::Http(api) => return self.read_api(api).await,
             Method::Program(program) => program,
         };
+
         let zone = self.config.zone.clone().unwrap_or(TimeZone::UTC);
-        let read = Box::pin(program.read(&zone)).await;
-        match read.and_then(|found| {
-            within_limits(found, MAX_PER_PROGRAM).map_err(|failed| failed.hint("set features to report fewer"))
-        }) {
-            Ok(found) => self.found(found, Timestamp::now()),
-            Err(failed) => self.failed(failed),
+        let result = Box::pin(program.read(&zone)).await.and_then(|findings| {
+            within_limits(findings, MAX_PER_PROGRAM).map_err(|failure| failure.hint("set features to report fewer"))
+        });
+        match result {
+            Ok(findings) => self.build_report(findings, Timestamp::now()),
+            Err(failure) => self.build_failure_report(failure),
         }
     }
 
     /// Tries the source's URLs in turn, starting with the one that worked last.
-    async fn read_api(&self, api: &Api) -> Checked {
+    async fn read_api(&self, api: &Api) -> CheckedSource {
         let urls = &api.config.urls;
         let deadline = Instant::now() + TIMEOUT;
         let first = api.preferred.load(Ordering::Relaxed);
         let mut failures = Vec::new();
         for tried in 0..urls.len() {
-            let at = (first + tried) % urls.len();
+            let index = (first + tried) % urls.len();
             // If the time runs out, the next reading continues here.
-            api.preferred.store(at, Ordering::Relaxed);
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            api.preferred.store(index, Ordering::Relaxed);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 break;
             }
-            let limit = if tried + 1 < urls.len() { left.min(URL_TIMEOUT) } else { left };
+
+            let limit = if tried + 1 < urls.len() { remaining.min(URL_TIMEOUT) } else { remaining };
             let began = Timestamp::now();
-            let late = || Failed::new(SourceProblem::Timeout, format!("timed out after {:.0} s", limit.as_secs_f64()));
-            let failed = match timeout(limit, self.read_at(api, &urls[at])).await.unwrap_or_else(|_elapsed| Err(late()))
-            {
-                Ok(found) => return self.found(found, began),
-                Err(failed) if urls.len() == 1 => failed,
-                Err(failed) => Failed { why: format!("{}: {}", origin(&urls[at]), failed.why), ..failed },
+            let result = timeout(limit, self.read_at(api, &urls[index])).await.unwrap_or_else(|_elapsed| {
+                Err(ReadError::new(SourceProblem::Timeout, format!("timed out after {:.0} s", limit.as_secs_f64())))
+            });
+            let failure = match result {
+                Ok(findings) => return self.build_report(findings, began),
+                Err(failure) if urls.len() == 1 => failure,
+                Err(failure) => {
+                    ReadError { reason: format!("{}: {}", origin(&urls[index]), failure.reason), ..failure }
+                }
             };
+
             // The other nodes would count further failed logins toward a lockout.
-            if failed.problem == SourceProblem::Unauthorized {
-                return self.failed(failed);
+            if failure.problem == SourceProblem::Unauthorized {
+                return self.build_failure_report(failure);
             }
-            failures.push(failed);
+            failures.push(failure);
         }
+
         // While one of the URLs is down, it is not known that none of them is the license manager.
-        let problem = failures.iter().map(|failed| failed.problem).find(|one| *one != SourceProblem::NotManager);
-        let whys: Vec<String> = failures.into_iter().map(|failed| failed.why).collect();
-        self.failed(Failed::new(problem.unwrap_or(SourceProblem::NotManager), whys.join("; ")))
+        let problem = failures.iter().map(|failure| failure.problem).find(|one| *one != SourceProblem::NotManager);
+        let reasons: Vec<String> = failures.into_iter().map(|failure| failure.reason).collect();
+        self.build_failure_report(ReadError::new(problem.unwrap_or(SourceProblem::NotManager), reasons.join("; ")))
     }
 
-    async fn read_at(&self, api: &Api, url: &Url) -> Result<Found, Failed> {
+    async fn read_at(&self, api: &Api, url: &Url) -> Result<Findings, ReadError> {
         let server = Server { endpoint: &api.endpoint, url };
-        let found = match self.config.kind {
+        let findings = match self.config.kind {
             SourceKind::Splunk => Box::pin(splunk::read(server, self.config.zone.as_ref())).await,
             SourceKind::Elastic => Box::pin(elastic::read(server)).await,
             _ => Box::pin(redis::read(server, &self.config.name)).await,
         }?;
-        within_limits(found, MAX_PER_SOURCE)
+        within_limits(findings, MAX_PER_SOURCE)
     }
 
-    fn found(&self, found: Found, at: Timestamp) -> Checked {
-        let Found { mut licenses, mut meters, mut verdict, is_verdict_partial, holders, survey, unclear, partial } =
-            found;
+    /// Builds the report for a source that was read at the time `at`.
+    fn build_report(&self, mut findings: Findings, at: Timestamp) -> CheckedSource {
+        normalize(&mut findings, at);
+        let Findings { licenses, mut meters, verdict, is_verdict_partial, holders, survey, unclear, partial } =
+            findings;
+
         let date = |at: Timestamp| self.config.zone.as_ref().map(|zone| zone.to_datetime(at).date());
-        if date(at - MIDNIGHT) != date(at + MIDNIGHT) {
-            meters.iter_mut().filter(|meter| meter.daily).for_each(|meter| meter.used = None);
+        let day = date(at).and_then(|date| date.to_string().parse::<Date>().ok());
+        let is_near_midnight = date(at - MIDNIGHT) != date(at + MIDNIGHT);
+        if is_near_midnight {
+            for meter in meters.iter_mut().filter(|meter| meter.daily) {
+                meter.used = None;
+            }
         }
-        // A list that changes between two pages may repeat an entry.
-        let [mut ids, mut names, mut warned] = [(); 3].map(|()| BTreeSet::new());
-        licenses.retain(|license| ids.insert(license.id.clone()));
-        meters.retain(|meter| names.insert(meter.name.clone()));
-        verdict.warnings.retain(|one| warned.insert(one.meter.clone()));
-        let now = u64::try_from(at.as_millisecond()).unwrap_or(0);
-        let is_valid = |license: &SourceLicense| {
-            license.starts.is_none_or(|time| time.millis() <= now)
-                && license.expires.is_none_or(|time| now < time.millis())
-                && names.contains(&license.meter)
-        };
-        verdict.unlicensed |= !licenses.iter().any(is_valid);
-        verdict.warnings.sort_by_key(|one| std::cmp::Reverse(one.count));
-        verdict.warnings.truncate(MAX_VERDICT_ITEMS);
-        verdict.messages.sort_by_key(|one| !one.needs_attention);
-        verdict.messages.truncate(MAX_VERDICT_ITEMS);
+
         // A complete reading clears the verdict without this field, which saves a second request to older nodes.
         let is_implied = partial.is_none() && verdict == Default::default();
         let verdict = (!is_verdict_partial && !is_implied).then_some(verdict);
-        let day = date(at).and_then(|date| date.to_string().parse::<Date>().ok());
-        let (problem, why) = partial.map(|failed| (failed.problem, failed.why)).unzip();
-        let is_partial = survey.as_ref().is_some_and(|survey| survey.partial);
-        let outage = unclear
-            .first()
-            .filter(|_| is_partial)
-            .map(|line| format!("a part of the server is down: {}", fields::tidy(line)));
+
+        let problem = partial.as_ref().map(|failure| failure.problem);
+        let has_outage = survey.as_ref().is_some_and(|survey| survey.partial);
+        let reason = match (partial, unclear.first()) {
+            (Some(failure), _) => failure.reason,
+            (None, Some(line)) if has_outage => format!("a part of the server is down: {}", fields::tidy(line)),
+            (None, _) => String::new(),
+        };
+
         let report =
             SourceReport { kind: self.config.kind, day, licenses: Some(licenses), meters: Some(meters), problem };
         let mut report = SourceReading::new(report, verdict);
         report.holders = holders;
         report.survey = survey;
-        Checked { name: self.config.name.clone(), report, why: why.or(outage).unwrap_or_default(), unclear }
+        CheckedSource { name: self.config.name.clone(), report, why: reason, unclear }
     }
 
-    fn failed(&self, Failed { problem, why, .. }: Failed) -> Checked {
+    /// Builds the report for a source that could not be read.
+    fn build_failure_report(&self, ReadError { problem, reason, .. }: ReadError) -> CheckedSource {
         // A license peer has no licenses in use. After any other failure, the cluster keeps what it knows.
         let is_peer = problem == SourceProblem::NotManager;
-        let (licenses, meters) = (is_peer.then(Vec::new), is_peer.then(Vec::new));
+        let licenses = is_peer.then(Vec::new);
+        let meters = is_peer.then(Vec::new);
         let report = SourceReport { kind: self.config.kind, day: None, licenses, meters, problem: Some(problem) };
-        Checked {
+        CheckedSource {
             name: self.config.name.clone(),
             report: SourceReading::new(report, is_peer.then(Default::default)),
-            why,
+            why: reason,
             unclear: Vec::new(),
         }
     }
 }
 
-fn within_limits(found: Found, max: usize) -> Result<Found, Failed> {
-    if found.licenses.len().max(found.meters.len()) > max {
-        let why = format!("the source has more than {max} licenses or meters");
-        return Err(Failed::new(SourceProblem::TooLarge, why));
+/// Removes duplicates, checks that some license is valid at the time `at`, and fits the verdict into the cluster's
+/// limits.
+fn normalize(findings: &mut Findings, at: Timestamp) {
+    let Findings { licenses, meters, verdict, .. } = findings;
+
+    // A list that changes between two pages may repeat an entry.
+    let mut license_ids = BTreeSet::new();
+    licenses.retain(|license| license_ids.insert(license.id.clone()));
+    let mut meter_names = BTreeSet::new();
+    meters.retain(|meter| meter_names.insert(meter.name.clone()));
+    let mut warned_meters = BTreeSet::new();
+    verdict.warnings.retain(|warnings| warned_meters.insert(warnings.meter.clone()));
+
+    let now_ms = u64::try_from(at.as_millisecond()).unwrap_or(0);
+    let is_valid = |license: &SourceLicense| {
+        license.starts.is_none_or(|time| time.millis() <= now_ms)
+            && license.expires.is_none_or(|time| now_ms < time.millis())
+            && meter_names.contains(&license.meter)
+    };
+    verdict.unlicensed |= !licenses.iter().any(is_valid);
+
+    // Keep the highest counts, and the messages that need attention.
+    verdict.warnings.sort_by_key(|warnings| std::cmp::Reverse(warnings.count));
+    verdict.warnings.truncate(MAX_VERDICT_ITEMS);
+    verdict.messages.sort_by_key(|message| !message.needs_attention);
+    verdict.messages.truncate(MAX_VERDICT_ITEMS);
+}
+
+fn within_limits(findings: Findings, max: usize) -> Result<Findings, ReadError> {
+    if findings.licenses.len().max(findings.meters.len()) > max {
+        let reason = format!("the source has more than {max} licenses or meters");
+        return Err(ReadError::new(SourceProblem::TooLarge, reason));
     }
-    Ok(found)
+    Ok(findings)
 }
 
 /// Reads each source once.
 ///
 /// # Errors
 /// Fails if their settings are wrong.
-pub async fn check_sources(sources: Vec<SourceSettings>) -> Result<Vec<Checked>, AgentError> {
+pub async fn check_sources(sources: Vec<SourceSettings>) -> Result<Vec<CheckedSource>, AgentError> {
     let readers = Reader::all(decide(sources)?)?;
-    let mut checked: Vec<Checked> =
+    let mut checked: Vec<CheckedSource> =
         stream::iter(&readers).map(Reader::read).buffer_unordered(MAX_CONCURRENT_READS).collect().await;
     checked.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(checked)
@@ -263,8 +294,9 @@ mod tests {
             ("2026-11-22T15:01:59Z", "2026-11-23", None),
             ("2026-11-22T15:02:01Z", "2026-11-23", Some(7)),
         ] {
-            let found = Found { meters: vec![fields::meter("pool a", "bytes", None, Some(7))], ..Found::default() };
-            let report = reader.found(found, at.parse().unwrap()).report;
+            let findings =
+                Findings { meters: vec![fields::meter("pool a", "bytes", None, Some(7))], ..Findings::default() };
+            let report = reader.build_report(findings, at.parse().unwrap()).report;
             assert_eq!((report.day.unwrap().to_string(), report.meters.unwrap()[0].used), (day.to_owned(), used));
         }
     }

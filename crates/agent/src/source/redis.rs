@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::MAX_PER_SOURCE;
 use super::fetch::{Server, missing};
 use super::fields::{is_true, meter, number, text};
-use super::found::Found;
+use super::found::Findings;
 use super::shape::Shape;
-use crate::http::{Failed, hash};
+use crate::http::{ReadError, hash};
 
 const FIELDS: &[&str] = &[
     "activation_date",
@@ -26,39 +26,40 @@ const FIELDS: &[&str] = &[
 const LICENSE: Shape = Shape::Object(FIELDS, &[("features", Shape::List(&Shape::Scalar))]);
 const DATABASES: Shape = Shape::List(&Shape::Object(&["shards_count", "replication"], &[]));
 
-pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Found, Failed> {
+/// The limit and the usage of one kind of shard.
+struct ShardUsage {
+    kind: &'static str,
+    limit: Option<u64>,
+    used: Option<u64>,
+}
+
+pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Findings, ReadError> {
     let response = server.get("v1/license", "the permission view_license", LICENSE).await;
-    let response = response.map_err(|failed| match failed.status {
-        Some(StatusCode::TEMPORARY_REDIRECT) => failed.hint(
+    let response = response.map_err(|failure| match failure.status {
+        Some(StatusCode::TEMPORARY_REDIRECT) => failure.hint(
             "this node is not the cluster's master, so you can also use certificate_sha256 or enable handle_redirects \
              on the cluster",
         ),
-        Some(StatusCode::NOT_FOUND) => failed.hint("no license is installed, or url is wrong"),
-        _ => failed,
+        Some(StatusCode::NOT_FOUND) => failure.hint("no license is installed, or url is wrong"),
+        _ => failure,
     })?;
+
     let time = |field: &str| response[field].as_str().and_then(|text| text.parse::<Timestamp>().ok());
     let starts = time("activation_date");
     let expires = time("expiration_date");
-    if !response["expired"].is_boolean() || expires.is_none() && !response["expiration_date"].is_null() {
+    let has_invalid_expiry = expires.is_none() && !response["expiration_date"].is_null();
+    if !response["expired"].is_boolean() || has_invalid_expiry {
         return Err(missing("license"));
     }
-    let count = |field: &str| number(&response[field]);
-    // Versions before 7.2 report no usage, and have one limit for all shards.
-    let kinds = ["ram", "flash"]
-        .map(|kind| (kind, count(&format!("{kind}_shards_limit")), count(&format!("{kind}_shards_in_use"))));
-    let mut found = Found::default();
-    found.verdict.unlicensed = response["expired"] == true;
-    let used = match kinds.iter().filter_map(|(.., used)| *used).reduce(u64::saturating_add) {
-        None => found.optional("the number of shards", shards(server).await).flatten(),
-        used => used,
-    };
-    found.meters.push(meter("shards", "shards", count("shards_limit"), used));
-    let limited = kinds.into_iter().filter(|(_, limit, used)| limit.is_some_and(|limit| limit > 0 || *used > Some(0)));
-    found.meters.extend(limited.map(|(kind, limit, used)| meter(&format!("{kind} shards"), "shards", limit, used)));
+
+    let mut findings = Findings::default();
+    findings.verdict.unlicensed = response["expired"] == true;
+    add_meters(server, &response, &mut findings).await;
+
     let is_trial = response["features"].as_array().is_some_and(|features| features.iter().any(|one| one == "trial"));
     let cluster = text(&response["cluster_name"]);
     let owner = text(&response["owner"]);
-    // A license has no id, but is for one cluster.
+    // A license has no id, so one is derived from its cluster and its dates.
     let cluster_or_source = cluster.as_deref().unwrap_or(source);
     let [from, to] = [starts, expires].map(|time| time.map_or(0, Timestamp::millis));
     let license = SourceLicense {
@@ -68,19 +69,43 @@ pub(super) async fn read(server: Server<'_>, source: &str) -> Result<Found, Fail
         starts,
         expires,
         meter: "shards".to_owned(),
-        amount: count("shards_limit"),
+        amount: number(&response["shards_limit"]),
         unit: "shards".to_owned(),
     };
-    found.licenses.push(license);
-    Ok(found)
+    findings.licenses.push(license);
+    Ok(findings)
+}
+
+/// Adds a meter for all shards, and one for each kind of shard that has its own limit.
+async fn add_meters(server: Server<'_>, license: &Value, findings: &mut Findings) {
+    let count = |field: &str| number(&license[field]);
+    let kinds = ["ram", "flash"].map(|kind| ShardUsage {
+        kind,
+        limit: count(&format!("{kind}_shards_limit")),
+        used: count(&format!("{kind}_shards_in_use")),
+    });
+
+    // Versions before 7.2 report no usage, and have one limit for all shards.
+    let mut total_used = kinds.iter().filter_map(|usage| usage.used).reduce(u64::saturating_add);
+    if total_used.is_none() {
+        total_used = findings.optional("the number of shards", shards(server).await).flatten();
+    }
+    findings.meters.push(meter("shards", "shards", count("shards_limit"), total_used));
+
+    for ShardUsage { kind, limit, used } in kinds {
+        if limit.is_some_and(|limit| limit > 0 || used > Some(0)) {
+            findings.meters.push(meter(&format!("{kind} shards"), "shards", limit, used));
+        }
+    }
 }
 
 /// Counts the shards of all databases. `shards_count` does not include replicas, but the license does. Returns
 /// `None` if a count is missing, or if the list was too long to be kept whole.
-async fn shards(server: Server<'_>) -> Result<Option<u64>, Failed> {
+async fn shards(server: Server<'_>) -> Result<Option<u64>, ReadError> {
     // Without `fields`, the response would contain the databases' passwords.
     let path = "v1/bdbs?fields=uid,shards_count,replication";
     let response = server.get(path, "the permission view_all_bdbs_info", DATABASES).await?;
+
     let databases = response.as_array().filter(|all| all.len() <= MAX_PER_SOURCE);
     let add = |sum: u64, database: &Value| {
         let copies = if is_true(&database["replication"]) { 2 } else { 1 };

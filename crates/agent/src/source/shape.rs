@@ -1,5 +1,11 @@
 //! Parses only the named fields of a response. A full JSON tree could use a hundred times as much memory as the
 //! response itself.
+//!
+//! ```text
+//! shape   Object(&["name"], &[("usage", Sum)])
+//! input   {"name": "a", "key": "secret", "usage": {"x": 1, "y": 2}}
+//! result  {"name": "a", "usage": 3}
+//! ```
 
 use std::fmt;
 
@@ -29,9 +35,9 @@ pub(super) enum Shape {
 
 impl Shape {
     pub(super) fn parse(self, json: &[u8]) -> serde_json::Result<Value> {
-        let mut from = serde_json::Deserializer::from_slice(json);
-        let value = self.deserialize(&mut from)?;
-        from.end().map(|()| value)
+        let mut deserializer = serde_json::Deserializer::from_slice(json);
+        let value = self.deserialize(&mut deserializer)?;
+        deserializer.end().map(|()| value)
     }
 
     fn scalar(self, value: impl Into<Value>) -> Value {
@@ -53,8 +59,8 @@ impl Shape {
 impl<'de> DeserializeSeed<'de> for Shape {
     type Value = Value;
 
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Value, D::Error> {
-        from.deserialize_any(self)
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 
@@ -97,6 +103,8 @@ impl<'de> Visitor<'de> for Shape {
             let Some(item) = list.next_element_seed(*shape)? else { return Ok(items.into()) };
             items.push(item);
         }
+
+        // The rest of the list must still be consumed.
         while list.next_element::<IgnoredAny>()?.is_some() {}
         Ok(if matches!(self, Shape::List(_)) { items.into() } else { Value::Null })
     }
@@ -106,10 +114,12 @@ impl<'de> Visitor<'de> for Shape {
         let mut values = Vec::new();
         let mut total = 0_u64;
         while let Some(name) = object.next_key::<String>()? {
-            let Some(shape) = self.field(&name).filter(|_| values.len() < MAX_ITEMS) else {
+            let shape = if values.len() < MAX_ITEMS { self.field(&name) } else { None };
+            let Some(shape) = shape else {
                 object.next_value::<IgnoredAny>()?;
                 continue;
             };
+
             let value = object.next_value_seed(shape)?;
             match self {
                 Shape::Sum => total = total.saturating_add(number(&value).unwrap_or(0)),
@@ -117,6 +127,7 @@ impl<'de> Visitor<'de> for Shape {
                 _ => drop(fields.insert(name, value)),
             }
         }
+
         Ok(match self {
             Shape::Object(..) => fields.into(),
             Shape::Values(_) => values.into(),

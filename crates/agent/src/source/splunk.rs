@@ -1,4 +1,7 @@
 //! Reads a Splunk license manager's licenses, today's usage for its active stacks and their pools, and its verdict.
+//!
+//! In Splunk, licenses of one type add up to a *stack*, whose quota is divided into *pools*. Only the stacks of the
+//! active *group* are in use. The indexers that draw on a pool are *peers*.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +13,9 @@ use serde_json::Value;
 use super::MAX_PER_SOURCE;
 use super::fetch::{Server, missing};
 use super::fields::{is_true, meter, number, text, tidy};
-use super::found::Found;
+use super::found::Findings;
 use super::shape::Shape;
-use crate::http::Failed;
+use crate::http::ReadError;
 
 const PERMISSION: &str = "the capability license_read";
 /// The expiry of a perpetual license, in seconds since the Unix epoch.
@@ -70,77 +73,103 @@ struct Feed {
     updated: String,
 }
 
-pub(super) async fn read(server: Server<'_>, zone: Option<&TimeZone>) -> Result<Found, Failed> {
-    let mut found = Found::default();
-    check_local(server, &mut found).await?;
+pub(super) async fn read(server: Server<'_>, zone: Option<&TimeZone>) -> Result<Findings, ReadError> {
+    let mut findings = Findings::default();
+    check_local(server, &mut findings).await?;
+
     let groups = list(server, "groups").await?;
-    let active = groups.entries.iter().filter(|(_, group)| is_true(&group["is_active"]));
-    let active: BTreeSet<String> = active.flat_map(|(_, group)| words(&group["stack_ids"])).collect();
+    let active_groups = groups.entries.iter().filter(|(_, group)| is_true(&group["is_active"]));
+    let active_stacks: BTreeSet<String> =
+        active_groups.flat_map(|(_, group)| lowercase_items(&group["stack_ids"])).collect();
     let licenses = list(server, "licenses").await?.entries;
-    add_licenses(&mut found, &licenses, &active)?;
+    add_licenses(&mut findings, &licenses, &active_stacks)?;
+
     let mut stacks = list(server, "stacks").await?.entries;
-    stacks.iter_mut().for_each(|(id, _)| *id = id.to_lowercase());
-    stacks.retain(|(id, _)| active.contains(id));
-    let pools = list(server, "pools").await?.entries;
-    for (id, stack) in &stacks {
-        let own = || pools.iter().filter(|(_, pool)| stack_of(pool) == *id);
-        let sum = own().try_fold(0, |sum: u64, (_, pool)| Some(sum.saturating_add(used(pool)?)));
-        found.meters.push(meter(&format!("stack {id}"), "bytes", quota(stack), sum));
-        found.meters.extend(own().map(|(name, pool)| meter(&format!("pool {name}"), "bytes", quota(pool), used(pool))));
+    for (id, _) in &mut stacks {
+        *id = id.to_lowercase();
     }
-    found.verdict.messages.extend(zone.and_then(|zone| wrong_zone(zone, &groups.updated)));
+    stacks.retain(|(id, _)| active_stacks.contains(id));
+    let pools = list(server, "pools").await?.entries;
+    add_meters(&mut findings, &stacks, &pools);
+    findings.verdict.messages.extend(zone.and_then(|zone| wrong_zone(zone, &groups.updated)));
+
     // There can be many thousands of peers and messages, so only the most important page of each is read.
     let by_warnings = format!("count={MAX_PER_SOURCE}&sort_key=warning_count&sort_mode=num&sort_dir=desc");
-    if let Some(peers) = found.optional("the warnings", renamed(server, ["peers", "slaves"], &by_warnings).await) {
+    if let Some(peers) =
+        findings.optional("the warnings", renamed_page(server, ["peers", "slaves"], &by_warnings).await)
+    {
         let counts = stacks.iter().map(|stack| warnings(stack, &licenses, &pools, &peers.entries));
-        found.verdict.warnings = counts.collect();
+        findings.verdict.warnings = counts.collect();
     }
     let is_exhausted = |one: &SourceWarnings| one.limit.is_some_and(|limit| one.count >= limit);
-    found.verdict.violation |= found.verdict.warnings.iter().any(is_exhausted);
+    findings.verdict.violation |= findings.verdict.warnings.iter().any(is_exhausted);
+
     let newest = format!("count={MAX_PER_SOURCE}&sort_key=create_time&sort_mode=num&sort_dir=desc");
-    if let Some(messages) = found.optional("the messages", page(server, "messages", &newest).await) {
-        add_messages(&mut found, &messages.entries);
+    if let Some(messages) = findings.optional("the messages", page(server, "messages", &newest).await) {
+        add_messages(&mut findings, &messages.entries);
     }
-    found.is_verdict_partial = found.partial.is_some();
-    Ok(found)
+
+    findings.is_verdict_partial = findings.partial.is_some();
+    Ok(findings)
 }
 
 /// Reads the server's own license state. Fails if the server is not a license manager, or may not be one.
-async fn check_local(server: Server<'_>, found: &mut Found) -> Result<(), Failed> {
-    let local = renamed(server, ["localpeer", "localslave"], "count=1").await;
-    let Some(local) = found.optional("the server's role", local) else {
-        return found.partial.take().map_or(Ok(()), Err);
+async fn check_local(server: Server<'_>, findings: &mut Findings) -> Result<(), ReadError> {
+    let local = renamed_page(server, ["localpeer", "localslave"], "count=1").await;
+    let Some(local) = findings.optional("the server's role", local) else {
+        return findings.partial.take().map_or(Ok(()), Err);
     };
+
     let Some((_, local)) = local.entries.first() else { return Ok(()) };
     let manager = text(&local["manager_uri"]).or_else(|| text(&local["master_uri"]));
     if let Some(manager) = manager.filter(|manager| !manager.eq_ignore_ascii_case("self")) {
-        let why = format!("the server is a license peer; its license manager is {manager}: set url to that address");
-        return Err(Failed::new(SourceProblem::NotManager, why));
+        let reason = format!("the server is a license peer; its license manager is {manager}: set url to that address");
+        return Err(ReadError::new(SourceProblem::NotManager, reason));
     }
-    found.verdict.violation = local["features"]["LocalSearch"] == "DISABLED_DUE_TO_VIOLATION";
+    findings.verdict.violation = local["features"]["LocalSearch"] == "DISABLED_DUE_TO_VIOLATION";
     Ok(())
 }
 
-fn add_licenses(found: &mut Found, licenses: &[Entry], active: &BTreeSet<String>) -> Result<(), Failed> {
+/// Adds a meter for each stack and each of its pools. A stack's usage is only known if that of all its pools is.
+fn add_meters(findings: &mut Findings, stacks: &[Entry], pools: &[Entry]) {
+    for (id, stack) in stacks {
+        let own_pools = || pools.iter().filter(|(_, pool)| stack_of(pool) == *id);
+        let sum = own_pools().try_fold(0, |sum: u64, (_, pool)| Some(sum.saturating_add(used(pool)?)));
+        findings.meters.push(meter(&format!("stack {id}"), "bytes", quota(stack), sum));
+        for (name, pool) in own_pools() {
+            findings.meters.push(meter(&format!("pool {name}"), "bytes", quota(pool), used(pool)));
+        }
+    }
+}
+
+/// Adds the licenses. The source is unlicensed unless an active stack has a valid one.
+fn add_licenses(
+    findings: &mut Findings,
+    licenses: &[Entry],
+    active_stacks: &BTreeSet<String>,
+) -> Result<(), ReadError> {
     let real = licenses.iter().filter(|(_, license)| quota(license) != Some(NOMINAL_QUOTA));
-    let has_real_quota: BTreeSet<String> = real.map(|(_, license)| stack_of(license)).collect();
-    found.verdict.unlicensed = true;
+    let stacks_with_quota: BTreeSet<String> = real.map(|(_, license)| stack_of(license)).collect();
+    findings.verdict.unlicensed = true;
+
     for (hash, license) in licenses {
         let stack = stack_of(license);
         let kind = text(&license["type"]).unwrap_or_default();
-        if BUILT_IN.contains(&&*kind) && !active.contains(&stack) {
+        if BUILT_IN.contains(&&*kind) && !active_stacks.contains(&stack) {
             continue;
         }
+
         let label = text(&license["label"]).unwrap_or_else(|| tidy(hash));
         // A reset license is meant to expire, so it is listed but does not count toward its stack.
         let is_reset = label.ends_with("Reset Warnings")
-            || quota(license) == Some(NOMINAL_QUOTA) && has_real_quota.contains(&stack);
-        if !is_reset && active.contains(&stack) && is_valid(license) {
-            found.verdict.unlicensed = false;
+            || (quota(license) == Some(NOMINAL_QUOTA) && stacks_with_quota.contains(&stack));
+        if !is_reset && active_stacks.contains(&stack) && is_valid(license) {
+            findings.verdict.unlicensed = false;
         }
+
         let time = |seconds: u64| Timestamp::from_millis(seconds.saturating_mul(1_000));
         let expires = number(&license["expiration_time"]).ok_or_else(|| missing("expiration_time"))?;
-        found.licenses.push(SourceLicense {
+        findings.licenses.push(SourceLicense {
             label,
             id: tidy(hash),
             kind,
@@ -159,17 +188,19 @@ fn warnings((id, stack): &Entry, licenses: &[Entry], pools: &[Entry], peers: &[E
     let own_pools = pools.iter().filter(|(_, pool)| stack_of(pool) == *id);
     let own_pools: BTreeSet<String> = own_pools.map(|(name, _)| name.to_lowercase()).collect();
     let uses_stack = |peer: &Value| match &peer["active_pool_ids"] {
-        Value::Null => words(&peer["stack_ids"]).any(|other| other == *id),
-        active => words(active).any(|pool| own_pools.contains(&pool)),
+        Value::Null => lowercase_items(&peer["stack_ids"]).any(|other| other == *id),
+        active => lowercase_items(active).any(|pool| own_pools.contains(&pool)),
     };
     let counts =
         peers.iter().filter(|(_, peer)| uses_stack(peer)).filter_map(|(_, peer)| number(&peer["warning_count"]));
+
     // Older versions only have these terms in the licenses.
     let term = |field: &str| {
         let valid = licenses.iter().filter(|(_, license)| stack_of(license) == *id && is_valid(license));
-        let of_licenses = valid.filter_map(|(_, license)| number(&license[field])).max();
-        number(&stack[field]).or(of_licenses).filter(|term| *term > 0)
+        let from_licenses = valid.filter_map(|(_, license)| number(&license[field])).max();
+        number(&stack[field]).or(from_licenses).filter(|term| *term > 0)
     };
+
     SourceWarnings {
         meter: tidy(&format!("stack {id}")),
         count: counts.max().unwrap_or(0),
@@ -178,18 +209,19 @@ fn warnings((id, stack): &Entry, licenses: &[Entry], pools: &[Entry], peers: &[E
     }
 }
 
-fn add_messages(found: &mut Found, messages: &[Entry]) {
+fn add_messages(findings: &mut Findings, messages: &[Entry]) {
     let mut seen = BTreeSet::new();
     for (_, message) in messages {
         let category = text(&message["category"]).unwrap_or_default();
         let is_violation = category.starts_with("pool_violated_");
-        found.verdict.violation |= is_violation;
+        findings.verdict.violation |= is_violation;
+
         let severity = Severity::from(message["severity"].as_str().unwrap_or_default());
         let is_shown = is_violation || COUNTED.contains(&&*category);
         let needs_attention = !is_shown && (severity == Severity::Error || category.starts_with("orphan_"));
         let text = text(&message["description"]).unwrap_or(category);
         if seen.insert((text.clone(), needs_attention)) {
-            found.verdict.messages.push(SourceMessage { severity, text, needs_attention });
+            findings.verdict.messages.push(SourceMessage { severity, text, needs_attention });
         }
     }
 }
@@ -198,12 +230,13 @@ fn add_messages(found: &mut Found, messages: &[Entry]) {
 fn wrong_zone(zone: &TimeZone, updated: &str) -> Option<SourceMessage> {
     let updated = chrono::DateTime::parse_from_rfc3339(updated).ok()?;
     let expected = zone.to_offset(jiff::Timestamp::from_second(updated.timestamp()).ok()?).seconds();
-    let (found, expected) = (*updated.offset(), chrono::FixedOffset::east_opt(expected)?);
+    let actual = *updated.offset();
+    let expected = chrono::FixedOffset::east_opt(expected)?;
     let text = format!(
-        "the server's time is UTC{found}, but the configured zone is UTC{expected}: set zone to the server's time \
+        "the server's time is UTC{actual}, but the configured zone is UTC{expected}: set zone to the server's time \
          zone, or clear the time zone preference of the agent's user on the server"
     );
-    (found != expected).then_some(SourceMessage { severity: Severity::Warn, text, needs_attention: true })
+    (actual != expected).then_some(SourceMessage { severity: Severity::Warn, text, needs_attention: true })
 }
 
 fn stack_of(content: &Value) -> String {
@@ -211,7 +244,7 @@ fn stack_of(content: &Value) -> String {
 }
 
 /// Returns the strings in a list, in lowercase.
-fn words(list: &Value) -> impl Iterator<Item = String> {
+fn lowercase_items(list: &Value) -> impl Iterator<Item = String> {
     list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_lowercase)
 }
 
@@ -221,9 +254,10 @@ fn is_valid(license: &Value) -> bool {
 
 /// Returns a quota in bytes, or `None` if it is unlimited or a pool's `MAX` without an effective quota.
 fn quota(content: &Value) -> Option<u64> {
-    number(&content["effective_quota"])
-        .or_else(|| number(&content["quota"]))
-        .filter(|_| !is_true(&content["is_unlimited"]))
+    if is_true(&content["is_unlimited"]) {
+        return None;
+    }
+    number(&content["effective_quota"]).or_else(|| number(&content["quota"]))
 }
 
 /// Returns a pool's used bytes. Version 9 renamed slaves to peers, and leaves the older field null.
@@ -231,9 +265,10 @@ fn used(pool: &Value) -> Option<u64> {
     ["used_bytes", "peers_usage_bytes", "slaves_usage_bytes"].into_iter().find_map(|field| number(&pool[field]))
 }
 
-async fn page(server: Server<'_>, collection: &str, query: &str) -> Result<Feed, Failed> {
+async fn page(server: Server<'_>, collection: &str, query: &str) -> Result<Feed, ReadError> {
     let path = format!("services/licenser/{collection}?output_mode=json&{query}");
     let mut page = server.get(&path, PERMISSION, PAGE).await?;
+
     let total = number(&page["paging"]["total"]).unwrap_or_default();
     let mut feed = Feed { entries: Vec::new(), total, updated: text(&page["updated"]).unwrap_or_default() };
     for entry in page.get_mut("entry").and_then(Value::as_array_mut).ok_or_else(|| missing("entry"))? {
@@ -244,27 +279,30 @@ async fn page(server: Server<'_>, collection: &str, query: &str) -> Result<Feed,
 }
 
 /// Returns a page of a collection that was renamed in version 9.
-async fn renamed(server: Server<'_>, [new, old]: [&str; 2], query: &str) -> Result<Feed, Failed> {
+async fn renamed_page(server: Server<'_>, [new, old]: [&str; 2], query: &str) -> Result<Feed, ReadError> {
     match page(server, new, query).await {
-        Err(Failed { status: Some(StatusCode::NOT_FOUND), .. }) => page(server, old, query).await,
+        Err(ReadError { status: Some(StatusCode::NOT_FOUND), .. }) => page(server, old, query).await,
         other => other,
     }
 }
 
 /// Returns all entries. `count=0` asks for all, but a proxy or a limit may cut them into pages.
-async fn list(server: Server<'_>, collection: &str) -> Result<Feed, Failed> {
+async fn list(server: Server<'_>, collection: &str) -> Result<Feed, ReadError> {
     let mut all = Vec::new();
     loop {
         let offset = all.len();
         let Feed { entries, total, updated } = page(server, collection, &format!("count=0&offset={offset}")).await?;
         all.extend(entries);
+
         if total.max(all.len() as u64) > MAX_PER_SOURCE as u64 {
-            return Err(Failed::new(
+            return Err(ReadError::new(
                 SourceProblem::TooLarge,
                 format!("the source has more than {MAX_PER_SOURCE} {collection}"),
             ));
         }
-        if all.is_empty() && collection == "groups" || all.len() == offset && (offset as u64) < total {
+        let lacks_groups = all.is_empty() && collection == "groups";
+        let has_ended_early = all.len() == offset && (offset as u64) < total;
+        if lacks_groups || has_ended_early {
             return Err(missing(collection));
         }
         if all.len() as u64 >= total {

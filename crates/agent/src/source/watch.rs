@@ -11,9 +11,9 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::schedule::Schedule;
-use super::{Checked, MAX_CONCURRENT_READS, Method, Reader};
+use super::{CheckedSource, MAX_CONCURRENT_READS, Method, Reader};
 use crate::error::AgentError;
-use crate::http::{Failed, hash};
+use crate::http::{ReadError, hash};
 use crate::machine::now_ms;
 use crate::send::login::Login;
 use crate::send::{Connection, send};
@@ -28,7 +28,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// A reading that the cluster has accepted.
 struct Round {
-    read: Checked,
+    read: CheckedSource,
     /// The time at which the next reading is due, if that is before the usual interval has passed.
     early_at: Option<Instant>,
 }
@@ -39,14 +39,14 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     disk: &Disk,
     cluster: &Mutex<Connection<C>>,
 ) {
-    let watch = async |(reader, place): (&Reader, u32)| {
+    let watch = async |(reader, position): (&Reader, u32)| {
         let mut login = reader.login(disk);
         let mut last_logged = String::new();
-        let mut rounds = interval_at(Instant::now() + SPACING * place, reader.schedule().interval);
+        let mut rounds = interval_at(Instant::now() + SPACING * position, reader.schedule().interval);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             rounds.tick().await;
-            let why = match round(reader, &mut login, cluster).await {
+            let reason = match round(reader, &mut login, cluster).await {
                 Ok(Round { read, early_at }) => {
                     if let Some(at) = early_at {
                         rounds.reset_at(at);
@@ -56,16 +56,21 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
                 Err(error) => error.to_string(),
             };
 
-            match why.as_str() {
+            match reason.as_str() {
                 same if same == last_logged => {}
                 "" => tracing::info!(source = reader.config.name, "monitoring of the source has resumed"),
-                why => {
-                    tracing::warn!(source = reader.config.name, why, "cannot fully read the source or send its reading")
+                reason => {
+                    tracing::warn!(
+                        source = reader.config.name,
+                        why = reason,
+                        "cannot fully read the source or send its reading"
+                    )
                 }
             }
-            last_logged = why;
+            last_logged = reason;
         }
     };
+
     join_all(readers.iter().zip(0..).map(watch)).await;
     std::future::pending().await
 }
@@ -85,6 +90,7 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
             failed += 1;
         }
     }
+
     if failed == 0 {
         Ok(())
     } else {
@@ -92,6 +98,7 @@ pub(crate) async fn once<C: Fn() -> Result<Client, ClientError>>(
     }
 }
 
+/// Reads a source once, and sends the reading to the cluster.
 async fn round<C: Fn() -> Result<Client, ClientError>>(
     reader: &Reader,
     login: &mut Login,
@@ -105,8 +112,9 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
-        Ok(wish) => {
-            Ok(Round { read, early_at: reader.schedule().early_interval(wish, took).map(|early| began + early) })
+        Ok(next_reading) => {
+            let early_interval = reader.schedule().early_interval(next_reading, took);
+            Ok(Round { read, early_at: early_interval.map(|interval| began + interval) })
         }
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
             "this user may not report on the source {}: it needs the reporter role, and must be either unrestricted \
@@ -120,7 +128,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
 /// Sends a reading. Older nodes reject its survey or its verdict as an unknown field, so they get it again without that.
 async fn report<C: Fn() -> Result<Client, ClientError>>(
     cluster: &Mutex<Connection<C>>,
-    read: &Checked,
+    read: &CheckedSource,
 ) -> Result<NextReading, ClientError> {
     let request = |reading: &SourceReading| Request::report_source(&read.name, reading);
     match send(cluster, request(&read.report)).await {
@@ -149,6 +157,7 @@ impl Reader {
             Method::Http(api) => &api.config,
             Method::Program(_) => return Login::of_source(disk.clone(), Vec::new(), &self.config.name, "program"),
         };
+
         // Changed settings allow a new login attempt.
         let urls: Vec<&str> = endpoint.urls.iter().map(|url| url.as_str()).collect();
         let settings = format!("{} {} {:?}", self.config.name, urls.join(" "), endpoint.credential);
@@ -157,11 +166,12 @@ impl Reader {
     }
 
     /// Reads the source unless its login is in backoff. A wrong password every minute would lock the account.
-    async fn read_unless_refused(&self, login: &mut Login) -> Checked {
+    async fn read_unless_refused(&self, login: &mut Login) -> CheckedSource {
         if login.wait(now_ms()).is_some() {
-            let why = "the source rejected the login; modify or touch the credential file to retry immediately";
-            return self.failed(Failed::new(SourceProblem::Unauthorized, why));
+            let reason = "the source rejected the login; modify or touch the credential file to retry immediately";
+            return self.build_failure_report(ReadError::new(SourceProblem::Unauthorized, reason));
         }
+
         login.will_read();
         let read = self.read().await;
         match read.report.problem {
@@ -197,7 +207,7 @@ mod tests {
     async fn verdict_is_dropped_only_if_the_node_rejects_the_body() {
         let mut reading: SourceReading = serde_json::from_value(json!({ "kind": "command" })).unwrap();
         reading.verdict = Some(Default::default());
-        let read = Checked { name: "lm".to_owned(), report: reading, why: String::new(), unclear: Vec::new() };
+        let read = CheckedSource { name: "lm".to_owned(), report: reading, why: String::new(), unclear: Vec::new() };
 
         for (code, expected) in [("bad_body", &[true, false][..]), ("bad_header", &[true])] {
             let rejection = json!({ "error": { "code": code, "message": "any text", "done": "no" } }).to_string();

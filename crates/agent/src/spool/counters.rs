@@ -34,7 +34,7 @@ pub(crate) struct Process {
 
 /// What the agent remembers about a series. Times are on the agent's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Known {
+pub(crate) struct SeriesState {
     /// The value up to which the series has been counted; NaN if that is unknown.
     pub(crate) value: Value,
     /// The time since which the series has been missing from the responses.
@@ -45,7 +45,7 @@ pub(crate) struct Known {
 
 /// The last attempt to scrape a counter that was worth storing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Previous {
+pub(crate) enum PreviousScrape {
     /// No scrape has succeeded yet. These are the time and the machine's uptime at the first failure.
     Failed { at_ms: u64, uptime_ms: Option<i64> },
     Scraped {
@@ -58,16 +58,16 @@ pub(crate) enum Previous {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CounterState {
-    pub(crate) previous: Option<Previous>,
-    pub(crate) series: BTreeMap<SeriesId, Known>,
+    pub(crate) previous: Option<PreviousScrape>,
+    pub(crate) series: BTreeMap<SeriesId, SeriesState>,
 }
 
 /// The difference between two scrapes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CounterChange {
-    pub(crate) previous: Previous,
+    pub(crate) previous: PreviousScrape,
     /// The changed series; `None` for one that is forgotten.
-    pub(crate) series: Vec<(SeriesId, Option<Known>)>,
+    pub(crate) series: Vec<(SeriesId, Option<SeriesState>)>,
 }
 
 /// A [`CounterChange`] as version 0.4 stored it.
@@ -80,18 +80,18 @@ pub(crate) struct CounterChangeV4 {
 impl From<CounterChangeV4> for CounterChange {
     fn from(CounterChangeV4 { process, values }: CounterChangeV4) -> CounterChange {
         let at_ms = process.and_then(|process| u64::try_from(process.scraped_ms).ok());
-        let known = |value| Known { value, missing_ms: None, conflict_ms: None };
-        let series = values.into_iter().map(|(id, value)| (id, value.map(known))).collect();
-        CounterChange { previous: Previous::Scraped { at_ms, process }, series }
+        let state = |value| SeriesState { value, missing_ms: None, conflict_ms: None };
+        let series = values.into_iter().map(|(id, value)| (id, value.map(state))).collect();
+        CounterChange { previous: PreviousScrape::Scraped { at_ms, process }, series }
     }
 }
 
 impl CounterState {
     pub(crate) fn apply(&mut self, change: CounterChange) {
         self.previous = Some(change.previous);
-        for (id, known) in change.series {
-            match known {
-                Some(known) => self.series.insert(id, known),
+        for (id, state) in change.series {
+            match state {
+                Some(state) => self.series.insert(id, state),
                 None => self.series.remove(&id),
             };
         }
@@ -99,7 +99,7 @@ impl CounterState {
 
     /// Returns the change that turns an empty state into this one.
     pub(crate) fn as_change(&self) -> Option<CounterChange> {
-        let series = self.series.iter().map(|(id, known)| (*id, Some(*known))).collect();
+        let series = self.series.iter().map(|(id, state)| (*id, Some(*state))).collect();
         Some(CounterChange { previous: self.previous?, series })
     }
 }

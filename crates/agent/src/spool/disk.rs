@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::machine::{millis, since_epoch};
@@ -47,9 +48,29 @@ impl Disk {
         serde_json::from_slice(&self.read(name).ok()??).ok()
     }
 
+    /// Replaces a JSON file atomically.
+    pub(crate) fn write_json(&self, name: &str, value: &impl Serialize) -> io::Result<()> {
+        self.replace(name, &serde_json::to_vec(value).unwrap_or_default()).map(drop)
+    }
+
+    /// Replaces a JSON file if `value` differs from `saved`, the caller's copy of the file's content. That copy is only
+    /// updated on success, so the next call retries a failed write.
+    pub(crate) fn write_json_if_changed<T>(&self, name: &str, value: &T, saved: &mut T) -> io::Result<()>
+    where
+        T: Serialize + PartialEq + Clone,
+    {
+        if *value != *saved {
+            self.write_json(name, value)?;
+            saved.clone_from(value);
+        }
+        Ok(())
+    }
+
     /// Returns the time of the last write, unless an archive has reset it.
     pub(crate) fn modified_ms(&self, name: &str) -> Option<u64> {
-        Some(millis(since_epoch(fs::metadata(self.path(name)).ok()?.modified().ok()?))).filter(|at_ms| *at_ms > 0)
+        let modified = fs::metadata(self.path(name)).ok()?.modified().ok()?;
+        let modified_ms = millis(since_epoch(modified));
+        (modified_ms > 0).then_some(modified_ms)
     }
 
     /// Opens a file for writing and creates it if it does not exist, readable by its owner only.
@@ -82,7 +103,7 @@ impl Disk {
         file.sync_data()
     }
 
-    /// Names and sizes of the files whose names begin with `prefix`.
+    /// Returns the names and sizes of the files whose names begin with `prefix`.
     pub(crate) fn files(&self, prefix: &str) -> io::Result<Vec<(String, u64)>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
@@ -119,20 +140,20 @@ impl Disk {
 
     /// Replaces a file atomically: after a crash, either the old or the new file is there.
     pub(crate) fn replace(&self, name: &str, bytes: &[u8]) -> io::Result<File> {
-        let fresh = format!("{name}.new");
-        let file = self.open(&fresh)?;
+        let temporary = format!("{name}.new");
+        let file = self.open(&temporary)?;
         self.write_at(&file, bytes, 0)?;
         self.sync(&file)?;
-        self.rename(&fresh, name)?;
+        self.rename(&temporary, name)?;
         self.sync_dir()?;
         Ok(file)
     }
 
     /// Replaces a file atomically for its readers. After a power failure, the file may be old, empty or missing.
     pub(crate) fn replace_unsynced(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let fresh = format!("{name}.new");
-        self.write_at(&self.open(&fresh)?, bytes, 0)?;
-        self.rename(&fresh, name)
+        let temporary = format!("{name}.new");
+        self.write_at(&self.open(&temporary)?, bytes, 0)?;
+        self.rename(&temporary, name)
     }
 }
 

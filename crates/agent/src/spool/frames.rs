@@ -7,7 +7,7 @@ use serde::Serialize;
 
 /// Every frame begins with this, so that frames after a damaged one are found.
 const MAGIC: [u8; 4] = *b"QmSp";
-/// Magic, length (4) and checksum (8).
+/// The size of a frame's header: the magic number (4 bytes), the body's length (4) and its checksum (8).
 pub(crate) const HEADER: usize = 16;
 
 /// Returns a frame with this value, encoded under a format number.

@@ -5,6 +5,10 @@
 //! first, when a backup covers them, four days after their reports were acknowledged, or when pending
 //! reports need the space. The files are only read after a restore, and to determine which reports the first and last
 //! segments contain.
+//!
+//! Each response names the journal position (`record`) that includes its reports, and the position of the cluster's
+//! last backup (`backup`). For example, a segment with the positions 90 to 120 stays while the backup is at 100, and is
+//! deleted once a backup is at 120 or later.
 
 use std::collections::VecDeque;
 use std::io;
@@ -62,11 +66,13 @@ struct Summary {
 impl Summary {
     fn add(&mut self, frame: &Frame) {
         if self.reports == 0 {
-            (self.first_record, self.oldest_ms) = (frame.record, u64::MAX);
+            self.first_record = frame.record;
+            self.oldest_ms = u64::MAX;
         }
         self.last_record = self.last_record.max(frame.record);
         for KeptReport { report, .. } in &frame.reports {
-            (self.oldest_ms, self.newest_ms) = (self.oldest_ms.min(report.at_ms), self.newest_ms.max(report.at_ms));
+            self.oldest_ms = self.oldest_ms.min(report.at_ms);
+            self.newest_ms = self.newest_ms.max(report.at_ms);
             self.bytes = self.bytes.saturating_add(report.bytes());
         }
         self.reports += frame.reports.len();
@@ -89,32 +95,36 @@ impl Segment {
     }
 }
 
+/// The segment files in the state directory.
 #[derive(Debug)]
-pub(crate) struct Kept {
+pub(crate) struct RetainedReports {
     disk: Disk,
-    /// The oldest first.
+    /// The segments, oldest first.
     segments: VecDeque<Segment>,
     /// The number of the next segment.
     next: u64,
     /// Segments up to this number were counted by a cluster that was restored since.
     resend_to: u64,
+    /// The size at which a segment is full.
     segment_bytes: u64,
     /// True if the last reports could not be kept.
     is_failing: bool,
 }
 
-impl Kept {
-    pub(crate) fn open(disk: Disk, spool_bytes: u64, resend_to: u64) -> Kept {
+impl RetainedReports {
+    pub(crate) fn open(disk: Disk, spool_bytes: u64, resend_to: u64) -> RetainedReports {
         let files = disk.files(PREFIX).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot list the acknowledged reports retained for resending after a restore");
             Vec::new()
         });
+
         let number = |(name, size): (String, u64)| Some((name.strip_prefix(PREFIX)?.parse().ok()?, size));
-        let mut found: Vec<(u64, u64)> = files.into_iter().filter_map(number).collect();
-        found.sort_unstable();
-        let next = found.last().map_or(0, |(number, _)| *number).max(resend_to) + 1;
-        let segments = found.into_iter().map(|(number, size)| Segment::new(number, size)).collect();
-        Kept { disk, segments, next, resend_to, segment_bytes: spool_bytes / SEGMENTS, is_failing: false }
+        let mut numbered: Vec<(u64, u64)> = files.into_iter().filter_map(number).collect();
+        numbered.sort_unstable();
+
+        let next = numbered.last().map_or(0, |(number, _)| *number).max(resend_to) + 1;
+        let segments = numbered.into_iter().map(|(number, size)| Segment::new(number, size)).collect();
+        RetainedReports { disk, segments, next, resend_to, segment_bytes: spool_bytes / SEGMENTS, is_failing: false }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -123,10 +133,14 @@ impl Kept {
 
     /// Returns the number and total bytes of the kept reports. Reads all segments that have not been read yet.
     pub(crate) fn totals(&mut self) -> (usize, u64) {
-        (0..self.segments.len()).fold((0, 0), |(reports, bytes), index| {
+        let mut reports = 0;
+        let mut bytes = 0;
+        for index in 0..self.segments.len() {
             let summary = self.summary(index).unwrap_or_default();
-            (reports + summary.reports, summary.bytes.saturating_add(bytes))
-        })
+            reports += summary.reports;
+            bytes = summary.bytes.saturating_add(bytes);
+        }
+        (reports, bytes)
     }
 
     /// Keeps the reports of an answer that the journal position `record` covers. Returns when they are on disk. If that
@@ -135,6 +149,7 @@ impl Kept {
         if reports.is_empty() {
             return;
         }
+
         let frame = Frame { record, reports };
         while let Err(error) = self.append(&frame, backup, now_ms) {
             // Never delete reports that a restored cluster has not counted again yet.
@@ -155,8 +170,11 @@ impl Kept {
     fn append(&mut self, frame: &Frame, backup: Option<u64>, now_ms: u64) -> io::Result<()> {
         let bytes = frames::frame(FORMAT, frame);
         let is_new = self.is_last_complete(backup, now_ms);
-        let last = self.segments.back().filter(|_| !is_new);
-        let (number, size) = last.map_or((self.next, 0), |last| (last.number, last.size));
+        let (number, size) = match self.segments.back() {
+            Some(last) if !is_new => (last.number, last.size),
+            _ => (self.next, 0),
+        };
+
         let file = self.disk.open(&name(number))?;
         let written = self.disk.write_at(&file, &bytes, size).and_then(|()| self.disk.sync(&file));
         if let Err(error) = written.and_then(|()| if is_new { self.disk.sync_dir() } else { Ok(()) }) {
@@ -164,10 +182,12 @@ impl Kept {
             drop(self.disk.write_at(&file, &[], size));
             return Err(error);
         }
+
         // The age of a segment must be on the agent's clock, even if a file server has another.
         if let Err(error) = file.set_modified(UNIX_EPOCH + Duration::from_millis(now_ms)) {
             tracing::debug!(%error, "cannot set the time of the retained reports");
         }
+
         if is_new {
             self.segments.push_back(Segment { summary: Some(Summary::default()), ..Segment::new(number, 0) });
             self.next += 1;
@@ -194,6 +214,7 @@ impl Kept {
         while self.summary(0).is_some_and(|summary| summary.newest_ms.saturating_add(MAX_RESENT_AGE_MS) < now_ms) {
             self.drop_oldest();
         }
+
         // Skip the segments that are being resent, because no backup of this cluster covers them.
         let first = self.segments.partition_point(|segment| segment.number <= self.resend_to);
         while let Some(number) = self.segments.get(first).map(|segment| segment.number) {
@@ -248,7 +269,7 @@ impl Kept {
         self.next - 1
     }
 
-    /// The cluster was restored: everything up to this segment must be sent again.
+    /// Marks all segments up to this one for resending, because the cluster was restored.
     pub(crate) fn resend_up_to(&mut self, number: u64) {
         self.resend_to = number;
         self.segments.iter_mut().for_each(|segment| segment.refused_ms = None);
@@ -260,15 +281,15 @@ impl Kept {
         lost.find(|segment| segment.refused_ms.is_none()).map(|segment| segment.number)
     }
 
-    /// Ends the waiting of reports that were refused long enough ago.
+    /// Makes segments due for resending again once [`REFUSED_MS`] have passed since their refusal.
     pub(crate) fn retry_refused(&mut self, now_ms: u64) {
         for segment in &mut self.segments {
             segment.refused_ms = segment.refused_ms.filter(|refused| refused.saturating_add(REFUSED_MS) > now_ms);
         }
     }
 
-    /// All reports of a segment were sent again. Those that were refused for a reason that may pass remain in it, and
-    /// wait.
+    /// Records that a segment has been resent. It is deleted, unless some reports were refused for a temporary reason.
+    /// Those remain in it for a later attempt.
     pub(crate) fn resent(&mut self, number: u64, refused: Vec<KeptReport>, now_ms: u64) {
         if refused.is_empty() {
             self.remove(number);
@@ -276,6 +297,7 @@ impl Kept {
         }
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.number == number) else { return };
         segment.refused_ms = Some(now_ms);
+
         // No backup covers these reports.
         let frame = Frame { record: u64::MAX, reports: refused };
         let bytes = frames::frame(FORMAT, &frame);
@@ -296,6 +318,7 @@ impl Kept {
         read(&self.disk, number).into_iter().flat_map(|frame| frame.reports).collect()
     }
 
+    /// Returns the summary of the segment at an index, and reads its file on the first call.
     fn summary(&mut self, index: usize) -> Option<Summary> {
         let segment = self.segments.get_mut(index)?;
         Some(*segment.summary.get_or_insert_with(|| {
@@ -324,25 +347,27 @@ fn read(disk: &Disk, number: u64) -> Vec<Frame> {
         None
     });
     let bytes = bytes.unwrap_or_default();
-    let mut found = Vec::new();
-    let mut at = 0;
+
+    let mut intact = Vec::new();
+    let mut offset = 0;
     let mut skipped = 0;
-    while at < bytes.len() {
-        let body = frames::body(&bytes, at);
+    while offset < bytes.len() {
+        let body = frames::body(&bytes, offset);
         match body.map(|body| codec::decode(FORMAT, body)) {
             Some(Ok(frame)) => {
-                found.push(frame);
-                at += frames::HEADER + body.map_or(0, <[u8]>::len);
+                intact.push(frame);
+                offset += frames::HEADER + body.map_or(0, <[u8]>::len);
             }
             Some(Err(_)) | None => {
-                let next = frames::next_after(&bytes, at).unwrap_or(bytes.len());
-                skipped += next - at;
-                at = next;
+                let next = frames::next_after(&bytes, offset).unwrap_or(bytes.len());
+                skipped += next - offset;
+                offset = next;
             }
         }
     }
+
     if skipped > 0 {
         tracing::warn!(name, bytes = skipped, "some reports retained for resending after a restore are damaged");
     }
-    found
+    intact
 }

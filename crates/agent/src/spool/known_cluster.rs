@@ -15,9 +15,9 @@ const NAME: &str = "cluster";
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Stored {
+struct ClusterFile {
     id: String,
-    /// Newest first.
+    /// The ids of the clusters that the agent has left, newest first.
     left: Vec<String>,
     /// The last segment whose reports were counted by the previous cluster.
     resend_to: u64,
@@ -27,7 +27,7 @@ struct Stored {
 #[derive(Debug)]
 pub(crate) struct KnownCluster {
     disk: Disk,
-    stored: Stored,
+    stored: ClusterFile,
     left: Arc<LeftClusters>,
 }
 
@@ -46,22 +46,22 @@ impl KnownCluster {
             tracing::warn!(%error, "cannot read the id of the cluster that this agent reports to");
             None
         });
-        let stored: Stored = bytes.map_or_else(Stored::default, |bytes| {
+        let stored: ClusterFile = bytes.map_or_else(ClusterFile::default, |bytes| {
             serde_json::from_slice(&bytes).unwrap_or_else(|error| {
                 tracing::warn!(%error, "the file {NAME} is damaged; the agent will rediscover its cluster");
-                Stored::default()
+                ClusterFile::default()
             })
         });
         let left = Arc::new(LeftClusters::new(stored.left.clone()));
         KnownCluster { disk, stored, left }
     }
 
-    /// Empty if it is not known.
+    /// Returns the cluster's id, which is empty if it is not known.
     pub(crate) fn id(&self) -> &str {
         &self.stored.id
     }
 
-    /// Clusters whose answers do not count.
+    /// Returns the clusters that the agent has left, and whose responses it ignores.
     pub(crate) const fn left(&self) -> &Arc<LeftClusters> {
         &self.left
     }
@@ -71,28 +71,29 @@ impl KnownCluster {
         self.stored.resend_to
     }
 
-    pub(crate) fn relation(&self, to: &AnsweringCluster) -> Relation {
+    pub(crate) fn relation(&self, cluster: &AnsweringCluster) -> Relation {
         let is_known = |id: &String| *id == self.stored.id || self.left.contains(id);
-        if to.id == self.stored.id {
+        if cluster.id == self.stored.id {
             Relation::Same
-        } else if !self.stored.id.is_empty() && to.restored_from.iter().any(is_known) {
+        } else if !self.stored.id.is_empty() && cluster.restored_from.iter().any(is_known) {
             Relation::Restored
         } else {
             Relation::Other
         }
     }
 
-    /// Goes on with another cluster. The clusters that it was restored from are left forever.
-    pub(crate) fn follow(&mut self, to: &AnsweringCluster, resend_to: u64) -> io::Result<()> {
-        let restored = self.relation(to) == Relation::Restored;
-        let before = restored.then(|| self.stored.id.clone());
+    /// Switches to another cluster. The clusters that it was restored from are left forever.
+    pub(crate) fn follow(&mut self, cluster: &AnsweringCluster, resend_to: u64) -> io::Result<()> {
+        let is_restored = self.relation(cluster) == Relation::Restored;
+        let predecessor = is_restored.then(|| self.stored.id.clone());
         let mut left: Vec<String> = Vec::new();
-        for id in before.iter().chain(&to.restored_from).chain(self.left.ids()) {
-            if *id != to.id && !left.contains(id) && left.len() < CLUSTERS {
+        for id in predecessor.iter().chain(&cluster.restored_from).chain(self.left.ids()) {
+            if *id != cluster.id && !left.contains(id) && left.len() < CLUSTERS {
                 left.push(id.clone());
             }
         }
-        let stored = Stored { id: to.id.clone(), left, resend_to };
+
+        let stored = ClusterFile { id: cluster.id.clone(), left, resend_to };
         self.disk.replace(NAME, &serde_json::to_vec(&stored)?)?;
         self.left = Arc::new(LeftClusters::new(stored.left.clone()));
         self.stored = stored;

@@ -74,66 +74,60 @@ pub(crate) struct Spool {
 }
 
 /// The result of reading a spool.
-enum Read {
-    Good { state: Box<AgentState>, base: u64, end: u64 },
+enum SpoolContent {
+    Intact(IntactSpool),
     Damaged(String),
 }
 
+/// The state in a spool, with the offsets at which its first and its last complete frame end.
+struct IntactSpool {
+    state: Box<AgentState>,
+    base: u64,
+    end: u64,
+}
+
 impl Spool {
-    /// Opens the directory's spool, or creates one for `slave`. `fresh` generates the id of a slave that has none.
-    pub(crate) fn open(disk: Disk, slave: Option<&str>, fresh: impl Fn() -> String) -> Result<Spool, AgentError> {
+    /// Opens the directory's spool, or creates one for `slave`. `generate_id` names a slave that has no id yet.
+    pub(crate) fn open(disk: Disk, slave: Option<&str>, generate_id: impl Fn() -> String) -> Result<Spool, AgentError> {
         let lock = lock(&disk)?;
-        let failed = |error: io::Error| AgentError::new(format!("cannot use {}: {error}", disk.path("").display()));
-        let known = disk.read(SLAVE).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
-        let lost = match disk.read(NAME).map_err(failed)? {
-            None => known.is_some().then(|| "the file is missing".to_owned()),
+        let failed = |error: io::Error| cannot_use(&disk, &error);
+        let saved_slave = disk.read(SLAVE).map_err(failed)?;
+        let saved_slave = saved_slave.map(|bytes| String::from_utf8_lossy(&bytes).trim().to_owned());
+
+        let loss = match disk.read(NAME).map_err(failed)? {
+            // A saved id shows that there has been a spool.
+            None => saved_slave.is_some().then(|| "the file is missing".to_owned()),
             Some(bytes) => match read(&bytes)? {
-                Read::Good { state, base, end } => {
-                    if bytes.len() as u64 > end {
-                        let cut = bytes.len() as u64 - end;
-                        tracing::warn!(bytes = cut, "ignoring an incomplete last write in the spool");
+                SpoolContent::Intact(intact) => {
+                    if bytes.len() as u64 > intact.end {
+                        let ignored = bytes.len() as u64 - intact.end;
+                        tracing::warn!(bytes = ignored, "ignoring an incomplete last write in the spool");
                     }
-                    if known.as_deref() != Some(state.slave.trim()) {
-                        write_slave(&disk, &state.slave).map_err(failed)?;
+                    if saved_slave.as_deref() != Some(intact.state.slave.trim()) {
+                        write_slave(&disk, &intact.state.slave).map_err(failed)?;
                     }
-                    let file = disk.open(NAME).map_err(failed)?;
-                    let newest_ms = state.sealed.back().map(|report| report.at_ms);
-                    let inherited_ms = disk.modified_ms(NAME).max(newest_ms);
-                    let mut spool = Spool {
-                        disk,
-                        state: *state,
-                        file,
-                        end,
-                        base,
-                        unsure: false,
-                        inherited_ms,
-                        was_lost: false,
-                        _lock: lock,
-                    };
-                    if spool.state.sent.is_none() {
-                        let sent = Step::Sent(spool.state.next - 1);
-                        spool.commit(vec![sent]).map_err(AgentError::new)?;
-                    }
-                    return Ok(spool);
+                    return Spool::resume(disk, lock, intact);
                 }
-                Read::Damaged(why) => {
+                SpoolContent::Damaged(reason) => {
                     disk.rename(NAME, DAMAGED).map_err(failed)?;
-                    Some(why)
+                    Some(reason)
                 }
             },
         };
-        if let Some(why) = &lost {
+        if let Some(reason) = &loss {
             tracing::error!(
-                why,
+                why = reason,
                 "cannot recover the spool; starting a new epoch. Existing file content is treated as counted, and \
-                     usage that was measured but not yet reported is lost"
+                 usage that was measured but not yet reported is lost"
             );
         }
-        let slave = slave.map(str::to_owned).or(known).unwrap_or_else(fresh);
-        let state = AgentState::new(slave, fresh_id(), lost.is_some());
+
+        let slave = slave.map(str::to_owned).or(saved_slave).unwrap_or_else(generate_id);
+        let state = AgentState::new(slave, fresh_id(), loss.is_some());
         let bytes = encode_state(&state);
         let file = disk.replace(NAME, &bytes).map_err(failed)?;
         write_slave(&disk, &state.slave).map_err(failed)?;
+
         let end = bytes.len() as u64;
         Ok(Spool {
             disk,
@@ -143,9 +137,26 @@ impl Spool {
             base: end,
             unsure: false,
             inherited_ms: None,
-            was_lost: lost.is_some(),
+            was_lost: loss.is_some(),
             _lock: lock,
         })
+    }
+
+    /// Continues with a spool that an earlier process has written.
+    fn resume(disk: Disk, lock: Lock, intact: IntactSpool) -> Result<Spool, AgentError> {
+        let IntactSpool { state, base, end } = intact;
+        let file = disk.open(NAME).map_err(|error| cannot_use(&disk, &error))?;
+        let newest_ms = state.sealed.back().map(|report| report.at_ms);
+        let inherited_ms = disk.modified_ms(NAME).max(newest_ms);
+        let mut spool =
+            Spool { disk, state: *state, file, end, base, unsure: false, inherited_ms, was_lost: false, _lock: lock };
+
+        // Version 0.1 did not record what it had sent, so any of its reports may have been.
+        if spool.state.sent.is_none() {
+            let sent = Step::Sent(spool.state.next - 1);
+            spool.commit(vec![sent]).map_err(AgentError::new)?;
+        }
+        Ok(spool)
     }
 
     pub(crate) const fn state(&self) -> &AgentState {
@@ -173,6 +184,7 @@ impl Spool {
         if steps.is_empty() {
             return Ok(());
         }
+
         let steps = Frame::Steps(steps);
         let bytes = frame(&steps);
         self.disk.write_at(&self.file, &bytes, self.end)?;
@@ -180,6 +192,7 @@ impl Spool {
             self.unsure = true;
             return Err(error);
         }
+
         self.end += bytes.len() as u64;
         if let Frame::Steps(steps) = steps {
             for step in steps {
@@ -220,7 +233,8 @@ impl Spool {
         match self.disk.replace(NAME, bytes) {
             Ok(file) => {
                 self.file = file;
-                (self.end, self.base) = (bytes.len() as u64, bytes.len() as u64);
+                self.end = bytes.len() as u64;
+                self.base = bytes.len() as u64;
                 Ok(())
             }
             Err(error) => {
@@ -230,6 +244,10 @@ impl Spool {
             }
         }
     }
+}
+
+fn cannot_use(disk: &Disk, error: &io::Error) -> AgentError {
+    AgentError::new(format!("cannot use {}: {error}", disk.path("").display()))
 }
 
 /// Returns true if no agent has used the directory yet.
@@ -247,8 +265,8 @@ pub(crate) fn peek(disk: &Disk) -> Result<Option<AgentState>, AgentError> {
     let bytes = disk.read(NAME).map_err(AgentError::new)?;
     match bytes.map(|bytes| read(&bytes)).transpose()? {
         None => Ok(None),
-        Some(Read::Good { state, .. }) => Ok(Some(*state)),
-        Some(Read::Damaged(why)) => Err(AgentError::new(format!("the spool is damaged: {why}"))),
+        Some(SpoolContent::Intact(intact)) => Ok(Some(*intact.state)),
+        Some(SpoolContent::Damaged(reason)) => Err(AgentError::new(format!("the spool is damaged: {reason}"))),
     }
 }
 
@@ -278,31 +296,43 @@ fn write_slave(disk: &Disk, slave: &str) -> io::Result<()> {
     disk.replace(SLAVE, format!("{slave}\n").as_bytes()).map(drop)
 }
 
-/// Encodes the whole state. The tracked files are split into frames of limited size.
+/// Encodes the whole state. The first frame has the layout of version 0.1, so all later fields follow as steps. So do
+/// the tracked files, which may be too many for one frame.
 fn encode_state(state: &AgentState) -> Vec<u8> {
     let mut bytes = frame(&Frame::Whole(Box::new(AgentState { files: BTreeMap::new(), ..state.clone() })));
+    let mut append_frame = |steps: Vec<Step>| bytes.extend_from_slice(&frame(&Frame::Steps(steps)));
+
     let files: Vec<_> = state.files.iter().collect();
     for chunk in files.chunks(FILES_PER_FRAME) {
-        let steps = chunk.iter().map(|(id, tracked)| Step::Tracked(**id, Box::new((*tracked).clone())));
-        bytes.extend_from_slice(&frame(&Frame::Steps(steps.collect())));
+        append_frame(chunk.iter().map(|(id, tracked)| Step::Tracked(**id, Box::new((*tracked).clone()))).collect());
     }
-    for (slave, other) in state.slaves() {
-        let whole = slave.map(|_| Step::Other(Box::new(other.clone())));
-        let sent = other.sent.map(|sent| Step::Sent(sent).of(slave));
-        bytes.extend_from_slice(&frame(&Frame::Steps(whole.into_iter().chain(sent).collect())));
+
+    for (owner, slave) in state.slaves() {
+        let mut steps = Vec::new();
+        if owner.is_some() {
+            steps.push(Step::Other(Box::new(slave.clone())));
+        }
+        if let Some(sent) = slave.sent {
+            steps.push(Step::Sent(sent).for_slave(owner));
+        }
+        append_frame(steps);
     }
+
     if !state.logs.is_empty() {
-        let logs = state.logs.iter().map(|(log, position)| Step::Read(*log, *position));
-        bytes.extend_from_slice(&frame(&Frame::Steps(logs.collect())));
+        append_frame(state.logs.iter().map(|(log, position)| Step::Read(*log, *position)).collect());
     }
-    let seen = state.seen.iter().map(|(log, seen)| Step::Seen(*log, seen.clone()));
-    for step in seen.chain(state.cutoffs.iter().map(|(watch, at_ms)| Step::Cutoff(watch.clone(), *at_ms))) {
-        bytes.extend_from_slice(&frame(&Frame::Steps(vec![step])));
+    for (log, seen) in &state.seen {
+        append_frame(vec![Step::Seen(*log, seen.clone())]);
     }
+    for (watch, at_ms) in &state.cutoffs {
+        append_frame(vec![Step::Cutoff(watch.clone(), *at_ms)]);
+    }
+
     for (key, counter) in &state.counters {
         let step = counter.as_change().map(|change| Step::Scraped(key.clone(), change));
-        bytes.extend_from_slice(&frame(&Frame::Steps(Vec::from_iter(step))));
+        append_frame(Vec::from_iter(step));
     }
+
     bytes
 }
 
@@ -315,10 +345,10 @@ fn frame(frame: &Frame) -> Vec<u8> {
 }
 
 /// Reads all frames. An unknown format number is an error, not damage: a newer agent wrote the file.
-fn read(bytes: &[u8]) -> Result<Read, AgentError> {
-    let mut at = 0;
-    let mut good: Option<(Box<AgentState>, u64)> = None;
-    while let Some(body) = frames::body(bytes, at) {
+fn read(bytes: &[u8]) -> Result<SpoolContent, AgentError> {
+    let mut offset = 0;
+    let mut state_and_base: Option<(Box<AgentState>, u64)> = None;
+    while let Some(body) = frames::body(bytes, offset) {
         // Accept every known format. For any other number, the decoder reports that another version wrote the frame.
         let format = body.first().map_or(FORMAT, |format| (*format).clamp(FORMAT, NEWEST_FORMAT));
         let frame = match codec::decode(format, body) {
@@ -326,18 +356,23 @@ fn read(bytes: &[u8]) -> Result<Read, AgentError> {
             Err(error @ codec::Malformed::Format { .. }) => {
                 return Err(AgentError::new(format!("the spool was written by another version: {error}")));
             }
-            Err(error) => return Ok(Read::Damaged(format!("at byte {at}: {error}"))),
+            Err(error) => return Ok(SpoolContent::Damaged(format!("at byte {offset}: {error}"))),
         };
-        at += frames::HEADER + body.len();
-        match (frame, &mut good) {
-            (Frame::Whole(state), None) => good = Some((state, at as u64)),
+
+        offset += frames::HEADER + body.len();
+        match (frame, &mut state_and_base) {
+            (Frame::Whole(state), None) => state_and_base = Some((state, offset as u64)),
             (Frame::Steps(steps), Some((state, _))) => steps.into_iter().for_each(|step| state.apply(step)),
-            _ => return Ok(Read::Damaged(format!("unexpected frame before byte {at}"))),
+            _ => return Ok(SpoolContent::Damaged(format!("unexpected frame before byte {offset}"))),
         }
     }
-    let Some((state, base)) = good else { return Ok(Read::Damaged("its first frame is missing".to_owned())) };
-    if frames::next_after(bytes, at).is_some() {
-        return Ok(Read::Damaged(format!("checksum mismatch at byte {at}")));
+
+    let Some((state, base)) = state_and_base else {
+        return Ok(SpoolContent::Damaged("its first frame is missing".to_owned()));
+    };
+    // A crash can only cut off the last frame. If an intact frame follows a broken one, the file is damaged.
+    if frames::next_after(bytes, offset).is_some() {
+        return Ok(SpoolContent::Damaged(format!("checksum mismatch at byte {offset}")));
     }
-    Ok(Read::Good { state, base, end: at as u64 })
+    Ok(SpoolContent::Intact(IntactSpool { state, base, end: offset as u64 }))
 }

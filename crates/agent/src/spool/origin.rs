@@ -20,10 +20,12 @@ const MARKS: [(Origin, &str); 2] =
     [(Origin::Existing, "(existing content)"), (Origin::Requested, "(requested content)")];
 
 impl Origin {
+    /// Returns the origin of a report with these rows.
     pub(crate) fn of(rows: &[(Label, u64)]) -> Origin {
         rows.iter().find_map(Origin::marked_by).unwrap_or(Origin::Watched)
     }
 
+    /// Returns the origin that a row stands for, or `None` for a row with real usage.
     pub(crate) fn marked_by((label, bytes): &(Label, u64)) -> Option<Origin> {
         MARKS.iter().find(|(_, source)| *bytes == 0 && label.source == *source).map(|(origin, _)| *origin)
     }

@@ -2,6 +2,9 @@
 //!
 //! A license master writes its lines in time order. It is therefore enough to store the indexers, the time span, and
 //! the hashes of the lines in the first and last millisecond.
+//!
+//! For example, a log spans 10:00:00.000 to 11:00:00.000. Any line of its indexers from 10:30 is taken to be in it. A
+//! line from exactly 11:00:00.000 may also be the first of the next log, so its hash decides.
 
 use std::collections::BTreeSet;
 
@@ -11,9 +14,9 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of distinct lines remembered for one millisecond.
 const MAX_EDGE_LINES: usize = 10_000;
 
-/// The lines that were read of one log.
+/// A summary of the lines that have been read from one log.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Seen {
+pub(crate) struct LineSummary {
     /// The hash of the last bytes that were read.
     pub(crate) tail: u64,
     /// The hashes of the indexers' GUIDs; empty if it had no line about usage.
@@ -31,7 +34,7 @@ struct Edge {
 
 /// A line about usage.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Stamped<'a> {
+pub(crate) struct UsageLine<'a> {
     pub(crate) at_ms: u64,
     /// The hash of the indexer's GUID.
     pub(crate) indexer: u64,
@@ -52,12 +55,12 @@ impl Edge {
         }
     }
 
-    fn has(&self, line: Stamped<'_>) -> bool {
+    fn has(&self, line: UsageLine<'_>) -> bool {
         self.at_ms == line.at_ms && self.lines.contains(&hash(line.text))
     }
 }
 
-impl Seen {
+impl LineSummary {
     pub(crate) fn is_empty(&self) -> bool {
         self.indexers.is_empty()
     }
@@ -67,13 +70,14 @@ impl Seen {
         self.last.at_ms
     }
 
-    pub(crate) fn has(&self, line: Stamped<'_>) -> bool {
+    /// Returns true if the log has contained this line.
+    pub(crate) fn has(&self, line: UsageLine<'_>) -> bool {
         let is_within = self.first.at_ms < line.at_ms && line.at_ms < self.last.at_ms;
         (is_within || self.first.has(line) || self.last.has(line)) && self.indexers.contains(&line.indexer)
     }
 
-    pub(crate) fn add(&mut self, line: Stamped<'_>) {
-        // 0: no line has had a readable time yet
+    pub(crate) fn add(&mut self, line: UsageLine<'_>) {
+        // A time of 0 means that no line has had a readable time yet.
         if self.first.at_ms == 0 || line.at_ms <= self.first.at_ms {
             self.first.add(line.at_ms, hash(line.text));
         }
@@ -83,13 +87,13 @@ impl Seen {
         self.indexers.insert(line.indexer);
     }
 
-    /// Returns the clock of this line's master was set back, so the times from here on will come again. Whether that
-    /// matters.
-    pub(crate) fn turn_back(&mut self, line: Stamped<'_>) -> bool {
-        let matters = self.last.at_ms >= line.at_ms && self.indexers.contains(&line.indexer);
-        if matters {
+    /// Moves the end of the time span back to this line, because its master's clock was set back and the later times
+    /// will occur again. Returns false, and does nothing, if the span ends earlier or the log lacks the line's indexer.
+    pub(crate) fn turn_back(&mut self, line: UsageLine<'_>) -> bool {
+        let is_affected = self.last.at_ms >= line.at_ms && self.indexers.contains(&line.indexer);
+        if is_affected {
             self.last = Edge { at_ms: line.at_ms, lines: BTreeSet::new() };
         }
-        matters
+        is_affected
     }
 }

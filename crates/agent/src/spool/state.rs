@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::files::file::{FileId, Mark};
 use crate::spool::counters::{CounterChange, CounterChangeV4, CounterState};
 use crate::spool::origin::Origin;
-use crate::spool::seen::Seen;
+use crate::spool::seen::LineSummary;
 
 /// The fields that distinguish the rows of a report; an empty one is left out of the report.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -116,6 +116,9 @@ pub(crate) fn total(bytes: impl Iterator<Item = u64>) -> u64 {
 }
 
 /// Everything that must survive a restart.
+///
+/// Each of the `others` has this type too, but only uses the fields about its reports. The fields that serde skips are
+/// stored as steps, so that the layout of the spool's first frame stays the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AgentState {
     pub(crate) slave: String,
@@ -128,7 +131,9 @@ pub(crate) struct AgentState {
     pub(crate) files: BTreeMap<FileId, Tracked>,
     /// Watches whose files have been scanned at least once.
     pub(crate) scanned_watches: BTreeSet<String>,
+    /// The report that is collecting rows.
     pub(crate) open: Option<OpenReport>,
+    /// The reports that wait for their acknowledgement, oldest first.
     pub(crate) sealed: VecDeque<SealedReport>,
     /// Bytes that the cluster has acknowledged since the spool was created.
     pub(crate) counted_bytes: u64,
@@ -139,14 +144,15 @@ pub(crate) struct AgentState {
     #[serde(skip)]
     pub(crate) sent: Option<u64>,
     /// Other slaves that this agent reports for, by GUID: the teams in counters, and the indexers in Splunk's license
-    /// usage logs. The spool stores them as steps, and the logs, too.
+    /// usage logs.
     #[serde(skip)]
     pub(crate) others: BTreeMap<String, AgentState>,
+    /// The read position in each license usage log.
     #[serde(skip)]
     pub(crate) logs: BTreeMap<LogId, LogPosition>,
     /// The lines of those logs. Version 0.2 did not keep them.
     #[serde(skip)]
-    pub(crate) seen: BTreeMap<LogId, Seen>,
+    pub(crate) seen: BTreeMap<LogId, LineSummary>,
     /// For each watch of usage logs, its start. With `existing = "recent"`, also the time before which lines do not count.
     #[serde(skip)]
     pub(crate) cutoffs: BTreeMap<String, u64>,
@@ -203,7 +209,7 @@ pub(crate) enum Step {
         /// The last sequence of the current epoch that stays.
         after: u64,
     },
-    /// A step of another slave, which begins with the first one.
+    /// A step that applies to another slave. The first such step creates the slave.
     For {
         /// The slave's GUID.
         slave: String,
@@ -216,7 +222,7 @@ pub(crate) enum Step {
     /// A license usage log is no longer there.
     ForgottenLog(LogId),
     /// The summary of a license usage log's lines was updated.
-    Seen(LogId, Seen),
+    Seen(LogId, LineSummary),
     /// A watch treats the lines before this time differently.
     Cutoff(String, u64),
     /// A counter was scraped by version 0.4.
@@ -253,8 +259,8 @@ impl Step {
         }
     }
 
-    /// This step for one of the agent's slaves: `None` is the agent itself.
-    pub(crate) fn of(self, owner: Option<&String>) -> Step {
+    /// Addresses this step to one of the agent's slaves. `None` is the agent itself.
+    pub(crate) fn for_slave(self, owner: Option<&String>) -> Step {
         match owner {
             Some(slave) => Step::For { slave: slave.clone(), step: Box::new(self) },
             None => self,
@@ -290,7 +296,7 @@ impl AgentState {
     }
 
     /// Returns the state of one of the slaves.
-    pub(crate) fn of(&self, owner: Option<&String>) -> Option<&AgentState> {
+    pub(crate) fn slave_state(&self, owner: Option<&String>) -> Option<&AgentState> {
         owner.map_or(Some(self), |slave| self.others.get(slave))
     }
 
@@ -309,7 +315,7 @@ impl AgentState {
         report.epoch == self.epoch && self.sent.is_some_and(|sent| report.sequence > sent)
     }
 
-    /// Upper limit for the size in requests of everything not yet acknowledged, in bytes.
+    /// Returns an upper limit for the size in requests of everything that is not yet acknowledged, in bytes.
     pub(crate) fn pending_weight(&self) -> u64 {
         let weight = |slave: &AgentState| {
             slave.open.as_ref().map_or(0, |open| open.weight)
@@ -318,12 +324,12 @@ impl AgentState {
         self.slaves().map(|(_, slave)| weight(slave)).sum()
     }
 
-    /// Bytes that are measured but not yet acknowledged.
+    /// Returns the bytes that are measured but not yet acknowledged.
     pub(crate) fn pending_bytes(&self) -> u64 {
         total(self.slaves().map(|(_, slave)| slave.own_pending_bytes()))
     }
 
-    /// The same, without the other slaves.
+    /// Returns the pending bytes of this slave alone.
     pub(crate) fn own_pending_bytes(&self) -> u64 {
         let open = self.open.iter().flat_map(|open| open.rows.values().copied());
         total(open.chain(self.sealed.iter().map(SealedReport::bytes)))
@@ -351,7 +357,10 @@ impl AgentState {
             }
             Step::Other(state) => drop(self.others.insert(state.slave.clone(), *state)),
             Step::Read(log, position) => drop(self.logs.insert(log, position)),
-            Step::ForgottenLog(log) => drop((self.logs.remove(&log), self.seen.remove(&log))),
+            Step::ForgottenLog(log) => {
+                self.logs.remove(&log);
+                self.seen.remove(&log);
+            }
             Step::Seen(log, seen) => drop(self.seen.insert(log, seen)),
             Step::Cutoff(watch, at_ms) => drop(self.cutoffs.insert(watch, at_ms)),
             Step::ScrapedV4(key, change) => self.apply(Step::Scraped(key, change.into())),
@@ -384,11 +393,13 @@ impl AgentState {
     }
 
     fn renumber(&mut self, epoch: String, after: u64) {
-        let before = std::mem::replace(&mut self.epoch, epoch);
-        (self.next, self.sent) = (1, Some(0));
+        let old_epoch = std::mem::replace(&mut self.epoch, epoch);
+        self.next = 1;
+        self.sent = Some(0);
         for report in &mut self.sealed {
-            if report.epoch == before && report.sequence > after {
-                (report.epoch, report.sequence) = (self.epoch.clone(), self.next);
+            if report.epoch == old_epoch && report.sequence > after {
+                report.epoch = self.epoch.clone();
+                report.sequence = self.next;
                 self.next += 1;
             }
         }

@@ -163,7 +163,7 @@ fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scrap
 #[test]
 fn an_idle_team_from_an_older_agent_becomes_transient_with_one_empty_report() {
     let mut fixture = Fixture::new();
-    fixture.meter().spool.commit(vec![Step::Sealed { at_ms: 1 }.of(Some(&"a@h".to_owned()))]).unwrap();
+    fixture.meter().spool.commit(vec![Step::Sealed { at_ms: 1 }.for_slave(Some(&"a@h".to_owned()))]).unwrap();
     fixture.meter().is_tracked = true;
     added(&mut fixture, "b{t=\"a\"} 5\n");
     for _ in 0..3 {

@@ -137,7 +137,7 @@ impl World {
             }
             Act::CopyAndCut { log, seen_between } => self.copy_and_cut(log, seen_between),
             Act::Cut { log } => {
-                // bytes that are not yet measured would be lost
+                // Bytes that have not been measured yet would be lost.
                 self.measure_for_sure();
                 if self.fixture.log(&World::name(log, 0)).exists() {
                     self.fixture.cut(&World::name(log, 0));
@@ -153,7 +153,7 @@ impl World {
                 }
             }
             Act::Delete { log } => {
-                // bytes that are not yet measured would be lost
+                // Bytes that have not been measured yet would be lost.
                 self.measure_for_sure();
                 let live = World::name(log, 0);
                 if self.fixture.log(&live).exists() {
@@ -211,7 +211,7 @@ impl World {
             return;
         }
         self.fixture.meter().backlog.set_answer(None, now);
-        // a crash after a failed write: nothing is sent
+        // If a failed write has crashed the agent, nothing is sent.
         let Ok(batch) = self.fixture.meter().begin_sending() else { return };
         self.exchange(&batch, answer_lost);
     }
@@ -220,7 +220,7 @@ impl World {
         let now = self.fixture.now_ms;
         let answer = self.fixture.cluster.take(&batch.reports);
         if batch.left.contains(&self.fixture.cluster.id) {
-            // the client does not take this answer
+            // The client ignores this response.
             let refused = ClientError::Unknown { tried: Vec::new(), key: String::new() };
             drop(self.fixture.meter().sending_failed(batch, &refused));
         } else if !answer_lost {
@@ -229,7 +229,7 @@ impl World {
     }
 
     fn restore(&mut self, mut restored: Counted) {
-        // another id than any other cluster
+        // Each restored cluster gets a unique id.
         restored.id = format!("C{}", self.old.len() + 1);
         let old = std::mem::replace(&mut self.fixture.cluster, restored);
         self.old.push((old, true));
@@ -242,7 +242,7 @@ impl World {
             return;
         }
         if self.fixture.state().scanned_watches.is_empty() {
-            // an agent that finds both files in its first scan counts both
+            // An agent that finds both files in its first scan counts both.
             self.measure_for_sure();
         }
         self.make_room(log);
@@ -298,7 +298,7 @@ impl World {
 
     /// Restarts the agent after a crash or power failure: unsynced bytes may be complete, cut off, missing or zero.
     fn revive(&mut self) {
-        // a segment that the agent could not delete any more is still whole
+        // A segment that the agent could not delete any more is still whole.
         let mut synced = std::mem::take(&mut self.kept);
         synced.extend(self.fixture.meter().kept.synced());
         synced.insert("spool".to_owned(), self.fixture.meter().synced());
@@ -344,7 +344,7 @@ proptest! {
         world.fixture.cluster.too_old = false;
         prop_assert_eq!(world.fixture.finish(), world.written);
         prop_assert_eq!(world.fixture.state().set_aside_bytes, 0);
-        // and under the log that they were written to
+        // Each byte is also counted under the log that it was written to.
         prop_assert_eq!(world.fixture.cluster.by_log(), world.sizes);
     }
 }

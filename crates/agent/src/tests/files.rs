@@ -6,7 +6,7 @@ use crate::config::{Existing, WatchSettings};
 use crate::files::file::REMOUNTS;
 use crate::tests::fixture::{Fixture, lines, text};
 
-/// An agent that has counted `app.log`, and how many bytes that were.
+/// Returns an agent that has counted `app.log`, and the number of those bytes.
 fn counted(count: usize) -> (Fixture, u64) {
     let mut fixture = Fixture::new();
     fixture.append("app.log", &lines(count));
@@ -28,7 +28,7 @@ fn a_log_truncated_under_a_program_that_does_not_append_counts_its_lines_only() 
                 written += more.len() as u64;
                 fixture.measure();
             }
-            // the last lines are not measured before the copy is made
+            // The last lines are not measured before the copy is made.
             let more = lines(7);
             fixture.write_at("app.log", &more, end);
             end += more.len() as u64;
@@ -46,7 +46,7 @@ fn a_sparse_file_counts_what_it_holds() {
     fixture.write_at("lastlog", &[b'x'; 292], 1_000 * 292);
     fixture.write_at("lastlog", &[b'y'; 292], 2_000_000_000 * 292);
     assert_eq!(fixture.finish(), 584);
-    // space that is reserved before it is written
+    // A program reserves space before it writes to it.
     fixture.append("reserved.log", &lines(10));
     let file = fs::OpenOptions::new().write(true).open(fixture.log("reserved.log")).expect("open");
     file.set_len(1 << 30).expect("longer");
@@ -72,7 +72,7 @@ fn copies_do_not_count_whatever_they_are_called_and_wherever_they_lie() {
         fixture.append("app.log", &lines(3));
         fixture.copy("app.log", name);
         assert_eq!(fixture.finish(), size + 105, "{name}");
-        // the copy is a log of its own from now on
+        // The copy is a log of its own from now on.
         fixture.append(name, &lines(2));
         fixture.append("app.log", &lines(1));
         assert_eq!(fixture.finish(), size + 210, "{name}");
@@ -96,7 +96,7 @@ fn different_logs_that_begin_alike_all_count() {
         written += (banner.len() + own.len()) as u64;
     }
     assert_eq!(fixture.finish(), written);
-    // the same lines again, after the log was rotated or in another program's directory
+    // The same lines are written again, after a rotation or in another program's directory.
     let mut fixture = Fixture::new();
     fs::create_dir(fixture.log("two")).expect("a directory");
     let text = b"a line of app.log\n".repeat(300);
@@ -129,7 +129,7 @@ fn an_edited_or_shortened_log_adds_only_its_new_lines() {
             assert_eq!(fixture.finish(), 35 + size + new + 35, "in place: {in_place}");
         }
     }
-    // the editor keeps the original under another name
+    // The editor keeps the original under another name.
     fixture.rename("app.log", "app.log~");
     fs::write(fixture.log("app.log"), [&whole[..], &lines(1)].concat()).expect("written");
     assert_eq!(fixture.finish(), size + 35);
@@ -151,7 +151,7 @@ fn a_directory_that_was_moved_or_restored_does_not_count_again() {
         assert_eq!(fixture.finish(), size + 350);
         fs::remove_dir_all(fixture.log(&format!("restored-{day}"))).expect("deleted");
     }
-    // in place of the log, which goes on from there
+    // The copy replaces the log, which continues from there.
     fixture.append("app.log", &lines(100));
     fixture.measure();
     fs::copy(fixture.log("../backup/app.log"), fixture.log("app.log")).expect("copied");
@@ -170,7 +170,7 @@ fn counting_resumes_after_a_disk_is_remounted() {
             fixture.measure();
             let away = fixture.state_dir().join("away");
             fs::rename(fixture.logs(), &away).expect("renamed");
-            // the clock was wrong when the machine started
+            // The clock was wrong when the machine started.
             fixture.now_ms = if remounted { 0 } else { fixture.now_ms };
             fixture.restart();
             fixture.measure();
@@ -178,7 +178,7 @@ fn counting_resumes_after_a_disk_is_remounted() {
             fixture.measure();
             fs::rename(&away, fixture.logs()).expect("renamed");
             if remounted {
-                // another device number
+                // The disk comes back with another device number.
                 REMOUNTS.set(REMOUNTS.get() + 1);
             }
             fixture.append("app.log", &lines(1));
@@ -242,7 +242,7 @@ fn a_long_log_that_is_restored_as_it_was_does_not_count_again() {
     let whole = fs::read(fixture.log("app.log")).expect("read");
     fixture.delete("app.log");
     fixture.measure();
-    // its timestamps are lost, and the agent looks before it is complete
+    // The file has lost its timestamps, and the agent scans it before it is complete.
     for chunk in whole[..160_000].chunks(80_000) {
         fixture.append("app.log", chunk);
         fixture.measure();

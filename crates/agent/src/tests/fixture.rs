@@ -276,7 +276,7 @@ impl Fixture {
     /// Frees a file's name with `take`, and waits until new files get a later creation time: only that distinguishes a
     /// new file that reuses the inode.
     fn give_away(&self, name: &str, take: impl FnOnce(&Path)) {
-        let made = |path: &Path| fs::metadata(path).and_then(|about| about.created());
+        let made = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.created());
         let (path, probe) = (self.log(name), self.folder.path().join("probe"));
         let before = made(&path);
         take(&path);
@@ -346,13 +346,13 @@ thread_local! {
     static TEXTS: Cell<u8> = const { Cell::new(0) };
 }
 
-/// Another first byte for each text: where two logs go on differently, they differ at once.
+/// Returns a different first byte for each text, so that two logs differ as soon as they diverge.
 fn first_byte() -> u8 {
     TEXTS.set(TEXTS.get().wrapping_add(1));
     TEXTS.get()
 }
 
-/// Unique lines of a log, each of 35 bytes.
+/// Returns unique lines of a log, each of 35 bytes.
 pub(crate) fn lines(count: usize) -> Vec<u8> {
     let line = |_| format!("{} -\n", uuid::Uuid::new_v4().as_simple()).into_bytes();
     let mut lines: Vec<u8> = (0..count).flat_map(line).collect();
@@ -362,13 +362,13 @@ pub(crate) fn lines(count: usize) -> Vec<u8> {
     lines
 }
 
-/// Unique JSON lines of one length, which all end in the same 300 bytes.
+/// Returns unique JSON lines of one length, which all end in the same 300 bytes.
 pub(crate) fn json_lines(count: usize) -> Vec<u8> {
     let line = |_| format!("{{\"id\":\"{}\"{}}}\n", uuid::Uuid::new_v4(), r#","team":"shop0""#.repeat(20));
     (0..count).map(line).collect::<String>().into_bytes()
 }
 
-/// `length` unique bytes.
+/// Returns `length` unique bytes.
 pub(crate) fn bytes(length: usize) -> Vec<u8> {
     let mut bytes = vec![first_byte()];
     while bytes.len() < length {

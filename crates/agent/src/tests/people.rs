@@ -32,7 +32,7 @@ enum Act {
         log: usize,
         name: usize,
     },
-    /// Another program goes on with a copy.
+    /// Another program continues a copy.
     WriteCopy {
         index: usize,
         count: usize,
@@ -108,10 +108,10 @@ impl World {
     }
 
     fn write(&mut self, name: &str, count: usize) {
-        // a kilobyte identifies a log
-        let empty = fs::metadata(self.fixture.log(name)).map_or(0, |about| about.len()) == 0;
+        // A kilobyte identifies a log.
+        let empty = fs::metadata(self.fixture.log(name)).map_or(0, |metadata| metadata.len()) == 0;
         let mut text = if empty { [BANNER, &lines(count.max(30))].concat() } else { lines(count) };
-        // a log that is exactly as long as it was would pass for a table that was changed in place
+        // A log that is exactly as long as it was would pass for a table that was changed in place.
         self.writes += 1;
         text.extend(&lines(29)[..self.writes * 37 % 997]);
         if name == LOGS[2] {
@@ -150,7 +150,7 @@ impl World {
                 self.rotated.push(name);
             }
             Act::Compress { index } if index < self.rotated.len() => {
-                // bytes that are not yet measured would be lost
+                // Bytes that have not been measured yet would be lost.
                 self.fixture.measure();
                 let name = self.rotated.remove(index);
                 self.fixture.append(&format!("{name}.gz"), &bytes(500));

@@ -22,7 +22,7 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
 }
 
 fn write_back(path: PathBuf) {
-    let length = fs::metadata(&path).map_or(0, |about| about.len());
+    let length = fs::metadata(&path).map_or(0, |metadata| metadata.len());
     ON_DISK.with_borrow_mut(|on_disk| on_disk.insert(path, length));
 }
 

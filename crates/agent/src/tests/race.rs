@@ -131,7 +131,7 @@ fn a_log_that_goes_on_between_copy_and_truncation_does_not_count_twice() {
     let prepare = || half_counted(Fixture::new(), &log);
     at_each_operation(prepare, &[Change::Append(1, log.clone()), Change::Append(0, bytes(70))], |fixture, at| {
         fixture.cut(LOG);
-        // rotation itself loses the last line
+        // Rotation itself loses the last line.
         let counted = fixture.finish();
         assert!([10_000, 10_070].contains(&counted), "{counted}, operation {at}");
     });
@@ -228,7 +228,7 @@ fn changes(rounds: &[(usize, Rotation)], shifts: bool) -> Vec<Change> {
     let (mut changes, mut log, mut rotated) = (Vec::new(), Vec::new(), 0);
     let mut has_copy = false;
     for &(length, rotation) in rounds {
-        // an older copy that is found only after its log was truncated cannot be told from another log
+        // An older copy that is found only after its log was truncated cannot be told from another log.
         let rotation = if has_copy && matches!(rotation, Rotation::CopyTruncate) { Rotation::Rename } else { rotation };
         let text = bytes(length);
         log.extend_from_slice(&text);

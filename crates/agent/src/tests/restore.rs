@@ -63,7 +63,7 @@ fn reports_after_the_last_backup_are_resent_after_any_number_of_restores() {
         assert_eq!(fixture.finish(), 123);
         fixture.cluster.accepted.retain(|report| !report.rows.is_empty());
         assert_eq!(fixture.cluster.accepted, before, "the same reports, with their times");
-        // they are kept for the next restore, too
+        // The reports are kept for the next restore, too.
         fixture.restore(1);
         fixture.show_life();
         assert_eq!(fixture.cluster.bytes(), 123);
@@ -135,7 +135,7 @@ fn nodes_that_report_no_cluster_id_still_work() {
     fixture.cluster.id.clear();
     fixture.report(100);
     assert!(fixture.kept_files().is_empty() && !fixture.state_dir().join("cluster").exists());
-    // the first contact after the upgrade is after a restore
+    // The first contact after the upgrade is after a restore.
     fixture.cluster.id = "C".to_owned();
     fixture.restore(1);
     fixture.report(20);
@@ -155,7 +155,7 @@ fn kept_reports_are_evicted_for_pending_ones() {
         let size: u64 = fixture.kept_files().iter().map(|file| fs::metadata(file).expect("a file").len()).sum();
         assert!((15_000..=200_000 + 30_000).contains(&size), "{size} bytes in round {round}");
     }
-    // an outage: what waits fills the spool, and nothing else is left in it
+    // During an outage, pending reports fill the spool and displace all retained ones.
     for round in 20.. {
         (0..100).for_each(|file| fixture.append(&name(round, file), b"1"));
         if fixture.measure() == MeasureResult::Full {
@@ -170,7 +170,7 @@ fn a_disk_quota_evicts_kept_reports_and_counting_continues() {
     let mut fixture = Fixture::new();
     let round = |fixture: &mut Fixture, expected: u64| {
         (0..100).for_each(|file| fixture.append(&format!("{file}-{}.log", "x".repeat(150)), b"1"));
-        // each failed write makes one segment give way
+        // Each failed write deletes one segment.
         while fixture.finish() < expected {}
         assert!(fixture.state().is_settled());
         fixture.now_ms += 13 * HOUR_MS;
@@ -207,7 +207,7 @@ fn refused_reports_wait_and_the_others_are_sent_again_at_once() {
         fixture.cluster.not_your_slave = Some(100);
         fixture.report(4);
         assert_eq!(fixture.cluster.bytes(), 27);
-        // a backup covers those that were counted again, and the refused one still waits
+        // A backup covers those that were counted again, and the refused one still waits.
         fixture.cluster.back_up();
         fixture.show_life();
         fixture.cluster.back_up();

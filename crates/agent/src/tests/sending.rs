@@ -22,7 +22,7 @@ impl Fixture {
         copy
     }
 
-    /// Goes on with a copied state.
+    /// Continues with a copied state.
     fn use_state(&mut self, copy: &PathBuf) {
         self.kill();
         fs::remove_dir_all(self.state_dir()).expect("deleted");
@@ -46,7 +46,7 @@ fn an_agent_restored_from_a_snapshot_reports_what_is_new() {
         fixture.delete(&format!("later-{round}.log"));
     }
     fixture.use_state(&snapshot);
-    // several reports whose sequences are all taken, and an interrupted first attempt that reached nobody
+    // The sequences of several reports are all taken, and the first attempt to send them reaches no node.
     fixture.append("b.log", &bytes(300));
     while fixture.measure() != MeasureResult::All {}
     let now = fixture.now_ms;
@@ -73,7 +73,7 @@ fn two_copies_that_both_go_on_do_not_disturb_each_other() {
     let mut other = fixture.copy_state("other");
     for round in 1..=6 {
         fixture.append("a.log", &bytes(10));
-        // each copy sees the same files, and counts what is new
+        // Each copy sees the same files, and counts what is new.
         for copy in [1, 2] {
             fixture.finish();
             assert_eq!(fixture.cluster.bytes(), 100 + round * 20 - (2 - copy) * 10, "round {round}, copy {copy}");

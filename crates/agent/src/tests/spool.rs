@@ -26,7 +26,7 @@ fn an_incomplete_last_frame_is_ignored() {
     let longer = fs::read(&path).expect("read");
     for cut in good.len()..longer.len() {
         let mut torn = longer[..cut].to_vec();
-        // sectors that were never written
+        // Sectors that were never written read as zeros.
         torn.resize(longer.len(), 0);
         for bytes in [&longer[..cut], &torn[..]] {
             fs::write(&path, bytes).expect("written");

@@ -9,7 +9,7 @@ use quartermaster_testkit::{Command, temp_dir};
 use serde_json::json;
 
 use crate::source::status::output::Status;
-use crate::{Checked, check_sources, flexnet, rlm};
+use crate::{CheckedSource, check_sources, flexnet, rlm};
 
 const LMSTAT: &str = include_str!("status_samples/lmstat.txt");
 const LMSTAT_I: &str = include_str!("status_samples/lmstat-i.txt");
@@ -184,7 +184,7 @@ proptest! {
 }
 
 /// Reads a source whose program is a shell script. The script can read the samples from its own directory.
-async fn read(file_name: &str, script: &str, settings: &str) -> Checked {
+async fn read(file_name: &str, script: &str, settings: &str) -> CheckedSource {
     let folder = temp_dir();
     let program = folder.path().join(file_name);
     // This user name is not valid UTF-8.
@@ -268,7 +268,7 @@ async fn a_failed_program_reports_no_counts() {
         (down, format!("{FLEXNET}features = ['of_other']"), SourceProblem::Error),
         (valid, "kind = 'command'".to_owned(), SourceProblem::Error),
     ] {
-        let Checked { report, why, .. } = read("lmutil", script, &settings).await;
+        let CheckedSource { report, why, .. } = read("lmutil", script, &settings).await;
         assert_eq!((report.problem, report.meters, report.holders), (Some(problem), None, None), "{script}: {why}");
     }
     let unaffected = read("lmutil", down, &format!("{FLEXNET}features = ['simulator']")).await;

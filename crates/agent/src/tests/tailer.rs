@@ -34,7 +34,7 @@ fn a_renamed_file_is_followed_within_the_watch_and_out_of_it() {
         fixture.measure();
         fixture.append("app.log", &bytes(20));
         fixture.rename("app.log", "app.log.1");
-        // the program continues to write to it for a while
+        // The program continues to write to it for a while.
         fixture.append("app.log.1", &bytes(3));
         fixture.append("app.log", &bytes(40));
         fixture.measure();
@@ -84,7 +84,7 @@ fn a_file_truncated_and_copied_between_scans_is_the_original() {
 
 #[test]
 fn an_empty_file_can_become_a_copy_later() {
-    // a truncated log next to its rotated copy
+    // A truncated log is next to its rotated copy.
     let mut fixture = Fixture::new();
     fixture.append("app.log.1", &bytes(40));
     fixture.measure();
@@ -94,7 +94,7 @@ fn an_empty_file_can_become_a_copy_later() {
     fixture.append("app.log", &bytes(50));
     assert_eq!(fixture.finish(), 90);
 
-    // a copy that was scanned while it was still empty
+    // A copy is scanned while it is still empty.
     let mut fixture = Fixture::new();
     fixture.append("app.log", &bytes(100));
     fixture.measure();
@@ -106,7 +106,7 @@ fn an_empty_file_can_become_a_copy_later() {
     fixture.append("app.log", &bytes(5));
     assert_eq!(fixture.finish(), 135);
 
-    // the first bytes wait until the spool has space for their row
+    // The first bytes wait until the spool has space for their row.
     let mut fixture = Fixture::new();
     let names = ["a", "b", "c"];
     names.iter().for_each(|name| fixture.append(name, &[]));
@@ -175,7 +175,7 @@ fn a_copy_whose_original_is_replaced_is_a_copy_of_what_took_its_place() {
     let mut whole = fs::read(fixture.log("app.log")).expect("read");
     fixture.append("app.log.1", &whole);
     fixture.measure();
-    // the copy continues with bytes that were not yet measured in the original
+    // The copy continues with bytes that were not yet measured in the original.
     let more = bytes(30);
     whole.extend(&more);
     fixture.kill();
@@ -214,7 +214,7 @@ fn a_file_that_only_begins_like_another_one_counts_whole() {
     fixture.append("app.log", &header);
     fixture.append("app.log", &bytes(500));
     fixture.measure();
-    // so far it looks like a copy
+    // So far, the file looks like a copy.
     fixture.append("app-2.log", &header);
     fixture.measure();
     fixture.measure();
@@ -232,7 +232,7 @@ fn a_file_that_is_cut_off_or_written_anew_counts_again_from_its_beginning() {
     fixture.measure();
     fs::write(fixture.log("a"), bytes(200)).expect("written");
     fixture.measure();
-    // the same size as before: only content and timestamps differ
+    // The file has the same size as before, and only its content and timestamps differ.
     fs::write(fixture.log("a"), bytes(200)).expect("written");
     assert_eq!(fixture.finish(), 530);
 }
@@ -250,7 +250,7 @@ fn a_deleted_file_is_measured_to_its_end_and_its_inode_may_be_another_file() {
     drop(writer);
     fixture.measure();
     fixture.restart();
-    // the file system reuses the inode for the next file
+    // The file system reuses the inode for the next file.
     for name in ["b", "c", "d"] {
         fixture.append(name, &bytes(150));
     }
@@ -321,7 +321,7 @@ fn links_count_once_and_special_files_are_ignored() {
     symlink(fixture.log("a"), fixture.log("soft")).expect("linked");
     symlink(fixture.log("loop"), fixture.log("loop")).expect("linked");
     symlink(fixture.logs(), fixture.log("up")).expect("linked");
-    // no `mkfifo` process: until its exec, a child process would share the locks of all agents in this test
+    // Do not run `mkfifo`: until its exec, a child process would share the locks of all agents in this test.
     mkfifoat(CWD, fixture.log("pipe"), Mode::RUSR | Mode::WUSR).expect("a pipe");
     assert_eq!(fixture.finish(), 100);
     fs::remove_file(fixture.log("a")).expect("deleted");
@@ -427,7 +427,7 @@ fn rejected_reports_are_kept_or_redated_and_never_counted_twice() {
     fixture.cluster.refuses = None;
     assert_eq!(fixture.finish(), 110);
 
-    // it may have been sent before, so that nobody knows whether it counted
+    // The report may have been sent before, so it is unknown whether it was counted.
     fixture.append("a", &bytes(5));
     fixture.measure();
     let now = fixture.now_ms;

@@ -41,15 +41,16 @@ impl Line<'_> {
         if memmem::find(&line[..begin], COMPONENT).is_none() {
             return Line::Malformed;
         }
+
         let fields = &line[begin + USAGE.len()..];
         // The numbers come last, so search from the end to avoid matching quoted text.
         let Some(end) = memmem::rfind(fields, b" b=") else { return Line::Malformed };
         let digits = &fields[end + 3..];
         let length = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let is_whole = digits.get(length).is_none_or(u8::is_ascii_whitespace);
+        let ends_after_digits = digits.get(length).is_none_or(u8::is_ascii_whitespace);
         let bytes = std::str::from_utf8(&digits[..length]).ok().and_then(|digits| digits.parse().ok());
         match bytes {
-            Some(bytes) if is_whole => Line::Usage { at_ms: time(line), series: &fields[..end], bytes },
+            Some(bytes) if ends_after_digits => Line::Usage { at_ms: time(line), series: &fields[..end], bytes },
             Some(_) | None => Line::Malformed,
         }
     }
@@ -83,8 +84,9 @@ fn value(text: &str) -> (String, &str) {
         let end = text.find(' ').unwrap_or(text.len());
         return (shortened(&text[..end]), &text[end..]);
     };
-    let ends = quoted.match_indices('"').map(|(at, _)| at);
-    let end = ends.into_iter().find(|at| is_end(&quoted[at + 1..])).unwrap_or(quoted.len());
+
+    let mut quotes = quoted.match_indices('"').map(|(at, _)| at);
+    let end = quotes.find(|at| is_end(&quoted[at + 1..])).unwrap_or(quoted.len());
     (shortened(&quoted[..end].replace("\\\"", "\"")), quoted.get(end + 1..).unwrap_or_default())
 }
 
@@ -104,11 +106,12 @@ fn time(line: &[u8]) -> Option<u64> {
     let number = |range: std::ops::Range<usize>| text.get(range)?.parse::<u32>().ok();
     let date = NaiveDate::from_ymd_opt(i32::try_from(number(6..10)?).ok()?, number(0..2)?, number(3..5)?)?;
     let time = date.and_hms_milli_opt(number(11..13)?, number(14..16)?, number(17..19)?, number(20..23)?)?;
+
     let hours = i64::from(number(25..27)?);
     let minutes = i64::from(number(27..29)?);
-    let ahead_ms = (hours * 60 + minutes) * 60_000;
+    let zone_offset_ms = (hours * 60 + minutes) * 60_000;
     let local_ms = time.and_utc().timestamp_millis();
-    let ms = if text.as_bytes()[24] == b'-' { local_ms + ahead_ms } else { local_ms - ahead_ms };
+    let ms = if text.as_bytes()[24] == b'-' { local_ms + zone_offset_ms } else { local_ms - zone_offset_ms };
     u64::try_from(ms).ok()
 }
 
@@ -165,7 +168,7 @@ mod tests {
             assert_eq!(Line::parse(line.as_bytes()), expected, "{line}");
         }
         assert_eq!(series(b"s=\"a\" st=\"b\""), None);
-        // without a readable time the bytes still count
+        // Without a readable time the bytes still count.
         assert_eq!(read(&LINE.replace("09-18-2020", "2020-18-09")).0, None);
     }
 }

@@ -1,4 +1,4 @@
-//! An open license usage log.
+//! Reads a license usage log, and checks after each read that the file is still the same log.
 
 use std::io;
 use std::path::Path;
@@ -11,11 +11,12 @@ use crate::files::watched::{self, File};
 use crate::spool::seen::hash;
 use crate::spool::state::LogId;
 
-/// How much is read at once, in bytes; no line is longer.
+/// Maximum number of bytes in one read. No line is longer.
 pub(super) const CHUNK_BYTES: usize = 4 << 20;
-/// How much before the position shows that a file is still the one that was read: several lines.
+/// The number of bytes before the read position whose hash shows that a file has not been edited. They cover several
+/// lines.
 const TAIL_BYTES: u64 = 1_024;
-/// How far back a line is searched for: Splunk rotates its log at 25 MB.
+/// Maximum distance over which an earlier line is searched for. Splunk rotates its log at 25 MB.
 const SEARCH_BYTES: u64 = 32 << 20;
 
 pub(super) struct LogFile {
@@ -53,20 +54,21 @@ impl LogFile {
 
     /// Returns the bytes from an offset on, or `None` if the file was truncated meanwhile, so that they may be the next
     /// log's.
-    pub(super) fn read(&self, offset: u64, most: u64) -> io::Result<Option<Vec<u8>>> {
-        let mut buffer = vec![0; usize::try_from(most).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
+    pub(super) fn read(&self, offset: u64, max_bytes: u64) -> io::Result<Option<Vec<u8>>> {
+        let mut buffer = vec![0; usize::try_from(max_bytes).unwrap_or(CHUNK_BYTES).min(CHUNK_BYTES)];
         let length = self.file.fill(&mut buffer, offset)?;
         buffer.truncate(length);
         Ok((read_id(&self.file)? == Some(self.id)).then_some(buffer))
     }
 
-    /// What the file has right before an offset.
+    /// Returns up to [`TAIL_BYTES`] that end at an offset, or `None` if the file is no longer the same log.
     pub(super) fn before(&self, offset: u64) -> io::Result<Option<Vec<u8>>> {
         self.read(offset.saturating_sub(TAIL_BYTES), offset.min(TAIL_BYTES))
     }
 
     /// Returns true if the file has this line before an offset.
     pub(super) fn has_before(&self, line: &[u8], offset: u64) -> bool {
+        // The chunks overlap, so that a line on the boundary of one is whole in the next.
         let starts = (offset.saturating_sub(SEARCH_BYTES)..offset).step_by(CHUNK_BYTES / 2);
         starts
             .filter_map(|start| self.read(start, offset - start).ok().flatten())
@@ -74,8 +76,8 @@ impl LogFile {
     }
 }
 
-/// Keeps only the end of what was read, and returns its hash.
-pub(super) fn tail(read: &mut Vec<u8>) -> u64 {
-    read.drain(..read.len().saturating_sub(usize::try_from(TAIL_BYTES).unwrap_or_default()));
-    hash(read)
+/// Shortens the bytes to their last [`TAIL_BYTES`], and returns the hash of those.
+pub(super) fn trim_to_tail(bytes: &mut Vec<u8>) -> u64 {
+    bytes.drain(..bytes.len().saturating_sub(usize::try_from(TAIL_BYTES).unwrap_or_default()));
+    hash(bytes)
 }

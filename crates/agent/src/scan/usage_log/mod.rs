@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use log_file::LogFile;
-use reading::{Reading, Terms};
+use reading::{CountingRules, Reading};
 
 use crate::config::{Existing, Watch};
 use crate::files::watched;
@@ -47,6 +47,7 @@ pub(crate) struct Outcome {
 #[derive(Debug, Default)]
 pub(crate) struct UsageLogs {
     watches: Vec<Watch>,
+    /// The problems of the previous pass, so that each is logged only once.
     problems: BTreeMap<PathBuf, String>,
 }
 
@@ -56,7 +57,7 @@ fn key(watch: &Watch) -> String {
 }
 
 /// Returns true if this is a watch's first scan, and what its logs hold does not count.
-fn skips(state: &AgentState, watch: &Watch) -> bool {
+fn skips_existing(state: &AgentState, watch: &Watch) -> bool {
     (state.after_loss || watch.existing == Some(Existing::Skip)) && !state.scanned_watches.contains(&key(watch))
 }
 
@@ -70,53 +71,84 @@ impl UsageLogs {
         if self.watches.is_empty() {
             return Outcome::default();
         }
+
         let Walk { files, mut problems, blocking, unmatched, .. } = walk(&self.watches);
         let mut unreadable = problems.clone();
         for watch in unmatched.iter().map(|index| &self.watches[*index]) {
             problems.insert(watch.name.clone().into(), "no files match: check the path".to_owned());
         }
+
+        // Walk twice, because rotation may move content that must be skipped to a name that the first walk missed. The
+        // second walk is lazy, and happens only after the files of the first have been read.
+        let extra_walks = usize::from(self.watches.iter().any(|watch| skips_existing(state, watch)));
+        let second_walk = (0..extra_walks).flat_map(|_| walk(&self.watches).files);
+
         let mut reading = Reading::new(state, now_ms, budget);
         let mut present = BTreeSet::new();
-        // Walk twice, because rotation may move content that must be skipped to a name that the first walk missed.
-        let again = self.watches.iter().any(|watch| skips(state, watch)).then_some(&self.watches);
-        for found in self.ordered(files).into_iter().chain(again.into_iter().flat_map(|watches| walk(watches).files)) {
-            let watch = &self.watches[found.watch];
-            let read = LogFile::open(&found.path).and_then(|file| {
+        for found in self.ordered(files).into_iter().chain(second_walk) {
+            let result = LogFile::open(&found.path).and_then(|file| {
                 let Some(file) = file else { return Ok(None) };
-                let skips = skips(state, watch);
-                let cutoff_ms = cutoff(state, watch, now_ms).unwrap_or(0);
-                let started_ms = start(state, watch, now_ms).unwrap_or(0);
-                let existing = if watch.existing.is_some() { Origin::Requested } else { Origin::Existing };
-                reading.read(&file, Terms { skips, cutoff_ms, started_ms, existing, is_main: present.insert(file.id) })
+                let is_main = present.insert(file.id);
+                reading.read(&file, counting_rules(state, &self.watches[found.watch], is_main, now_ms))
             });
-            if let Err(error) = &read {
-                unreadable.insert(found.path.clone(), error.to_string());
+            match result {
+                Ok(None) => {}
+                Ok(Some(warning)) => {
+                    problems.insert(found.path, warning.to_owned());
+                }
+                Err(error) => {
+                    unreadable.insert(found.path.clone(), error.to_string());
+                    problems.insert(found.path, error.to_string());
+                }
             }
-            let problem = read.map_or_else(|error| Some(error.to_string()), |remark| remark.map(str::to_owned));
-            problems.extend(problem.map(|why| (found.path, why)));
             if reading.is_full() {
                 break;
             }
         }
-        for (path, why) in problems.iter().filter(|(path, why)| self.problems.get(*path) != Some(why)) {
-            tracing::warn!(path = %path.display(), why, "cannot fully read this license usage log");
-        }
-        self.problems = problems;
+        self.log_new_problems(problems);
+
         let more = reading.is_full();
         let mut steps = reading.finish();
-        let new = self.watches.iter().filter(|watch| !state.cutoffs.contains_key(&key(watch)));
-        steps.extend(new.filter_map(|watch| Some(Step::Cutoff(key(watch), cutoff(state, watch, now_ms)?))));
-        let new = self.watches.iter().filter(|watch| !state.cutoffs.contains_key(&start_key(watch)));
-        steps.extend(new.filter_map(|watch| Some(Step::Cutoff(start_key(watch), start(state, watch, now_ms)?))));
+        steps.extend(self.save_watch_times(state, now_ms));
+        // A watch's first scan lasts until everything has been read.
         if !more {
-            let begun = self.watches.iter().map(key);
-            steps.extend(begun.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
+            let keys = self.watches.iter().map(key);
+            steps.extend(keys.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
             steps.extend(forget_oldest(state, &present));
         }
         Outcome { steps, more, unreadable, blocking }
     }
 
-    /// Originals before copies and excerpts: the file that Splunk writes to, and then the largest.
+    fn log_new_problems(&mut self, problems: BTreeMap<PathBuf, String>) {
+        for (path, problem) in &problems {
+            if self.problems.get(path) != Some(problem) {
+                tracing::warn!(path = %path.display(), why = problem, "cannot fully read this license usage log");
+            }
+        }
+        self.problems = problems;
+    }
+
+    /// Returns the steps that store the cutoff and the start of each new watch.
+    fn save_watch_times(&self, state: &AgentState, now_ms: u64) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for watch in &self.watches {
+            if !state.cutoffs.contains_key(&key(watch))
+                && let Some(cutoff_ms) = cutoff(state, watch, now_ms)
+            {
+                steps.push(Step::Cutoff(key(watch), cutoff_ms));
+            }
+        }
+        for watch in &self.watches {
+            if !state.cutoffs.contains_key(&start_key(watch))
+                && let Some(started_ms) = start(state, watch, now_ms)
+            {
+                steps.push(Step::Cutoff(start_key(watch), started_ms));
+            }
+        }
+        steps
+    }
+
+    /// Sorts originals before copies and excerpts: first the file that Splunk writes to, and then the largest.
     fn ordered(&self, mut files: Vec<FoundFile>) -> Vec<FoundFile> {
         files.sort_by_cached_key(|found| {
             let length = watched::metadata(&found.path).map_or(0, |metadata| metadata.len());
@@ -126,10 +158,20 @@ impl UsageLogs {
     }
 }
 
+fn counting_rules(state: &AgentState, watch: &Watch, is_main: bool, now_ms: u64) -> CountingRules {
+    CountingRules {
+        skips_existing: skips_existing(state, watch),
+        cutoff_ms: cutoff(state, watch, now_ms).unwrap_or(0),
+        started_ms: start(state, watch, now_ms).unwrap_or(0),
+        existing: if watch.existing.is_some() { Origin::Requested } else { Origin::Existing },
+        is_main,
+    }
+}
+
 /// Returns the time before which lines are skipped. It is fixed when the watch starts, so a later backlog still counts.
 fn cutoff(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
-    let begins = watch.existing == Some(Existing::Recent) && !state.scanned_watches.contains(&key(watch));
-    state.cutoffs.get(&key(watch)).copied().or_else(|| begins.then(|| now_ms.saturating_sub(RECENT_MS)))
+    let needs_cutoff = watch.existing == Some(Existing::Recent) && !state.scanned_watches.contains(&key(watch));
+    state.cutoffs.get(&key(watch)).copied().or_else(|| needs_cutoff.then(|| now_ms.saturating_sub(RECENT_MS)))
 }
 
 fn start_key(watch: &Watch) -> String {
@@ -138,8 +180,8 @@ fn start_key(watch: &Watch) -> String {
 
 /// Returns the time at which a watch started, unless that was under an older version.
 fn start(state: &AgentState, watch: &Watch, now_ms: u64) -> Option<u64> {
-    let begins = !state.scanned_watches.contains(&key(watch));
-    state.cutoffs.get(&start_key(watch)).copied().or(begins.then_some(now_ms))
+    let is_new = !state.scanned_watches.contains(&key(watch));
+    state.cutoffs.get(&start_key(watch)).copied().or(is_new.then_some(now_ms))
 }
 
 /// Forgets the oldest logs that no longer exist, if there are too many.

@@ -1,4 +1,6 @@
 //! Sums usage lines by indexer, label and 15-minute interval, and turns the sums into reports.
+//!
+//! A *series* is the text in a line that names its indexer and label. Many lines repeat it, so it is parsed only once.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -10,81 +12,121 @@ use crate::spool::origin::Origin;
 use crate::spool::seen::hash;
 use crate::spool::state::{Label, Step};
 
-/// The latest time of a report's lines, and their bytes by label.
-type Report<'a> = (u64, BTreeMap<&'a Label, u64>);
+/// The indexer and the label that the text of a series names.
+struct Series {
+    indexer: String,
+    label: Label,
+}
+
+/// A reference to a series that has been parsed.
+#[derive(Clone, Copy)]
+pub(super) struct SeriesRef {
+    /// The index in the list of series.
+    pub(super) number: usize,
+    pub(super) indexer_hash: u64,
+}
+
+#[derive(PartialEq, Eq, Hash)]
+struct SumKey {
+    series: usize,
+    origin: Origin,
+    /// The number of the quarter of an hour; 0 for lines that count toward the current day.
+    slot: u64,
+}
+
+#[derive(Default)]
+struct Sum {
+    bytes: u64,
+    latest_ms: u64,
+}
+
+/// One indexer's usage of one origin in one quarter of an hour.
+#[derive(Default)]
+struct Report<'a> {
+    /// The time of the latest line; 0 stands for the current day.
+    at_ms: u64,
+    rows: BTreeMap<&'a Label, u64>,
+}
 
 /// The usage read since the last write to the spool.
 #[derive(Default)]
 pub(super) struct Sums {
-    /// The number of each series and the hash of its indexer, by its text.
-    numbers: HashMap<Vec<u8>, Option<(usize, u64)>>,
-    /// The indexer and label of each series.
-    series: Vec<(String, Label)>,
-    /// Bytes and latest time by series, origin and quarter of an hour; 0 for old lines.
-    sums: HashMap<(usize, Origin, u64), (u64, u64)>,
+    /// The result of parsing each text.
+    parsed: HashMap<Vec<u8>, Option<SeriesRef>>,
+    series: Vec<Series>,
+    sums: HashMap<SumKey, Sum>,
     /// Upper limit for the size of the rows in requests, in bytes.
     pub(super) weight: u64,
 }
 
 impl Sums {
-    /// Returns the number of a series, and the hash of its indexer, or `None` if it names none.
-    pub(super) fn series(&mut self, text: &[u8]) -> Option<(usize, u64)> {
-        if let Some(known) = self.numbers.get(text) {
+    /// Returns the series with this text, or `None` if the text names no indexer.
+    pub(super) fn series(&mut self, text: &[u8]) -> Option<SeriesRef> {
+        if let Some(known) = self.parsed.get(text) {
             return *known;
         }
-        let new = line::series(text).map(|(indexer, label)| {
-            let found = (self.series.len(), hash(indexer.as_bytes()));
-            self.series.push((indexer, label));
-            found
-        });
-        self.numbers.insert(text.to_vec(), new);
-        new
+
+        let mut reference = None;
+        if let Some((indexer, label)) = line::series(text) {
+            reference = Some(SeriesRef { number: self.series.len(), indexer_hash: hash(indexer.as_bytes()) });
+            self.series.push(Series { indexer, label });
+        }
+        self.parsed.insert(text.to_vec(), reference);
+        reference
     }
 
-    /// Counts bytes at a time, or on the current day.
-    pub(super) fn add(&mut self, number: usize, origin: Origin, at_ms: Option<u64>, bytes: u64) {
+    /// Adds bytes to the series with this number. Without a time, they count toward the current day.
+    pub(super) fn add(&mut self, series: usize, origin: Origin, at_ms: Option<u64>, bytes: u64) {
         let at_ms = at_ms.unwrap_or(0);
-        let (sum, latest_ms) = self.sums.entry((number, origin, at_ms / SLOT_MS)).or_insert_with(|| {
-            self.weight += weight(&self.series[number].1, u64::MAX);
-            (0, 0)
+        let sum = self.sums.entry(SumKey { series, origin, slot: at_ms / SLOT_MS }).or_insert_with(|| {
+            self.weight += weight(&self.series[series].label, u64::MAX);
+            Sum::default()
         });
-        *sum = sum.saturating_add(bytes);
-        *latest_ms = at_ms.max(*latest_ms);
+        sum.bytes = sum.bytes.saturating_add(bytes);
+        sum.latest_ms = sum.latest_ms.max(at_ms);
     }
 
-    /// Returns the steps that report what was read: a report for each indexer and quarter of an hour, or several if it
-    /// would be too large.
+    /// Returns the steps that report what was read, with a report for each indexer, origin and quarter of an hour.
     pub(super) fn steps(self) -> Vec<Step> {
         let mut reports: BTreeMap<(&String, Origin, u64), Report<'_>> = BTreeMap::new();
-        for ((number, origin, slot), (bytes, latest_ms)) in &self.sums {
-            let (indexer, label) = &self.series[*number];
-            let (at_ms, rows) = reports.entry((indexer, *origin, *slot)).or_default();
-            *at_ms = if *slot == 0 { 0 } else { (*latest_ms).max(*at_ms) };
-            let sum = rows.entry(label).or_default();
-            *sum = sum.saturating_add(*bytes);
-        }
-        let mut steps = Vec::new();
-        for ((indexer, origin, _), (at_ms, rows)) in reports {
-            let mut report = |rows: &mut Vec<(Label, u64)>, weight| {
-                for step in
-                    [Step::Measured { at_ms, rows: origin.mark(std::mem::take(rows)), weight }, Step::Sealed { at_ms }]
-                {
-                    steps.push(Step::For { slave: indexer.clone(), step: Box::new(step) });
-                }
-            };
-            let mut chunk = Vec::new();
-            let mut size = 0;
-            for (label, bytes) in rows {
-                let weight = weight(label, u64::MAX);
-                if size + weight > MAX_REPORT_BYTES || chunk.len() == MAX_REPORT_ROWS {
-                    report(&mut chunk, size);
-                    size = 0;
-                }
-                chunk.push((label.clone(), bytes));
-                size += weight;
+        for (key, sum) in &self.sums {
+            let Series { indexer, label } = &self.series[key.series];
+            let report = reports.entry((indexer, key.origin, key.slot)).or_default();
+            if key.slot != 0 {
+                report.at_ms = report.at_ms.max(sum.latest_ms);
             }
-            report(&mut chunk, size);
+            let bytes = report.rows.entry(label).or_default();
+            *bytes = bytes.saturating_add(sum.bytes);
+        }
+
+        let mut steps = Vec::new();
+        for ((indexer, origin, _), report) in reports {
+            report.seal(indexer, origin, &mut steps);
         }
         steps
+    }
+}
+
+impl Report<'_> {
+    /// Appends the steps that seal this report, in several parts if it is too large.
+    fn seal(self, indexer: &String, origin: Origin, steps: &mut Vec<Step>) {
+        let at_ms = self.at_ms;
+        let mut seal_part = |rows: Vec<(Label, u64)>, weight: u64| {
+            steps.push(Step::Measured { at_ms, rows: origin.mark(rows), weight }.for_slave(Some(indexer)));
+            steps.push(Step::Sealed { at_ms }.for_slave(Some(indexer)));
+        };
+
+        let mut part = Vec::new();
+        let mut part_weight = 0;
+        for (label, bytes) in self.rows {
+            let row_weight = weight(label, u64::MAX);
+            if part_weight + row_weight > MAX_REPORT_BYTES || part.len() == MAX_REPORT_ROWS {
+                seal_part(std::mem::take(&mut part), part_weight);
+                part_weight = 0;
+            }
+            part.push((label.clone(), bytes));
+            part_weight += row_weight;
+        }
+        seal_part(part, part_weight);
     }
 }

@@ -32,7 +32,7 @@ impl Master {
         Master { indexers, series, now_ms, random: 1, sums: BTreeMap::new() }
     }
 
-    /// The lines of some minutes.
+    /// Returns the lines of the next few minutes.
     fn minutes(&mut self, minutes: u64) -> String {
         let mut lines = String::new();
         let zone = FixedOffset::east_opt(3_600).expect("a zone");
@@ -73,7 +73,7 @@ fn fixture(existing: Existing) -> Fixture {
     })
 }
 
-/// What counted, by indexer and quarter of an hour.
+/// Returns the counted bytes by indexer and quarter of an hour.
 fn counted(fixture: &Fixture) -> BTreeMap<(String, u64), u64> {
     let mut sums = BTreeMap::new();
     for report in &fixture.cluster.accepted {
@@ -103,12 +103,12 @@ fn every_line_counts_once_for_its_indexer_and_at_its_time() {
     let mut master = Master::new(5, 3, fixture.now_ms - 300 * MINUTE);
     for round in 0..6 {
         let lines = master.minutes(50);
-        // a scan may see half a line
+        // A scan may see half a line.
         let (first, second) = lines.split_at(lines.len() / 2);
         fixture.append(LOG, first.as_bytes());
         fixture.measure();
         if round % 2 == 1 {
-            // a full log is renamed, and somebody keeps a copy
+            // A full log is renamed, and somebody keeps a copy.
             fixture.append(LOG, second.as_bytes());
             fixture.rename(LOG, &format!("{LOG}.{round}"));
             let copy = fixture.log(&format!("{LOG}.{round}"));

@@ -1,4 +1,14 @@
 //! Parses the output of FlexNet Publisher's `lmstat`.
+//!
+//! Each server has a section, in which each feature has a *heading* that is followed by its holders:
+//!
+//! ```text
+//! License server status: 27000@lic1
+//!     acme: UP v11.19.0
+//! Users of solver:  (Total of 20 licenses issued;  Total of 11 licenses in use)
+//!     ann ws1 /dev/pts/0 (v1.0) (lic1/27000 101), start Mon 3/1 9:00, 4 licenses
+//!     7 RESERVATIONs for GROUP verification (lic1/27000)
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,16 +31,17 @@ enum Heading {
 /// Recognizes repeated headings. A server that is named twice is printed twice, and must be counted once, but each of
 /// its vendor daemons can have a feature of the same name.
 #[derive(Default)]
-struct Repeats<'a> {
+struct RepeatFilter<'a> {
     server: &'a str,
     /// The number of running vendor daemons in the current server's section.
     daemons: usize,
     /// The number of headings of each feature in that section.
     headings: BTreeMap<&'a str, usize>,
+    /// The server, feature and number of each heading that has been counted.
     seen: BTreeSet<(&'a str, &'a str, usize)>,
 }
 
-impl<'a> Repeats<'a> {
+impl<'a> RepeatFilter<'a> {
     fn start_server(&mut self, server: &'a str) {
         self.server = server;
         self.daemons = 0;
@@ -52,14 +63,16 @@ impl<'a> Repeats<'a> {
 /// Fails if no feature has a count.
 pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status::default();
-    let mut repeats = Repeats::default();
-    let mut current = None;
+    let mut repeats = RepeatFilter::default();
+    let mut current_feature = None;
+
     for line in text.lines().map(str::trim) {
         if let Some(holder) = request(line).or_else(|| reservation(line)) {
-            let Some(feature) = current.and_then(|name| status.features.get_mut(name)) else { continue };
+            let Some(feature) = current_feature.and_then(|name| status.features.get_mut(name)) else { continue };
             if holder.name.is_empty() {
                 status.unclear.push(line.to_owned());
             }
+            // The heading of an uncounted feature has no total, so its holders are added up.
             if feature.issued.is_none() && holder.state != Holding::Queued {
                 feature.used = feature.used.map(|used| used.saturating_add(holder.seats));
             }
@@ -67,15 +80,16 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
         } else if let Some(rest) = line.strip_prefix("Users of ") {
             let (name, counts) = rest.split_once(": ").unwrap_or_default();
             let name = name.trim().trim_matches('"');
-            current = (repeats.insert(name) && add_heading(&mut status, name, counts, line)).then_some(name);
+            let is_counted = repeats.insert(name) && add_heading(&mut status, name, counts, line);
+            current_feature = is_counted.then_some(name);
         } else if let Some(name) = line.strip_prefix("License server status:") {
             repeats.start_server(name);
-            current = None;
+            current_feature = None;
         } else if line.contains(": UP v") {
             repeats.daemons += 1;
         } else if OUTAGES.iter().any(|phrase| line.contains(phrase)) {
             status.outage = Some(line.to_owned());
-        } else if let Some(feature) = current.and_then(|name| status.features.get_mut(name)) {
+        } else if let Some(feature) = current_feature.and_then(|name| status.features.get_mut(name)) {
             // Only a feature that is in use has this date, and the line does not say for how many seats.
             match line.split_once(", expiry: ").and_then(|(_, date)| expiry(date)) {
                 Some(last_day) => add_expiry(&mut feature.expiries, last_day, None),
@@ -118,9 +132,11 @@ fn heading(counts: &str) -> Option<Heading> {
     if starts_with("(Error") || starts_with("Cannot get users") {
         return Some(Heading::Unknown);
     }
+
     let total = |part: &str, ending: &str| {
-        let (number, unit) = part.trim().strip_prefix("Total of ")?.split_once(' ')?;
-        number.parse::<u64>().ok().filter(|_| unit.split_once(' ').is_some_and(|(_, rest)| rest == ending))
+        let (number, rest) = part.trim().strip_prefix("Total of ")?.split_once(' ')?;
+        let (_unit, rest) = rest.split_once(' ')?;
+        if rest == ending { number.parse::<u64>().ok() } else { None }
     };
     let (issued, used) = counts.strip_prefix('(')?.strip_suffix(')')?.split_once(';')?;
     Some(Heading::Counted { issued: total(issued, "issued")?, used: total(used, "in use")? })
@@ -129,6 +145,7 @@ fn heading(counts: &str) -> Option<Heading> {
 /// Parses `USER HOST DISPLAY (v1.0) (SERVER/PORT HANDLE)`, followed by `, start Mon 3/1 9:00, 4 licenses` or by
 /// ` queued for 4 licenses`. The line is read from its end, because the user and the display may contain anything.
 fn request(line: &str) -> Option<FeatureHolder> {
+    // Split the line at the last of these endings.
     let endings =
         [(Holding::CheckedOut, "), start "), (Holding::Queued, ") queued for "), (Holding::Queued, "), queued for ")];
     let splits = endings.into_iter().filter_map(|(state, ending)| Some((state, line.rsplit_once(ending)?)));
@@ -153,17 +170,7 @@ fn reservation(line: &str) -> Option<FeatureHolder> {
 /// Returns the position of the host in `USER HOST DISPLAY …`. It is the second word, unless there is evidence of a user
 /// name with spaces. Vendors put all sorts of text after it.
 fn host_position(words: &[&str]) -> Option<usize> {
-    // The display is a terminal or an X display on Unix, and usually repeats the host on Windows.
-    let precedes_display = |at: &usize| {
-        let Some([host, next]) = words.get(*at..at + 2) else { return false };
-        let is_x_display = next.rsplit_once(':').is_some_and(|(_, screen)| screen.parse::<f32>().is_ok());
-        let short_host = host.split('.').next().unwrap_or(host).to_ascii_lowercase();
-        let repeats_host = next.to_ascii_lowercase().starts_with(&short_host);
-        // An X display is weak evidence, because some vendors append text such as `pid:4711`.
-        host.parse::<u64>().is_err()
-            && (next.starts_with("/dev/") || next.starts_with(':') || repeats_host || (is_x_display && *at == 1))
-    };
-    if let Some(at) = (1..=3).find(precedes_display) {
+    if let Some(at) = (1..=3).find(|at| precedes_display(words, *at)) {
         return Some(at);
     }
 
@@ -171,6 +178,29 @@ fn host_position(words: &[&str]) -> Option<usize> {
     let is_name = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase);
     let has_full_name = words.len() > 2 && words[..2].iter().all(is_name);
     (words.len() > 1 && !has_full_name).then_some(1)
+}
+
+/// Returns true if the word at `at` can be a host, and the next one its display. The display is a terminal or an X
+/// display on Unix, and usually repeats the host on Windows.
+fn precedes_display(words: &[&str], at: usize) -> bool {
+    let Some([host, next]) = words.get(at..at + 2) else { return false };
+    if host.parse::<u64>().is_ok() {
+        return false;
+    }
+
+    let is_x_display = next.rsplit_once(':').is_some_and(|(_, screen)| screen.parse::<f32>().is_ok());
+    let short_host = host.split('.').next().unwrap_or(host).to_ascii_lowercase();
+    let repeats_host = next.to_ascii_lowercase().starts_with(&short_host);
+    // An X display is weak evidence, because some vendors append text such as `pid:4711`.
+    next.starts_with("/dev/") || next.starts_with(':') || repeats_host || (is_x_display && at == 1)
+}
+
+/// The positions of two columns in the table of `lmstat -i`, and the number of its columns.
+#[derive(Clone, Copy)]
+struct Columns {
+    count: usize,
+    date: usize,
+    width: usize,
 }
 
 /// Parses the output of `lmstat -i`, whose columns are in a different order in different versions.
@@ -183,10 +213,13 @@ pub fn parse_expiries(text: &str) -> Result<BTreeMap<String, Expiries>, String> 
     for line in text.lines() {
         let line = line.replace("(no expiration date)", "");
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
+
         let column = |title: &str| words.iter().position(|word| *word == title);
         if let (Some(0), Some(count), Some(date)) = (column("Feature"), column("#licenses"), column("Expires")) {
-            columns = Some((count, date, words.len()));
-        } else if let Some((count, date, _)) = columns.filter(|(.., width)| words.len() == *width) {
+            columns = Some(Columns { count, date, width: words.len() });
+        } else if let Some(Columns { count, date, width }) = columns
+            && words.len() == width
+        {
             let seats = words[count].parse::<u64>().ok();
             if seats.is_none() && !words[count].eq_ignore_ascii_case("uncounted") {
                 continue;
@@ -196,5 +229,6 @@ pub fn parse_expiries(text: &str) -> Result<BTreeMap<String, Expiries>, String> 
             add_expiry(features.entry(words[0].to_owned()).or_default(), last_day, seats.filter(|seats| *seats > 0));
         }
     }
+
     if features.is_empty() { Err("the output has no table of features".to_owned()) } else { Ok(features) }
 }

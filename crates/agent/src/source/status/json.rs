@@ -33,19 +33,23 @@ pub(super) fn parse(text: &str) -> Result<Status, StatusError> {
     let output: Output = serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
     let mut status = Status::default();
     for Pool { name, issued, used, expires, hosts } in output.features {
-        if hosts.values().try_fold(used, |left, seats| left.checked_sub(*seats)).is_none() {
+        let seats_without_host = hosts.values().try_fold(used, |remaining, seats| remaining.checked_sub(*seats));
+        if seats_without_host.is_none() {
             status.unclear.push(format!("the hosts of {name} hold more seats than are used"));
             status.add(&name, None, None);
             continue;
         }
+
         let Some(feature) = status.add(&name, issued, Some(used)) else { continue };
         feature.holders.extend(hosts.iter().map(|(host, seats)| holder(Holding::CheckedOut, host, *seats)));
-        match expires.map(|date| (date != "never").then(|| date.parse::<Date>()).transpose()) {
-            Some(Ok(last_day)) => add_expiry(&mut feature.expiries, last_day, issued),
-            Some(Err(_)) => {
-                status.unclear.push(format!("invalid expires of {name}: expected a date such as 2027-12-31, or never"))
-            }
-            None => {}
+
+        let Some(expires) = expires else { continue };
+        if expires == "never" {
+            add_expiry(&mut feature.expiries, None, issued);
+        } else if let Ok(last_day) = expires.parse::<Date>() {
+            add_expiry(&mut feature.expiries, Some(last_day), issued);
+        } else {
+            status.unclear.push(format!("invalid expires of {name}: expected a date such as 2027-12-31, or never"));
         }
     }
     status.finish()

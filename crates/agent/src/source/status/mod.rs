@@ -24,9 +24,9 @@ use tokio::time::Instant;
 
 use self::output::{Expiries, Feature, Status, StatusError};
 use super::fields::{meter, tidy};
-use super::found::Found;
+use super::found::Findings;
 use crate::config::status_program::ProgramConfig;
-use crate::http::Failed;
+use crate::http::ReadError;
 use crate::program::{self, RunError};
 
 /// Maximum size of a program's output. `lmstat` prints about 100 bytes for each holder.
@@ -43,11 +43,11 @@ const EXPIRY_RETRY: Duration = Duration::from_secs(300);
 pub(super) struct StatusProgram {
     kind: SourceKind,
     pub(super) config: ProgramConfig,
-    dates: Mutex<Dates>,
+    dates: Mutex<ExpiryCache>,
 }
 
 #[derive(Debug, Default)]
-struct Dates {
+struct ExpiryCache {
     by_feature: BTreeMap<String, Expiries>,
     /// The features' numbers of seats when the dates were read. A change means that a license was installed.
     issued: Vec<Option<u64>>,
@@ -60,52 +60,60 @@ impl StatusProgram {
     }
 
     /// Runs the program. A license expires at the end of its last day in `zone`.
-    pub(super) async fn read(&self, zone: &TimeZone) -> Result<Found, Failed> {
-        let mut found = Found::default();
+    pub(super) async fn read(&self, zone: &TimeZone) -> Result<Findings, ReadError> {
+        let mut findings = Findings::default();
         let began = Instant::now();
         let Status { mut features, outage, unclear, summed } = self.usage().await?;
-        let patterns = &self.config.features;
-        features.retain(|name, _| patterns.is_empty() || patterns.iter().any(|one| one.1.matches(name.as_bytes())));
-        let missing = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
 
-        let outage = outage.filter(|_| patterns.is_empty() || missing.is_some());
+        let patterns = &self.config.features;
+        features
+            .retain(|name, _| patterns.is_empty() || patterns.iter().any(|(_, glob)| glob.matches(name.as_bytes())));
+        let unmatched = patterns.iter().find(|(_, glob)| !features.keys().any(|name| glob.matches(name.as_bytes())));
+
+        // An outage does not matter if all the features that were asked for have been read.
+        let has_all_features = !patterns.is_empty() && unmatched.is_none();
+        let outage = if has_all_features { None } else { outage };
         if let Some(line) = &outage {
             if features.is_empty() {
-                return Err(Failed::new(SourceProblem::Error, format!("a part of the server is down: {}", tidy(line))));
+                return Err(ReadError::new(
+                    SourceProblem::Error,
+                    format!("a part of the server is down: {}", tidy(line)),
+                ));
             }
             let text = "a part of the server is down, so some features are not read".to_owned();
-            found.verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
+            findings.verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
         }
-        if let Some((pattern, _)) = missing {
-            let why = format!("no feature matches `{pattern}`");
+
+        if let Some((pattern, _)) = unmatched {
+            let reason = format!("no feature matches `{pattern}`");
             if features.is_empty() {
-                return Err(Failed::new(SourceProblem::Unreadable, why));
+                return Err(ReadError::new(SourceProblem::Unreadable, reason));
             }
-            found.note(&why);
+            findings.note(&reason);
         }
         if !unclear.is_empty() {
-            found.note("some lines are unclear; `source check` on the agent's machine shows them");
+            findings.note("some lines are unclear; `source check` on the agent's machine shows them");
         }
         if let Some(name) = summed.iter().find(|name| features.contains_key(*name)) {
-            found.note(&format!(
+            findings.note(&format!(
                 "some features are added up across servers, such as {name}; jobs may not reach them all"
             ));
         }
 
         let has_dates = self.add_dates(&mut features).await;
-        describe(&mut found, &features, zone);
-        found.holders = Some(hosts(&features, self.config.interval));
-        found.survey = Some(SourceSurvey {
+        add_meters_and_licenses(&mut findings, &features, zone);
+        findings.holders = Some(hosts(&features, self.config.interval));
+        findings.survey = Some(SourceSurvey {
             partial: outage.is_some(),
             lacks_dates: !has_dates,
             holders: holders(features, self.config.sends_user_names),
             age_ms: millis(began.elapsed()),
         });
-        found.unclear = outage.into_iter().chain(unclear).collect();
-        Ok(found)
+        findings.unclear = outage.into_iter().chain(unclear).collect();
+        Ok(findings)
     }
 
-    async fn usage(&self) -> Result<Status, Failed> {
+    async fn usage(&self) -> Result<Status, ReadError> {
         let (exit, text) = self.run(&self.config.usage_args).await?;
         let path = self.config.path.display();
         // The vendors' exit codes are unreliable in both directions, but a program that was killed did not finish.
@@ -113,27 +121,29 @@ impl StatusProgram {
             SourceKind::Flexnet if exit.code().is_some() => flexnet::parse(&text),
             SourceKind::Rlm if exit.code().is_some() => rlm::parse(&text),
             _ if exit.success() => json::parse(&text),
-            _ => return Err(Failed::new(SourceProblem::Error, format!("{path} failed ({exit})"))),
+            _ => return Err(ReadError::new(SourceProblem::Error, format!("{path} failed ({exit})"))),
         };
-        parsed.map_err(|StatusError { problem, why }| {
+
+        parsed.map_err(|StatusError { problem, reason }| {
             let exit = if exit.success() { String::new() } else { format!(" ({exit})") };
-            Failed::new(problem, format!("{path}{exit}: {}", tidy(&why)))
+            ReadError::new(problem, format!("{path}{exit}: {}", tidy(&reason)))
         })
     }
 
-    async fn run(&self, args: &[String]) -> Result<(ExitStatus, String), Failed> {
+    async fn run(&self, args: &[String]) -> Result<(ExitStatus, String), ReadError> {
         let mut command = Command::new(&self.config.path);
         command.args(args).stdin(Stdio::null()).env("LANG", "C").env("LC_ALL", "C");
-        let ran = program::run(&mut command, self.config.timeout, Some(MAX_OUTPUT_BYTES)).await;
-        let (exit, output) = ran.map_err(|error| match &error {
-            RunError::Timeout(..) => Failed::new(SourceProblem::Timeout, error.to_string()),
-            RunError::TooLarge(..) => Failed::new(SourceProblem::TooLarge, error.to_string()),
+        let result = program::run(&mut command, self.config.timeout, Some(MAX_OUTPUT_BYTES)).await;
+
+        let (exit, output) = result.map_err(|error| match &error {
+            RunError::Timeout(..) => ReadError::new(SourceProblem::Timeout, error.to_string()),
+            RunError::TooLarge(..) => ReadError::new(SourceProblem::TooLarge, error.to_string()),
             RunError::Start(_, cause) if cause.kind() == ErrorKind::NotFound && self.config.path.exists() => {
-                Failed::new(SourceProblem::Error, error.to_string()).hint(
+                ReadError::new(SourceProblem::Error, error.to_string()).hint(
                     "the file exists, so its interpreter is missing; lmutil often needs /lib64/ld-lsb-x86-64.so.3",
                 )
             }
-            RunError::Start(..) | RunError::Wait(..) => Failed::new(SourceProblem::Error, error.to_string()),
+            RunError::Start(..) | RunError::Wait(..) => ReadError::new(SourceProblem::Error, error.to_string()),
         })?;
         Ok((exit, String::from_utf8_lossy(&output).into_owned()))
     }
@@ -143,21 +153,24 @@ impl StatusProgram {
     async fn add_dates(&self, features: &mut BTreeMap<String, Feature>) -> bool {
         let Some(args) = &self.config.expiry_args else { return true };
         let issued: Vec<Option<u64>> = features.values().map(|feature| feature.issued).collect();
+
         let mut dates = self.dates.lock().await;
         if dates.issued != issued || dates.next_read.is_none_or(|next| next <= Instant::now()) {
-            let output = self.run(args).await.map_err(|failed| failed.why);
+            let output = self.run(args).await.map_err(|failure| failure.reason);
             let pause = match output.and_then(|(_, text)| flexnet::parse_expiries(&text)) {
                 Ok(by_feature) => {
                     dates.by_feature = by_feature;
                     EXPIRY_INTERVAL
                 }
-                Err(why) => {
-                    tracing::warn!(why, command = args.join(" "), "cannot read the expiry dates");
+                Err(reason) => {
+                    tracing::warn!(why = reason, command = args.join(" "), "cannot read the expiry dates");
                     EXPIRY_RETRY
                 }
             };
-            (dates.issued, dates.next_read) = (issued, Some(Instant::now() + pause));
+            dates.issued = issued;
+            dates.next_read = Some(Instant::now() + pause);
         }
+
         for (name, feature) in features {
             if let Some(expiries) = dates.by_feature.get(name) {
                 feature.expiries.clone_from(expiries);
@@ -173,9 +186,10 @@ impl StatusProgram {
 }
 
 /// Adds a meter for each feature, and a license for each of its expiry dates.
-fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &TimeZone) {
+fn add_meters_and_licenses(findings: &mut Findings, features: &BTreeMap<String, Feature>, zone: &TimeZone) {
     for (name, feature) in features.iter().filter(|(name, _)| !tidy(name).is_empty()) {
-        found.meters.push(meter(name, UNIT, feature.issued, feature.checked_out()));
+        findings.meters.push(meter(name, UNIT, feature.issued, feature.checked_out()));
+
         let license = |id: String, kind: &str, expires, amount| SourceLicense {
             id: tidy(&id),
             label: tidy(name),
@@ -186,17 +200,18 @@ fn describe(found: &mut Found, features: &BTreeMap<String, Feature>, zone: &Time
             amount,
             unit: UNIT.to_owned(),
         };
-        found.licenses.extend(feature.expiries.iter().map(|(last_day, seats)| match last_day {
+        findings.licenses.extend(feature.expiries.iter().map(|(last_day, seats)| match last_day {
             Some(day) => license(format!("{name} {day}"), "term", end_of(*day, zone), *seats),
             None => license(format!("{name} permanent"), "permanent", None, *seats),
         }));
         // Without a license, the source would appear to be unlicensed.
         if feature.expiries.is_empty() && feature.used.is_some() {
-            found.licenses.push(license(name.clone(), SourceLicense::UNKNOWN_EXPIRY, None, feature.issued));
+            findings.licenses.push(license(name.clone(), SourceLicense::UNKNOWN_EXPIRY, None, feature.issued));
         }
     }
+
     if let Some((name, _)) = features.iter().find(|(_, feature)| feature.used.is_none()) {
-        found.note(&format!("the usage of some features is unknown, such as {name}"));
+        findings.note(&format!("the usage of some features is unknown, such as {name}"));
     }
 }
 
@@ -228,8 +243,10 @@ fn holders(features: BTreeMap<String, Feature>, with_users: bool) -> BTreeMap<St
             if holder.state == Holding::CheckedOut && checkouts > MAX_CHECKOUTS {
                 continue;
             }
+
             if !with_users {
                 holder.user.clear();
+                // A reservation can be for a single user.
                 if holder.name.starts_with("USER ") {
                     "USER".clone_into(&mut holder.name);
                 }

@@ -23,12 +23,12 @@ pub struct Status {
 #[derive(Debug, PartialEq, Eq)]
 pub struct StatusError {
     pub(crate) problem: SourceProblem,
-    pub(crate) why: String,
+    pub(crate) reason: String,
 }
 
 impl From<String> for StatusError {
-    fn from(why: String) -> StatusError {
-        StatusError { problem: SourceProblem::Unreadable, why }
+    fn from(reason: String) -> StatusError {
+        StatusError { problem: SourceProblem::Unreadable, reason }
     }
 }
 
@@ -70,17 +70,23 @@ impl Feature {
         Some(reserved.map(|holder| holder.seats).fold(self.used?, u64::saturating_sub))
     }
 
-    /// Limits the licenses to the issued seats. A license file also lists lines that have expired, were superseded or start
-    /// later, and what remains after a date is decided by the lines that last longest.
+    /// Limits the licenses to the issued seats. A license file also lists lines that have expired, were superseded or
+    /// start later, so the seats are assigned to the lines that last longest. Unlimited lines get what remains.
+    ///
+    /// For example, 10 seats are issued, and the file lists 8 until 2028, 5 until 2027 and 4 until 2026. The result is
+    /// 8 until 2028 and 2 until 2027.
     pub(super) fn reconcile_expiries(&mut self) {
-        let Some(mut left) = self.issued.filter(|issued| *issued > 0) else { return };
+        let Some(mut unassigned) = self.issued.filter(|issued| *issued > 0) else { return };
         let mut longest_first = Vec::from_iter(std::mem::take(&mut self.expiries));
         longest_first
             .sort_by_key(|(last_day, seats)| (seats.is_none(), std::cmp::Reverse(last_day.unwrap_or(Date::MAX))));
+
         for (last_day, seats) in longest_first {
-            let seats = seats.unwrap_or(left).min(left);
-            self.expiries.extend((seats > 0).then_some((last_day, Some(seats))));
-            left -= seats;
+            let seats = seats.unwrap_or(unassigned).min(unassigned);
+            if seats > 0 {
+                self.expiries.insert(last_day, Some(seats));
+            }
+            unassigned -= seats;
         }
     }
 }
@@ -97,7 +103,10 @@ impl Status {
     /// pools with an error, which grant nothing.
     pub(super) fn add(&mut self, name: &str, issued: Option<u64>, used: Option<u64>) -> Option<&mut Feature> {
         let feature = self.features.entry(name.to_owned()).or_default();
-        match (issued.is_some(), used.is_some()).cmp(&(feature.issued.is_some(), feature.used.is_some())) {
+        // A counted pool has both numbers, an uncounted one only `used`, and one with an error has neither.
+        let new_rank = (issued.is_some(), used.is_some());
+        let known_rank = (feature.issued.is_some(), feature.used.is_some());
+        match new_rank.cmp(&known_rank) {
             Ordering::Less => return None,
             Ordering::Greater => *feature = Feature { issued, used, ..Feature::default() },
             Ordering::Equal => {
@@ -116,8 +125,10 @@ impl Status {
 
         Err(match (self.outage, self.unclear.first()) {
             // Both lmstat and rlmstat print such a line if they cannot query the server.
-            (Some(why), _) if why.starts_with("Error") => StatusError { problem: SourceProblem::Unreachable, why },
-            (Some(why), _) => why.into(),
+            (Some(reason), _) if reason.starts_with("Error") => {
+                StatusError { problem: SourceProblem::Unreachable, reason }
+            }
+            (Some(reason), _) => reason.into(),
             (None, Some(line)) => format!("cannot parse the line `{line}`").into(),
             (None, None) => "the output has no feature with a count".to_owned().into(),
         })
@@ -140,6 +151,7 @@ pub(super) fn expiry(text: &str) -> Option<Option<Date>> {
     if text.starts_with("permanent") {
         return Some(None);
     }
+
     let (day, rest) = text.split_once('-')?;
     let (month, year) = rest.split_once('-')?;
     let (month, _) = (1..).zip(MONTHS).find(|(_, name)| *name == month)?;

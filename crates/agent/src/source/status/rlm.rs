@@ -1,4 +1,14 @@
 //! Parses the output of the Reprise License Manager's `rlmstat`.
+//!
+//! Each server has a section with its pools, and one with its checkouts:
+//!
+//! ```text
+//! acme license pool status on lic1 (port 5054)
+//!     solver v1.0
+//!         count: 20, # reservations: 0, inuse: 2, exp: 31-dec-2027
+//! acme license usage status on lic1 (port 5054)
+//!     solver v1.0: ann@ws1 2/0 at 03/01 09:00  (handle: 4a)
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +23,20 @@ use super::output::{Status, StatusError, add_expiry, expiry, holder};
 pub fn parse(text: &str) -> Result<Status, StatusError> {
     let mut status = Status::default();
     // A server that is named twice is printed twice, and must be counted once.
-    let (mut sections, mut is_repeat) = (BTreeSet::new(), false);
+    let mut sections = BTreeSet::new();
+    let mut is_repeat = false;
+
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
     while let Some(line) = lines.next() {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         match words[..] {
             [_, "license", "pool" | "usage", "status", ..] => is_repeat = !sections.insert(line),
+            // The second form is a row of the table of vendors' servers, whose third column says whether one is
+            // running.
             ["Error", ..] | [_, _, "No", _] => status.outage = Some(line.to_owned()),
             _ if is_repeat => {}
             ["rlmutil" | "rlmstat", ..] => {}
+            // This line begins a pool, and the next one has its counts.
             [name, version] | [name, version, "pool:", _] if is_version(version) => {
                 let counts = lines.peek().copied().unwrap_or_default();
                 if add_pool(&mut status, name, counts).is_some() {
@@ -37,6 +52,7 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
                     _ => status.unclear.push(line.to_owned()),
                 }
             }
+            // These counts do not follow the name of a pool.
             ["count:" | "UNCOUNTED,", ..] => status.unclear.push(line.to_owned()),
             _ => {}
         }
@@ -48,10 +64,13 @@ fn is_version(word: &str) -> bool {
     word.strip_prefix('v').is_some_and(|number| number.starts_with(|first: char| first.is_ascii_digit()))
 }
 
-/// Adds a pool from a line such as `count: 20, # reservations: 0, inuse: 3, exp: 31-dec-2027`.
+/// Adds a pool from a line such as `count: 20, # reservations: 0, inuse: 3, exp: 31-dec-2027`. Returns `None` if the
+/// line is not understood.
 fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
     let fields: BTreeMap<&str, &str> = line.split(", ").filter_map(|field| field.split_once(": ")).collect();
+    // The outer `None` is a missing field, and the inner one an invalid number.
     let number = |key: &str| fields.get(key).map(|value| value.trim().parse::<u64>().ok());
+
     let is_uncounted = line.starts_with("UNCOUNTED");
     let issued = if is_uncounted { None } else { Some(number("count")??) };
     let in_use = number("inuse")??;
@@ -61,10 +80,14 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
         None if is_uncounted => None,
         date => Some(expiry(date?.trim())?),
     };
+
+    // Reservations count as used, as far as there are seats for them.
     let used = in_use.saturating_add(reserved).min(issued.unwrap_or(u64::MAX)).max(in_use);
     let Some(feature) = status.add(name, issued, Some(used)) else { return Some(()) };
     // The output does not say whom the reservations are for.
-    feature.holders.extend((used > in_use).then(|| holder(Holding::Reserved, "RLM", used - in_use)));
+    if used > in_use {
+        feature.holders.push(holder(Holding::Reserved, "RLM", used - in_use));
+    }
     if let Some(last_day) = last_day {
         add_expiry(&mut feature.expiries, last_day, issued);
     }
@@ -73,9 +96,14 @@ fn add_pool(status: &mut Status, name: &str, line: &str) -> Option<()> {
 
 /// Parses `NAME v1.0: USER@HOST 2/0 at 03/01 09:00  (handle: 4a)`. Only its unreserved seats are counted.
 fn checkout(line: &str) -> Option<FeatureHolder> {
-    let (front, start) = line.split_once(": ")?.1.rsplit_once(" at ")?;
+    let (_product, rest) = line.split_once(": ")?;
+    let (front, start) = rest.rsplit_once(" at ")?;
     let (names, counts) = front.trim_end().rsplit_once(' ')?;
     let (user, host) = names.rsplit_once('@')?;
-    let holder = holder(Holding::CheckedOut, host.split([' ', '(']).next()?, counts.split_once('/')?.0.parse().ok()?);
-    Some(FeatureHolder { user: user.to_owned(), since: start.split('(').next()?.trim().to_owned(), ..holder })
+    let (unreserved, _reserved) = counts.split_once('/')?;
+
+    let host = host.split([' ', '(']).next()?;
+    let since = start.split('(').next()?.trim();
+    let holder = holder(Holding::CheckedOut, host, unreserved.parse().ok()?);
+    Some(FeatureHolder { user: user.to_owned(), since: since.to_owned(), ..holder })
 }
