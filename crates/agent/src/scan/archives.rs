@@ -3,6 +3,10 @@
 //! Each scan unpacks a limited amount after it has measured the other files, so an archive may take several scans. The
 //! queue is therefore written to its own file, before the scan that adds to it. The spool then gets the archive's bytes
 //! together with an entry for its content, which keeps it from being counted twice.
+//!
+//! For example, `app.log` was counted up to byte 5,000, and was then rotated to `app.log.1.gz`, which unpacks to 7,000
+//! bytes. The old log begins like the archive, so it is one of its *relatives*. The log's *mark* has a hash of its last
+//! counted bytes. These are found to end at byte 5,000 of the archive, so 2,000 bytes count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -176,8 +180,8 @@ impl ArchiveQueue {
         if self.is_saved {
             return;
         }
-        match self.disk.replace(NAME, &serde_json::to_vec(&self.pending).unwrap_or_default()) {
-            Ok(_) => self.is_saved = true,
+        match self.disk.write_json(NAME, &self.pending) {
+            Ok(()) => self.is_saved = true,
             Err(error) => tracing::warn!(%error, "cannot save the list of archives to unpack; will retry"),
         }
     }

@@ -1,4 +1,9 @@
 //! An index of the counted contents, which finds the few that a new file has to be compared with.
+//!
+//! A *content* is the counted part of a file, which may have been truncated or deleted since. It is indexed by its
+//! *head* (the hash of its first kilobyte), by its *places* (its first path, its current path and the path of its log),
+//! and by the file names of those places. For example, the candidates for a new `app.log.1` are the contents with the
+//! same head, and those that were at `app.log`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +25,13 @@ const MAX_CANDIDATES: usize = 1_000;
 /// Maximum number of files in other directories that one file is compared with because of its name.
 const MAX_CANDIDATES_ELSEWHERE: usize = 100;
 
-/// The counted contents, by beginning, place and name. Each list begins with what has gone last, and ends with the
-/// newest files and the logs that are not rotated. What years of rotation have left lies between them.
+/// The counted contents, by head, place and name. Each list begins with the contents that have disappeared most
+/// recently, and ends with the newest files and the live logs. The likely originals are therefore at its two ends.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
     by_head: BTreeMap<Fingerprint, Vec<FileId>>,
     by_place: BTreeMap<PathBuf, Vec<FileId>>,
-    /// The name, and whether the content is long enough to be found by its beginning.
+    /// The key is the name, and whether the content is long enough to have a head.
     by_name: BTreeMap<(Vec<u8>, bool), Vec<FileId>>,
 }
 
@@ -51,10 +56,12 @@ impl Contents {
         if tracked.mark.offset < MIN_COMPARED_BYTES {
             return;
         }
+
         let long = tracked.mark.head.length == HEAD_BYTES;
         if long {
             self.by_head.entry(tracked.mark.head).or_default().push(id);
         }
+
         let log = rotated_log_path(tracked.path());
         let mut places = BTreeSet::from([tracked.origin(), tracked.path(), &log]);
         // A short file is only recognized by its name, which changes in the middle if it is renumbered like `app.1.log`.
@@ -97,6 +104,7 @@ impl Contents {
         if let Some(log) = &file.rotated_from {
             found.extend(likeliest(self.by_place.get(log), MAX_CANDIDATES));
         }
+
         for name in names {
             found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), MAX_CANDIDATES));
             if head.is_none() {

@@ -3,6 +3,9 @@
 //! Mistaking a new log for an edited one loses everything before the match, so an edit needs more evidence than a
 //! rotation does. The bytes must be those of the content that the file replaces, they must occur only once, and no
 //! rotated file may have appeared.
+//!
+//! For example, a log was counted up to byte 5,000. Its first 1,000 bytes are removed, and 300 are appended. The last
+//! counted bytes (the *tail*) now end at byte 4,000 of 4,300, so 300 bytes count.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -38,6 +41,8 @@ impl<'a> Edit<'a> {
     pub(super) fn replaced_contents(&self, candidates: &BTreeSet<FileId>) -> Vec<(FileId, &'a Tracked)> {
         let scan = self.scan;
         let path = &self.new.found.path;
+        // The last content is one that was here at the previous scan, or else the one that left last, or else the
+        // youngest.
         let mut ranked = Vec::new();
         for &id in candidates.iter().filter(|id| **id != self.new.found.id) {
             let Some(tracked) = scan.file(id) else { continue };
@@ -109,6 +114,7 @@ impl<'a> Edit<'a> {
         let rotated = logs.iter().filter_map(|log| self.scan.rotated.get(log)).flatten();
         let rotated: Vec<_> = rotated.filter(|path| **path != found.path).collect();
 
+        // If the log has kept its last lines, its new beginning is at `start` in the rotated copy.
         let Some(start) = original.offset.checked_sub(kept_bytes) else { return !rotated.is_empty() };
         let head = &self.head[..self.head.len().min(kept_bytes as usize)];
         let has_kept_lines = rotated.iter().take(MAX_ORIGINALS).any(|path| {

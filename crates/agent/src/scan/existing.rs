@@ -1,4 +1,8 @@
 //! Separates old content from the bytes that were written under a watch, in a file that is read for the first time.
+//!
+//! Content from before a watch started follows the watch's `existing` setting, while later bytes always count. One file
+//! can have both. For example, a file of 4,000 bytes is unreadable when its watch starts, and has 5,000 bytes when it
+//! becomes readable. The 4,000 bytes are its *existing part*, and the other 1,000 are usage under the watch.
 
 use std::io;
 use std::path::Path;
@@ -29,6 +33,7 @@ pub(super) struct Uncounted {
 }
 
 impl Tailer {
+    /// Decides whether a file's content is recent enough to count.
     pub(super) fn age(&self, scan: &ScanResult<'_>, new: &NewFile<'_>) -> io::Result<Age> {
         let found = new.found;
         let watch = &self.watches[found.watch];
@@ -114,6 +119,7 @@ impl Tailer {
             return;
         }
 
+        // Bytes under the watch were written after the last scan that would have seen them.
         let started_ms = self.history.started_ms(watch);
         let read_ms = match (seen_ms, self.history.file_unseen_since_ms(found)) {
             (Some(seen_ms), Some(unseen_ms)) if new.before.is_none() => Some(seen_ms.min(unseen_ms)),

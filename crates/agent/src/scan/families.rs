@@ -1,5 +1,9 @@
 //! Groups rotated files and archives by their log. Only the directories that have changed since the previous scan are
 //! read, so that old archives cost an idle scan nothing.
+//!
+//! For example, the *family* of `app.log` may have the *members* `app.log.1`, `app.log.2.gz` and `old/app.log.3.gz`.
+//! Membership depends only on names. A member in a subdirectory, or with a name such as `app.1.log`, may also belong to
+//! another program, and is marked as ambiguous unless the watch selects it.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -49,7 +53,7 @@ pub(super) struct Family {
     pub(super) watch: usize,
     /// The file that is at the log's path now.
     pub(super) live: Option<FoundFile>,
-    /// From the oldest to the newest.
+    /// The rotated files, from the oldest to the newest.
     pub(super) members: Vec<Member>,
 }
 
@@ -150,6 +154,7 @@ impl Tailer {
             || self.history.last_read_ms(directory).is_none_or(|read_ms| changed_ms + CLOCK_MARGIN_MS >= read_ms)
     }
 
+    /// Adds each file in the searched directory to the family of the log that it is named after.
     fn add_members(
         &self,
         place: &Place<'_>,

@@ -1,4 +1,9 @@
 //! Derives from a file's times when its new bytes can have been written.
+//!
+//! New bytes were written between the previous scan and the file's last modification. The file's creation and its log's
+//! rotations can narrow that. For example, the previous scan was on Monday, `copytruncate` emptied the log on
+//! Wednesday, and it was last modified on Friday. Its content dates from Wednesday to Friday, and the copy's new bytes
+//! from Monday to Wednesday.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -110,6 +115,7 @@ pub(super) fn usage(all: Vec<NewBytes>, mut rotations: RotationTimes) -> Vec<Usa
     }
 
     let narrow = |NewBytes { mut usage, starts, copy_of }| {
+        // A copy must not be limited by the rotation that made it.
         let before_ms = if copy_of.is_some() { usage.to_ms } else { usage.to_ms + 1 };
         if let Some(at_ms) = starts.and_then(|log| rotations.get(&log)?.range(..before_ms).next_back()) {
             usage.from_ms = usage.from_ms.max(*at_ms);

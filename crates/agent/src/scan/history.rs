@@ -1,5 +1,9 @@
 //! Remembers when the files were last scanned, because new bytes were written after that.
 //!
+//! One time covers all paths, except for those that a scan has left *unread*. For example, if `app.log` could last be
+//! read at 10:00 and becomes readable again at 12:00, its new bytes date from 10:00, although other files were scanned
+//! at 11:59.
+//!
 //! The record has its own file, which older versions ignore. If it is missing, or does not belong to the offsets in the
 //! spool, the spool's last write stands in for the last scan.
 
@@ -58,7 +62,7 @@ struct UnreadFile {
 struct Record {
     /// The start of the last complete scan.
     scanned_ms: Option<u64>,
-    /// The sum of the counted offsets.
+    /// The sum of the counted offsets, which shows whether this record matches the spool.
     offsets: u64,
     /// The last activity of a version that did not look for rotated names.
     upgraded_ms: u64,
@@ -212,6 +216,7 @@ impl ScanHistory {
         }
     }
 
+    /// Like `unread_entry`, but also considers the other files of the path's log, and returns the earliest time.
     fn unseen_entry(&self, path: &Path) -> Option<Option<u64>> {
         if self.stored.unread.is_empty() {
             return None;
@@ -220,6 +225,8 @@ impl ScanHistory {
         logs.iter().filter_map(|log| self.unread_logs.get(log).copied()).chain(self.unread_entry(path)).min()
     }
 
+    /// Returns `None` unless the previous scan left this path, its log or one of its directories unread. The inner
+    /// value is the last successful scan, if there was one.
     fn unread_entry(&self, path: &Path) -> Option<Option<u64>> {
         if self.stored.unread.is_empty() {
             return None;

@@ -19,6 +19,7 @@ pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) 
     let key = FileId::of_link_target(id);
     let is_same_file = |target: &Path| watched::metadata(target).is_ok_and(|found| FileId::from_metadata(&found) == id);
     match watched::canonicalize(path) {
+        // This is an ordinary file, and there is no entry to remove.
         Ok(target) if target.parent() == path.parent() && scan.file(key).is_none() => {}
         // The link may already lead to the next log.
         Ok(target) if !is_same_file(&target) => {}

@@ -1,5 +1,8 @@
 //! Searches nearby directories for a tracked file that no longer matches any watch, and for unwatched copies. Each
 //! directory is read once per scan.
+//!
+//! For example, a watch selects only `app.log`. If that file is renamed to `old/saved`, it is found there by its inode.
+//! If it is copied there and then truncated, the copy is found by its content.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

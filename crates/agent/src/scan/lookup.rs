@@ -4,6 +4,12 @@
 //! Both content and location matter. One kilobyte of identical content is enough to identify a log, regardless of its
 //! location. A shorter match could be a coincidence, so it is only accepted if one file's name is derived from the
 //! other's.
+//!
+//! The new file is compared with each candidate for its *original*, and the longest match wins. An original that still
+//! exists is compared directly. Of any other, only its *mark* is left: its counted length, with hashes of its first
+//! kilobyte (the *head*) and of its last record. For example, a new file of 7,000 bytes matches two marks, of 2,000 and
+//! 5,000 bytes. The result is `UpTo(5000, …)`. If nothing matches, the file may still be an edited version of what was
+//! at its path.
 
 use std::io;
 
@@ -89,6 +95,7 @@ impl<'a> Lookup<'a> {
             } else {
                 self.compare_with_content(id, original)?
             };
+            // Among matches of equal length, an original is preferred to its copies.
             let rank = (self.length(overlap), original.copy_of.is_none());
             if rank.0 > 0 && rank > best_rank {
                 best = overlap;
@@ -121,7 +128,8 @@ impl<'a> Lookup<'a> {
         }
     }
 
-    /// Returns true if the file cannot have this content, by its first bytes alone. In its place it may be edited.
+    /// Returns true if the file's first bytes rule out this content. They cannot if the file has the same path, because
+    /// it may have been edited.
     fn begins_otherwise(&self, original: &Tracked) -> bool {
         let is_comparable = original.mark.head.length <= self.head.len() as u64;
         !self.is_in_place_of(original) && is_comparable && !original.mark.has_head(&self.head)

@@ -137,13 +137,8 @@ impl MissingList {
     pub(super) fn save(&mut self) {
         let now_ms = machine::now_ms();
         self.entries.gaps.retain(|gap| now_ms.saturating_sub(gap.found_ms) < MAX_GAP_AGE_MS);
-        if self.entries == self.saved {
-            return;
-        }
-
-        match self.disk.replace(NAME, &serde_json::to_vec(&self.entries).unwrap_or_default()) {
-            Ok(_) => self.saved = self.entries.clone(),
-            Err(error) => tracing::warn!(%error, "cannot save the list of missing data; will retry"),
+        if let Err(error) = self.disk.write_json_if_changed(NAME, &self.entries, &mut self.saved) {
+            tracing::warn!(%error, "cannot save the list of missing data; will retry");
         }
     }
 }

@@ -17,14 +17,18 @@ const MAX_WORKER_DIGITS: usize = 7;
 /// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
 pub(crate) fn original_names(name: &[u8]) -> BTreeSet<Vec<u8>> {
-    let ends = |byte: &u8| !byte.is_ascii_alphanumeric() && byte.is_ascii();
-    let breaks: Vec<usize> = name.iter().enumerate().filter(|(_, byte)| ends(byte)).map(|(at, _)| at).collect();
+    let is_separator = |byte: &u8| !byte.is_ascii_alphanumeric() && byte.is_ascii();
+    let breaks: Vec<usize> = name.iter().enumerate().filter(|(_, byte)| is_separator(byte)).map(|(at, _)| at).collect();
+
+    // Any run of consecutive words may be the original name.
     let begins = std::iter::once(0).chain(breaks.iter().map(|at| at + 1)).take(MAX_WORDS);
     let mut names = BTreeSet::from([name.to_vec()]);
     for begin in begins {
         let ends = breaks.iter().copied().chain([name.len()]).filter(|end| *end > begin);
         names.extend(ends.take(MAX_WORDS).map(|end| name[begin..end].to_vec()));
     }
+
+    // So may the first words together with the extension.
     if let Some(dot) = name.iter().rposition(|byte| *byte == b'.') {
         let stems = breaks.iter().filter(|at| (1..dot).contains(*at)).take(MAX_WORDS);
         names.extend(stems.map(|at| [&name[..*at], &name[dot..]].concat()));
@@ -75,6 +79,7 @@ pub(crate) fn names_before_rotation(name: &OsStr) -> Vec<OsString> {
     let name = name.as_bytes();
     let extension = name.iter().rposition(|byte| *byte == b'.').filter(|dot| !is_rotation_suffix(&name[*dot..]));
 
+    // Try to cut out each run of digits and separators that ends at the end of the name, or at its extension.
     let mut names = Vec::new();
     for end in std::iter::once(name.len()).chain(extension) {
         for start in (1..end).rev().take_while(|at| name[*at].is_ascii_digit() || b".-_T:".contains(&name[*at])) {
@@ -86,6 +91,7 @@ pub(crate) fn names_before_rotation(name: &OsStr) -> Vec<OsString> {
     names
 }
 
+/// Returns true for a number such as `.1`, and for a date such as `-20261125`.
 fn is_rotation_suffix(suffix: &[u8]) -> bool {
     let digits = suffix.iter().filter(|byte| byte.is_ascii_digit()).count();
     let is_number = suffix[0] == b'.' && digits > 0 && digits == suffix.len() - 1;

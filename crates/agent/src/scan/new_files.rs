@@ -1,4 +1,8 @@
 //! Adds the files whose content has to be looked up: those that are new, were rewritten, or may be a growing copy.
+//!
+//! A file's *mark* is its counted length, with hashes that recognize those bytes. The mark of a truncated or deleted
+//! file is remembered as a *content*. A new file's *original* is the file or content that it shares bytes with, and its
+//! *origin* is the path under which its bytes are reported.
 
 use std::cmp::Reverse;
 use std::io;
@@ -70,8 +74,19 @@ impl Tailer {
     /// Adds one file, or returns when to try again.
     ///
     /// The method has three steps: find the counted content that the file shares the most with, [`decide`] what that
-    /// makes the file, and apply the decision. For example, a file of 7,000 bytes that begins with the 5,000 bytes of
-    /// a truncated log is that log's rotated copy. It inherits the log's name, and its last 2,000 bytes count.
+    /// makes the file, and apply the decision. Shared bytes never count again. For example, if `app.log` is counted up
+    /// to byte 5,000:
+    ///
+    /// | the new file | `app.log` | bytes that count | reported under |
+    /// |---|---|---|---|
+    /// | has those 5,000 bytes and 2,000 more | was truncated or deleted | 2,000 | `app.log` |
+    /// | has those 5,000 bytes and 2,000 more | is unchanged | 2,000 | its own source |
+    /// | has only the first 3,000 of them | is unchanged | none, because it is a copy | |
+    /// | has 7,000 unrelated bytes | either | 7,000 | its own source |
+    ///
+    /// A file's own source is its path, or the path of its log if the watch only finds it as a rotated file. On the
+    /// first scan of a watch that skips existing content, the file is tracked, but nothing counts. A compressed file
+    /// counts only if its watch asks for that. If the file is rewritten while it is read, it is left to the next scan.
     fn add_file(
         &mut self,
         scan: &mut ScanResult<'_>,

@@ -6,6 +6,12 @@ use std::path::{Path, PathBuf};
 use crate::config::Watch;
 
 #[derive(Debug, Default)]
+struct FileTotals {
+    files: u64,
+    bytes: u64,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct Notices {
     problems: BTreeMap<PathBuf, String>,
     /// The watches that were reported to match no file.
@@ -13,7 +19,7 @@ pub(crate) struct Notices {
     /// The files that were reported to be another program's log.
     other_logs: BTreeSet<PathBuf>,
     /// Count and size of the files that existed when a watch started, by watch and by whether they are skipped.
-    existing: BTreeMap<(usize, bool), (u64, u64)>,
+    existing: BTreeMap<(usize, bool), FileTotals>,
 }
 
 impl Notices {
@@ -24,9 +30,9 @@ impl Notices {
 
     /// Records a file that had content when its watch began.
     pub(crate) fn add_existing(&mut self, watch: usize, skipped: bool, bytes: u64) {
-        let (files, sum) = self.existing.entry((watch, skipped)).or_default();
-        *files += 1;
-        *sum += bytes;
+        let totals = self.existing.entry((watch, skipped)).or_default();
+        totals.files += 1;
+        totals.bytes += bytes;
     }
 
     /// Logs once that a watch matches no file.
@@ -55,7 +61,7 @@ impl Notices {
 
     /// Logs how much the files held when their watch began.
     pub(crate) fn log_existing(&mut self, watches: &[Watch]) {
-        for ((index, skipped), (files, bytes)) in std::mem::take(&mut self.existing) {
+        for ((index, skipped), FileTotals { files, bytes }) in std::mem::take(&mut self.existing) {
             let watch = &watches[index];
             let effect = if skipped {
                 "this content is not counted"

@@ -40,6 +40,7 @@ impl Observations {
         self.files.entry(id).and_modify(|seen| seen.read = self.round);
     }
 
+    /// Returns true if the file has this metadata, and was read in a later scan than the first one that saw it.
     pub(crate) fn is_unchanged(&self, id: FileId, stamp: Stamp) -> bool {
         self.files.get(&id).is_some_and(|seen| seen.stamp == stamp && seen.read > seen.since)
     }

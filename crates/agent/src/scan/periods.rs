@@ -2,6 +2,9 @@
 //!
 //! gzip and logrotate give an archive the modification time of its content, which is the end of its period. The period
 //! begins after that of the previous archive, at the rotation that separated them.
+//!
+//! For example, the last scan was on Monday at noon, and two archives were last modified on Tuesday and Wednesday at
+//! 03:00. The first covers Monday noon to Tuesday 03:00, and the second the following 24 hours.
 
 use crate::scan::families::{Family, Member};
 use crate::scan::growth::MAX_COPY_MS;

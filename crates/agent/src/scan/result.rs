@@ -1,4 +1,7 @@
 //! The intermediate result of a scan: changes to the agent's state that have not been applied yet.
+//!
+//! Besides files, the state has *contents*: the marks of truncated and deleted files, by which their copies are
+//! recognized.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -26,12 +29,14 @@ pub(crate) struct ScanResult<'a> {
     pub(crate) now_ms: u64,
     /// Upper limit for the size of the rows in a request, in bytes.
     budget: u64,
+    /// The entries that override those in `state`; `None` removes one.
     changed: BTreeMap<FileId, Option<Tracked>>,
     counted: Vec<NewBytes>,
+    /// The size of the rows so far, which `budget` limits.
     pub(crate) weight: u64,
-    /// What was remembered in this scan, by the id of its content.
+    /// The contents whose files this scan has found truncated or deleted.
     pub(crate) remembered: BTreeSet<FileId>,
-    /// Of those contents that were truncated: the metadata of their file when it was counted last.
+    /// For each truncated one of those, the metadata of its file when it was last counted.
     pub(crate) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(crate) present: BTreeSet<FileId>,
@@ -142,17 +147,19 @@ impl<'a> ScanResult<'a> {
         self.remembered.insert(content);
     }
 
-    /// Forgets the missing files that are too many.
+    /// Forgets the oldest missing files if there are more than [`MAX_MISSING_FILES`].
     pub(crate) fn forget_oldest_missing(&mut self) {
         let gone = self.state.files.iter().filter(|(_, tracked)| tracked.gone_ms.is_some());
         if gone.clone().count() <= MAX_MISSING_FILES {
             return;
         }
+
         let gone = gone.filter_map(|(id, _)| Some((self.file(*id)?.gone_ms?, *id)));
         let (mut contents, mut files): (Vec<(u64, FileId)>, Vec<_>) = gone.partition(|(_, id)| id.is_content());
         let excess = (contents.len() + files.len()).saturating_sub(MAX_MISSING_FILES);
         contents.sort_unstable();
         files.sort_unstable();
+
         // Files that were certainly deleted precede those whose disk may be mounted again.
         contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
         tracing::debug!(files = excess, "no longer tracking some deleted files; they will be recounted if restored");
@@ -182,7 +189,7 @@ impl<'a> ScanResult<'a> {
     }
 }
 
-/// One row of a report, as it is sent.
+/// Returns a row of a report in the form in which it is sent.
 pub(crate) fn row(label: &Label, bytes: u64) -> Row {
     let non_empty = |text: &String| (!text.is_empty()).then(|| text.clone());
     Row {

@@ -7,6 +7,10 @@
 //! For example, `app.log` was counted up to byte 5,000 before three rotations with `delaycompress`. `app.log.3.gz` begins
 //! with those bytes, so the rest of it counts. `app.log.2.gz` is newer and counts in full, while `app.log.4.gz` is left
 //! alone. The walk finds `app.log.1` and the new `app.log` by itself.
+//!
+//! A log's *family* consists of the files that are named after it, its *members*. A *series* is those members in one
+//! directory whose names differ only in digits. An ambiguous series, such as `app.1.log`, is *foreign* unless something
+//! shows that it is the log's *own*.
 
 use std::collections::BTreeSet;
 
@@ -98,6 +102,7 @@ impl Tailer {
         let own_series = rotation.own_series(&entries);
         let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));
 
+        // Plain files are looked up like any new file, while archives go into the queue.
         let mut files = Vec::new();
         let (own, foreign): (Vec<usize>, Vec<usize>) = unseen.iter().partition(|at| is_own(&family.members[**at]));
         for member in own.iter().map(|at| &family.members[*at]) {
@@ -131,6 +136,7 @@ impl Tailer {
         scan.file(member.id).is_some_and(|tracked| tracked.mark.may_belong_to(&member.stamp))
     }
 
+    /// Finds the previous log, and what has become of it.
     fn examine<'a>(
         &self,
         scan: &ScanResult<'_>,
@@ -305,6 +311,7 @@ impl Rotation<'_> {
             return true;
         }
 
+        // Otherwise, one of the files from around that scan must begin like something that the log has contained.
         members.sort_by_key(|member| {
             (is_recent(member, self.since_ms), member.stamp.modified_ms().abs_diff(self.since_ms))
         });
@@ -416,6 +423,7 @@ const fn has_content(member: &Member) -> bool {
     member.stamp.size > if member.is_archive { MAX_EMPTY_ARCHIVE_BYTES } else { 0 }
 }
 
+/// Returns true if a file's unpacked content begins like the content of a mark.
 fn continues(member: &Member, mark: &Mark) -> bool {
     member.head().is_some_and(|head| mark.has_head(&head))
 }

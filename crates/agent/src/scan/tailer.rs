@@ -40,7 +40,7 @@ pub(crate) struct ScanOutcome {
 #[derive(Debug)]
 pub(crate) struct Tailer {
     pub(super) watches: Vec<Watch>,
-    /// Watches of files that are read elsewhere: their own bytes do not count.
+    /// The watches of license usage logs. Those files are parsed elsewhere, so their own bytes do not count.
     others: Vec<Watch>,
     pub(super) observations: Observations,
     pub(super) open_files: OpenFiles,
@@ -275,6 +275,7 @@ pub(super) fn skips(state: &AgentState, watch: &Watch) -> bool {
     (state.after_loss || watch.existing == Some(Existing::Skip)) && is_new(state, watch)
 }
 
+/// Returns true until a watch's first scan is complete.
 pub(super) fn is_new(state: &AgentState, watch: &Watch) -> bool {
     !state.scanned_watches.contains(&watch.name)
 }

@@ -1,4 +1,9 @@
 //! Follows the files that are already tracked: counts their growth, and finds those that have left their watch.
+//!
+//! Each file has a *mark*: its counted length, with hashes of its first and its last counted bytes. For example, a file
+//! with a mark at 5,000 now has 7,000 bytes. If both hashes still match, 2,000 bytes count. Otherwise, it was
+//! rewritten. Its mark is then remembered, in case a copy turns up, and the file is *looked up*: compared with all
+//! counted content like a new one.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -128,6 +133,7 @@ impl Tailer {
             return Ok(if self.update_file(scan, &found)? { None } else { Some(found) });
         }
 
+        // A file that is still open can be counted wherever it is, even after its deletion.
         let Some(file) = self.open_files.get(id).cloned() else {
             scan.put(id, before.missing(scan.now_ms));
             return Ok(None);
@@ -149,6 +155,7 @@ impl Tailer {
         Ok(None)
     }
 
+    /// Updates a file that was moved to a path that no watch selects.
     fn update_moved(
         &mut self,
         scan: &mut ScanResult<'_>,

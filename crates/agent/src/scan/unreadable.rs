@@ -92,6 +92,7 @@ impl Tailer {
         self.history.unseen_since_ms(path).unwrap_or(started_ms)
     }
 
+    /// Returns true if an unreadable file's size and time show that it has uncounted bytes from after `since_ms`.
     fn has_grown(&self, scan: &ScanResult<'_>, path: &Path, id: FileId, stamp: &Stamp, since_ms: u64) -> bool {
         // The queue of archives reports those that matter.
         let is_archive = path.file_name().and_then(unpacked_name).is_some();

@@ -88,6 +88,7 @@ pub(crate) struct Walk {
     pub(super) directories: BTreeMap<PathBuf, Directory>,
     /// The watches that match no file.
     pub(crate) unmatched: Vec<usize>,
+    /// The index of the current watch. This and the following fields are only used during the walk.
     watch: usize,
     /// True if the current pattern matches a path.
     exists: bool,
@@ -109,6 +110,7 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
         walk.matches = false;
 
         walk.step(watch, Path::new("/"), &watch.pattern.written, 0);
+        // Brackets and braces are only expanded if no path has them literally.
         if !walk.exists {
             for parts in &watch.pattern.expanded {
                 walk.step(watch, Path::new("/"), parts, 0);
@@ -132,6 +134,7 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
 impl Walk {
     /// Matches the rest of the pattern below `path`.
     fn step(&mut self, watch: &Watch, path: &Path, rest: &[Part], depth: usize) {
+        // The last component also selects the files that were rotated from a matching name.
         if let [last @ (Part::Name(_) | Part::Wild(_))] = rest {
             let logs: Vec<OsString> = self.rotated_in(path).keys().filter(|log| last.matches(log)).cloned().collect();
             for log in logs {
@@ -243,6 +246,7 @@ impl Walk {
         }
     }
 
+    /// Returns a directory's rotated files by the names of their logs. The directory is read on the first call.
     fn rotated_in(&mut self, directory: &Path) -> &BTreeMap<OsString, Vec<PathBuf>> {
         self.rotated_names.entry(directory.to_owned()).or_insert_with(|| {
             let mut logs: BTreeMap<OsString, Vec<PathBuf>> = BTreeMap::new();
