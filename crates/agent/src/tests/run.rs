@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use quartermaster_client::{Client, ClientConfig, Report};
 use quartermaster_testkit::{MockRequest, MockServer, Reaction, Response, wait_for_async};
 use serde::Deserialize;
@@ -32,13 +32,9 @@ impl Node {
         Node { server: MockServer::start(move |request| respond(request, &shared)), cluster }
     }
 
-    fn cluster(&self) -> MutexGuard<'_, Counted> {
-        self.cluster.lock()
-    }
-
     fn restore(&self, record: usize) {
-        let restored = self.cluster().restored(record);
-        *self.cluster() = restored;
+        let restored = self.cluster.lock().restored(record);
+        *self.cluster.lock() = restored;
     }
 
     fn agent(&self, folder: &TempDir) -> Agent<impl Fn() -> Result<Client, quartermaster_client::ClientError>> {
@@ -81,14 +77,14 @@ async fn an_agent_that_runs_once_succeeds_although_kept_reports_are_refused() ->
         node.agent(&folder).once().await?;
     }
     node.restore(0);
-    node.cluster().not_your_slave = Some(100);
+    node.cluster.lock().not_your_slave = Some(100);
     for _ in 0..2 {
         node.agent(&folder).once().await?;
-        assert_eq!(node.cluster().bytes(), 20);
+        assert_eq!(node.cluster.lock().bytes(), 20);
     }
-    node.cluster().not_your_slave = None;
+    node.cluster.lock().not_your_slave = None;
     node.agent(&folder).once().await?;
-    assert_eq!(node.cluster().bytes(), 120);
+    assert_eq!(node.cluster.lock().bytes(), 120);
     Ok(())
 }
 
@@ -102,10 +98,10 @@ async fn a_running_agent_resends_while_it_keeps_measuring() -> Result<(), AgentE
     node.restore(1);
     write(folder.path(), 3);
     let all_counted = wait_for_async("all bytes are counted", || {
-        let counted = node.cluster().bytes();
+        let counted = node.cluster.lock().bytes();
         if counted >= 123 { Ok(()) } else { Err(counted.to_string()) }
     });
     node.agent(&folder).run(all_counted).await?;
-    assert_eq!(node.cluster().bytes(), 123);
+    assert_eq!(node.cluster.lock().bytes(), 123);
     Ok(())
 }
