@@ -17,7 +17,7 @@ use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_replica::Unavailable;
 
-use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_warning};
+use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_deprecation_warning};
 use super::json::{Node, list, object};
 use super::{media, routes};
 use crate::auth::AuthError;
@@ -40,37 +40,43 @@ struct ErrorBody {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// The response to an error. Like the product, it does not name the product to clients without access.
+/// Returns the response to an error. As in Elasticsearch, clients without access do not get the product header.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let ErrorBody { status, body, headers } = describe(head, api_error);
     let pretty = matches!(head.param("pretty"), Some("" | "true"));
     let mut response = Response::of(status, media::response_type(head).header(), body.text(pretty));
     response.headers.extend(headers);
+
     if !matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         response = response.with("x-elastic-product", "Elasticsearch");
     }
     let deprecated = matches!(api_error, ApiError::BadRequest(BadRequest::BadQuery { name: ACCEPT_ENTERPRISE, .. }));
-    finish_error_response(head, api_error, with_warning(response, deprecated))
+    finish_error_response(head, api_error, with_deprecation_warning(response, deprecated))
 }
 
-/// An error in the usual format.
+/// Returns an error in the usual format.
 fn error(status: StatusCode, kind: &str, reason: impl Into<String>) -> ErrorBody {
-    causes(status, kind, reason, None)
+    error_with_cause(status, kind, reason, None)
 }
 
-fn causes(status: StatusCode, kind: &str, reason: impl Into<String>, cause: Option<(&str, String)>) -> ErrorBody {
-    let reason = reason.into();
-    let both = || vec![("type".to_owned(), Node::from(kind)), ("reason".to_owned(), reason.as_str().into())];
-    let mut error = vec![("root_cause".to_owned(), Node::List(vec![Node::Object(both())]))];
-    error.extend(both());
-    if let Some((kind, reason)) = cause {
-        error.push(("caused_by".to_owned(), object([("type", kind.into()), ("reason", reason.into())])));
+fn error_with_cause(status: StatusCode, kind: &str, reason: impl Into<String>, cause: Option<Node>) -> ErrorBody {
+    let reason: String = reason.into();
+    let mut error = with_root_cause(vec![("type", kind.into()), ("reason", reason.into())]);
+    if let Some(cause) = cause {
+        error.push(("caused_by", cause));
     }
-    let body = object([("error", Node::Object(error)), ("status", status.as_u16().into())]);
+    let body = object([("error", object(error)), ("status", status.as_u16().into())]);
     ErrorBody { status, body, headers: Vec::new() }
 }
 
-/// An error whose `error` member is a sentence, as in the product's routing errors.
+/// Prepends a copy of an error's members as `root_cause`, as Elasticsearch does.
+fn with_root_cause(mut members: Vec<(&str, Node)>) -> Vec<(&str, Node)> {
+    let root_cause = list([object(members.clone())]);
+    members.insert(0, ("root_cause", root_cause));
+    members
+}
+
+/// Returns an error whose `error` member is a sentence, as in Elasticsearch's routing errors.
 fn sentence(status: StatusCode, sentence: String, with_status: bool) -> ErrorBody {
     let mut members = vec![("error".to_owned(), sentence.into())];
     if with_status {
@@ -119,6 +125,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         );
         sentence(StatusCode::NOT_ACCEPTABLE, text, true)
     };
+
     match bad_request {
         BadRequest::UnknownPath => {
             let text = format!("no handler found for uri [{}] and method [{}]", uri(head), head.method);
@@ -135,12 +142,14 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
         }
         BadRequest::NotUtf8 => error(bad, ILLEGAL, "the path or query is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => error(bad, ILLEGAL, what.clone()),
-        BadRequest::BadHeader { name, what } if name.contains("Accept") || name.contains("Content-Type") => causes(
-            bad,
-            "media_type_header_exception",
-            format!("Invalid media-type value on headers [{name}]"),
-            Some(("status_exception", what.clone())),
-        ),
+        BadRequest::BadHeader { name, what } if name.contains("Accept") || name.contains("Content-Type") => {
+            error_with_cause(
+                bad,
+                "media_type_header_exception",
+                format!("Invalid media-type value on headers [{name}]"),
+                Some(object([("type", "status_exception".into()), ("reason", what.as_str().into())])),
+            )
+        }
         BadRequest::BadHeader { name, what } => error(bad, ILLEGAL, format!("header [{name}]: {what}")),
         BadRequest::BadBody { what } | BadRequest::BadValue { what } => {
             error(bad, "action_request_validation_exception", what.clone())
@@ -169,7 +178,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     }
 }
 
-/// The path and query as the product repeats them in messages.
+/// Returns the path and query as Elasticsearch repeats them in messages.
 fn uri(head: &Head) -> String {
     let pair =
         |(name, value): &(String, String)| if value.is_empty() { name.clone() } else { format!("{name}={value}") };
@@ -178,7 +187,7 @@ fn uri(head: &Head) -> String {
     if query.is_empty() { path } else { format!("{path}?{}", truncate(&query.join("&"))) }
 }
 
-/// The user name in the request's own Basic credentials, for messages to that client.
+/// Returns the user name in the request's own Basic credentials, for messages to that client.
 fn user(head: &Head) -> Option<String> {
     let value = head.header(AUTHORIZATION)?;
     let (scheme, rest) = value.split_once(' ')?;
@@ -188,17 +197,10 @@ fn user(head: &Head) -> Option<String> {
 }
 
 fn unauthenticated(reason: String) -> ErrorBody {
-    let challenges = || object([("WWW-Authenticate", list(CHALLENGES))]);
-    let both = || {
-        vec![
-            ("type".to_owned(), Node::from(SECURITY)),
-            ("reason".to_owned(), reason.as_str().into()),
-            ("header".to_owned(), challenges()),
-        ]
-    };
-    let mut members = vec![("root_cause".to_owned(), Node::List(vec![Node::Object(both())]))];
-    members.extend(both());
-    let body = object([("error", Node::Object(members)), ("status", 401.into())]);
+    let challenges = object([("WWW-Authenticate", list(CHALLENGES))]);
+    let members = with_root_cause(vec![("type", SECURITY.into()), ("reason", reason.into()), ("header", challenges)]);
+    let body = object([("error", object(members)), ("status", 401.into())]);
+
     let response = ErrorBody { status: StatusCode::UNAUTHORIZED, body, headers: Vec::new() };
     CHALLENGES.into_iter().fold(response, |response, challenge| response.with(WWW_AUTHENTICATE, challenge))
 }
@@ -243,10 +245,11 @@ fn forbidden(head: &Head, right: &str) -> ErrorBody {
     let route = routes::ROUTER.find(&head.path, method).and_then(|(template, _)| template.route(method));
     let action = route.map_or("cluster:unknown", |route| route.permission);
     let privileges = if action.starts_with("cluster:monitor") { "monitor,manage,all" } else { "manage,all" };
-    let who = user(head).map_or_else(|| "API key".to_owned(), |user| format!("user [{user}]"));
+
+    let caller = user(head).map_or_else(|| "API key".to_owned(), |user| format!("user [{user}]"));
     let reason = format!(
-        "action [{action}] is unauthorized for {who}, this action is granted by the cluster privileges [{privileges}] \
-         (requires the `{right}` right)"
+        "action [{action}] is unauthorized for {caller}, this action is granted by the cluster privileges \
+         [{privileges}] (requires the `{right}` right)"
     );
     error(StatusCode::FORBIDDEN, SECURITY, reason)
 }
@@ -257,6 +260,7 @@ fn refused(head: &Head, refusal: &Refusal) -> ErrorBody {
     if *refusal == Refusal::SignedBasicRefused {
         return error(StatusCode::BAD_REQUEST, ILLEGAL, NO_BASIC);
     }
+
     match texts.status {
         StatusCode::UNAUTHORIZED => unauthenticated(reason),
         StatusCode::FORBIDDEN => forbidden(head, texts.numbers.code()),
@@ -268,18 +272,18 @@ fn refused(head: &Head, refusal: &Refusal) -> ErrorBody {
 
 fn license(problem: &LicenseError) -> ErrorBody {
     let bad = StatusCode::BAD_REQUEST;
-    let unsigned = |why: &str| error(bad, PARSE, format!("{why}; {}", signing_advice(Format::Elastic)));
+    let unsigned = |reason: &str| error(bad, PARSE, format!("{reason}; {}", signing_advice(Format::Elastic)));
     match problem {
-        LicenseError::Unreadable(why) if why.starts_with(MALFORMED_SIGNATURE) => unsigned(why),
-        LicenseError::BadClaims { field, why } if field == "signature" => unsigned(why),
-        LicenseError::Unreadable(why) => error(bad, PARSE, why.clone()),
-        LicenseError::BadClaims { field, why } => {
+        LicenseError::Unreadable(reason) if reason.starts_with(MALFORMED_SIGNATURE) => unsigned(reason),
+        LicenseError::BadClaims { field, why: reason } if field == "signature" => unsigned(reason),
+        LicenseError::Unreadable(reason) => error(bad, PARSE, reason.clone()),
+        LicenseError::BadClaims { field, why: reason } => {
             let kind = match field.as_str() {
                 "type" => ILLEGAL,
                 "issue_date" | "expiry_date" | "start_date" => PARSE,
                 _limit => "illegal_state_exception",
             };
-            error(bad, kind, why.clone())
+            error(bad, kind, reason.clone())
         }
         LicenseError::UnknownKey { .. }
         | LicenseError::DistrustedKey { .. }

@@ -17,7 +17,7 @@ use quartermaster_replica::{Consistency, metrics};
 use quartermaster_types::text;
 
 use super::json::{Node, list, object};
-use super::params::{self, Common};
+use super::params::{self, OutputOptions};
 use super::{VERSION, license, media, warnings};
 use crate::Call;
 use crate::error::{ApiError, BadRequest};
@@ -41,9 +41,9 @@ pub(super) const ACCEPT_ENTERPRISE: &str = "accept_enterprise";
 pub(super) const NO_BASIC: &str = "Installing basic licenses is no longer allowed. Use the POST /_license/start_basic API \
                                    to install a basic license that does not expire.";
 
-/// The checks that every route makes first: for unknown parameters, invalid times, and a body where none is allowed.
+/// Rejects unknown parameters, invalid timeouts, and a body where none is allowed. Every route calls this first.
 pub(super) async fn check(call: &mut Call) -> Result<()> {
-    common(call)?;
+    output_options(call)?;
     for name in params::TIMES {
         params::time(&call.head, name)?;
     }
@@ -55,31 +55,31 @@ pub(super) async fn check(call: &mut Call) -> Result<()> {
     check_no_body(call).await
 }
 
-pub(super) fn common(call: &Call) -> Result<Common> {
-    Ok(params::common(&call.head, call.route.vendor_query)?)
+pub(super) fn output_options(call: &Call) -> Result<OutputOptions> {
+    Ok(params::output_options(&call.head, call.route.vendor_query)?)
 }
 
-/// Whether a basic license can be started.
+/// Reports whether a basic license can be started.
 pub(super) fn basic_status(call: &Call) -> Result {
     let current = license::in_force(&call.view().state);
     let basic = current.is_some_and(|license| mode_of(&license.kind) == mode_of("basic"));
-    Ok(render(call, &common(call)?, object([("eligible_to_start_basic", (!basic).into())])))
+    Ok(render(call, &output_options(call)?, object([("eligible_to_start_basic", (!basic).into())])))
 }
 
-/// Whether the trial is still available.
+/// Reports whether the trial is still available.
 pub(super) fn trial_status(call: &Call) -> Result {
     let available = is_trial_available(&call.view().state);
-    Ok(render(call, &common(call)?, object([("eligible_to_start_trial", available.into())])))
+    Ok(render(call, &output_options(call)?, object([("eligible_to_start_trial", available.into())])))
 }
 
 /// Renders a response with the request's format options; compact by default.
-pub(super) fn render(call: &Call, common: &Common, node: Node) -> Response {
-    response(call, StatusCode::OK, node.filtered(&common.filter).text(common.pretty.unwrap_or(false)))
+pub(super) fn render(call: &Call, options: &OutputOptions, node: Node) -> Response {
+    response(call, StatusCode::OK, node.filtered(&options.filter).text(options.pretty.unwrap_or(false)))
 }
 
-/// Like [`render`], but indented by default, as the product does on some endpoints.
-fn render_pretty(call: &Call, common: &Common, node: Node) -> Response {
-    response(call, StatusCode::OK, node.filtered(&common.filter).text(common.pretty.unwrap_or(true)))
+/// Like [`render`], but indented by default, as Elasticsearch does on some endpoints.
+fn render_pretty(call: &Call, options: &OutputOptions, node: Node) -> Response {
+    response(call, StatusCode::OK, node.filtered(&options.filter).text(options.pretty.unwrap_or(true)))
 }
 
 fn response(call: &Call, status: StatusCode, text: String) -> Response {
@@ -93,7 +93,7 @@ async fn check_no_body(call: &mut Call) -> Result<()> {
         return Ok(());
     }
     let request = format!("{} {}", call.head.method, call.head.display_path());
-    Err(params::bad("body", format!("request [{request}] does not support having a body")).into())
+    Err(params::bad_query("body", format!("request [{request}] does not support having a body")).into())
 }
 
 pub(super) fn build_hash() -> &'static str {
@@ -104,7 +104,8 @@ pub(super) fn build_hash() -> &'static str {
 pub(super) fn root(call: &Call) -> Result {
     let state = &call.view().state;
     let status = call.cx.replica.status();
-    let me = status.members.iter().find(|member| member.id == status.node);
+    let own = status.members.iter().find(|member| member.id == status.node);
+
     let version = object([
         ("number", VERSION.into()),
         ("build_flavor", "default".into()),
@@ -117,60 +118,61 @@ pub(super) fn root(call: &Call) -> Result {
         ("minimum_index_compatibility_version", "8.0.0".into()),
     ]);
     let node = object([
-        ("name", me.map(|member| member.member.name.clone()).unwrap_or_default().into()),
+        ("name", own.map(|member| member.member.name.clone()).unwrap_or_default().into()),
         ("cluster_name", state.cluster_name.as_str().into()),
         ("cluster_uuid", state.cluster_id.as_str().into()),
         ("version", version),
         ("tagline", "You Know, for Search".into()),
     ]);
-    Ok(render_pretty(call, &common(call)?, node))
+    Ok(render_pretty(call, &output_options(call)?, node))
 }
 
-/// Reads the deprecated `accept_enterprise`, which may only be `true`. Whatever it is, the response has a warning.
+/// Returns true if the request has the deprecated `accept_enterprise`, which may only be `true`.
 fn accept_enterprise(call: &Call) -> Result<bool> {
     match params::flag(&call.head, ACCEPT_ENTERPRISE)? {
         Some(false) => {
-            let what = "The [accept_enterprise] parameters may not be false".to_owned();
-            Err(params::bad(ACCEPT_ENTERPRISE, what).into())
+            let message = "The [accept_enterprise] parameters may not be false".to_owned();
+            Err(params::bad_query(ACCEPT_ENTERPRISE, message).into())
         }
         flag => Ok(flag.is_some()),
     }
 }
 
 /// Adds the warning that `accept_enterprise` is deprecated.
-pub(super) fn with_warning(response: Response, warn: bool) -> Response {
+pub(super) fn with_deprecation_warning(response: Response, warn: bool) -> Response {
     let text = "Including [accept_enterprise] in get license requests is deprecated. The parameter will be removed in \
                 the next major version";
     if warn { response.with("warning", &warning(text)) } else { response }
 }
 
-/// Returns a `Warning` header in the product's format. The text must not contain quotation marks.
+/// Returns a `Warning` header in Elasticsearch's format. The text must not contain quotation marks.
 fn warning(text: &str) -> String {
     format!("299 Elasticsearch-{VERSION}-{} \"{text}\"", build_hash())
 }
 
-/// The license in force.
+/// Returns the license in force.
 pub(super) fn get(call: &Call) -> Result {
-    let common = common(call)?;
+    let options = output_options(call)?;
     params::flag(&call.head, "local")?;
     let warn = accept_enterprise(call)?;
     let state = &call.view().state;
     let Some(license) = license::in_force(state) else {
         return Ok(response(call, StatusCode::NOT_FOUND, "{}".to_owned()));
     };
-    let details = license::details(license, state, common.human.unwrap_or(false));
-    Ok(with_warning(render_pretty(call, &common, object([("license", details)])), warn))
+    let details = license::details(license, state, options.human.unwrap_or(false));
+    Ok(with_deprecation_warning(render_pretty(call, &options, object([("license", details)])), warn))
 }
 
-/// The license and the features, for consoles.
+/// Returns the license and the features, for consoles.
 pub(super) fn xpack(call: &Call) -> Result {
-    let common = common(call)?;
+    let options = output_options(call)?;
     let warn = accept_enterprise(call)?;
-    let human = common.human.unwrap_or(true);
+    let human = options.human.unwrap_or(true);
     let state = &call.view().state;
     let license = license::in_force(state);
     let categories = call.head.param("categories").map(|names| names.split(',').map(str::trim).collect::<Vec<&str>>());
     let wants = |name: &str| categories.as_ref().is_none_or(|names| names.contains(&name) || names.contains(&"_all"));
+
     let mut members = Vec::new();
     if wants("build") {
         let build = object([("hash", build_hash().into()), ("date", "2026-01-01T00:00:00.000Z".into())]);
@@ -186,16 +188,18 @@ pub(super) fn xpack(call: &Call) -> Result {
     if human {
         members.push(("tagline".to_owned(), "You know, for X".into()));
     }
-    Ok(with_warning(render(call, &common, Node::Object(members)), warn))
+    Ok(with_deprecation_warning(render(call, &options, Node::Object(members)), warn))
 }
 
-/// The result of an upload, in the product's terms.
+/// The result of an upload, in Elasticsearch's terms.
 enum UploadOutcome {
     Valid,
     /// The license is not signed by a trusted key.
     Unverified,
     Invalid,
     Expired,
+    /// The client must confirm the change from one license type to another. `older` is true if the new license was
+    /// issued before the current one.
     Unacknowledged {
         from: Name,
         to: Name,
@@ -203,15 +207,32 @@ enum UploadOutcome {
     },
 }
 
+impl UploadOutcome {
+    fn body(&self) -> Node {
+        let acknowledged = |status: &str| object([("acknowledged", true.into()), ("license_status", status.into())]);
+        match self {
+            UploadOutcome::Valid => acknowledged("valid"),
+            UploadOutcome::Unverified | UploadOutcome::Invalid => acknowledged("invalid"),
+            UploadOutcome::Expired => acknowledged("expired"),
+            UploadOutcome::Unacknowledged { from, to, older } => object([
+                ("acknowledged", false.into()),
+                ("license_status", "valid".into()),
+                ("acknowledge", warnings::acknowledge(UPDATE, from, to, *older)),
+            ]),
+        }
+    }
+}
+
 /// Replaces the license in force.
 pub(super) async fn put(call: &mut Call) -> Result {
-    let common = common(call)?;
+    let options = output_options(call)?;
     let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
     let body = call.body.read_unpacked(&call.head, call.cx.limits.license_bytes).await?;
     media::check(&call.head, !body.is_empty())?;
     if body.is_empty() {
-        return Err(params::bad("body", "The license must be provided in the request body".to_owned()).into());
+        return Err(params::bad_query("body", "The license must be provided in the request body".to_owned()).into());
     }
+
     let outcome = install(call, &body, acknowledged).await;
     let result = match &outcome {
         Ok(UploadOutcome::Valid) => "installed",
@@ -222,20 +243,9 @@ pub(super) async fn put(call: &mut Call) -> Result {
     counter!(metrics::LICENSE_INSTALLS, "dialect" => "elastic", "result" => result).increment(1);
 
     let is_unverified = matches!(outcome, Ok(UploadOutcome::Unverified));
-    let (acknowledged, status, messages) = match outcome? {
-        UploadOutcome::Valid => (true, "valid", None),
-        UploadOutcome::Unverified | UploadOutcome::Invalid => (true, "invalid", None),
-        UploadOutcome::Expired => (true, "expired", None),
-        UploadOutcome::Unacknowledged { from, to, older } => {
-            (false, "valid", Some(warnings::acknowledge(UPDATE, &from, &to, older)))
-        }
-    };
-    let mut members =
-        vec![("acknowledged".to_owned(), Node::from(acknowledged)), ("license_status".to_owned(), status.into())];
-    members.extend(messages.map(|messages| ("acknowledge".to_owned(), messages)));
-    let response = render(call, &common, Node::Object(members));
+    let response = render(call, &options, outcome?.body());
 
-    // The product's body has no field for the reason, but its clients show warnings.
+    // Elasticsearch's body has no field for the reason, but its clients show warnings.
     if is_unverified {
         let advice = signing_advice(Format::Elastic);
         let text = format!("the license has no valid signature from a key in `quartermaster key list`; {advice}");
@@ -244,14 +254,16 @@ pub(super) async fn put(call: &mut Call) -> Result {
     Ok(response)
 }
 
+/// Parses and verifies an upload, and submits it. Refusals that Elasticsearch reports with status 200 become outcomes.
 async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<UploadOutcome> {
     let text = &text::decode(body)
         .map_err(|error| LicenseError::Unreadable(format!("a license must be text, but the body is {error}")))?;
     check_depth(body)?;
     let state = &call.view().state;
-    let Some(envelope) = choose(elastic::parse_all(text)?, state) else {
+    let Some(envelope) = choose_license(elastic::parse_all(text)?, state) else {
         return Err(BadRequest::BadBody { what: "Validation Failed: 1: license is missing;".to_owned() }.into());
     };
+
     let basic = mode_of(&envelope.spec.kind) == mode_of("basic");
     if basic && policy::current_choice(state, Policy::SignedBasic) == Choice::Refuse {
         call.cx.rejected_writes.license(&call.head, &call.caller().actor.user, "signed basic licenses are refused");
@@ -260,6 +272,7 @@ async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<Upl
     let Some(license) = verify(call, Document::Elastic(Box::new(envelope))).await? else {
         return Ok(UploadOutcome::Unverified);
     };
+
     let request = ReplaceLicense { license: Box::new(license), acknowledged, in_use: Vec::new() };
     match call.submit(Command::ReplaceLicense(request), body).await {
         Ok(_) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => Ok(UploadOutcome::Valid),
@@ -279,10 +292,10 @@ async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<Upl
 }
 
 /// Picks the most recently issued license that has not expired; if all have, the most recently issued one.
-fn choose(mut all: Vec<Envelope>, state: &State) -> Option<Envelope> {
-    all.sort_by_key(|envelope| std::cmp::Reverse(envelope.spec.issue_ms));
-    let unexpired = all.iter().position(|envelope| envelope.spec.expires() > state.now);
-    (!all.is_empty()).then(|| all.swap_remove(unexpired.unwrap_or(0)))
+fn choose_license(mut envelopes: Vec<Envelope>, state: &State) -> Option<Envelope> {
+    envelopes.sort_by_key(|envelope| std::cmp::Reverse(envelope.spec.issue_ms));
+    let unexpired = envelopes.iter().position(|envelope| envelope.spec.expires() > state.now);
+    (!envelopes.is_empty()).then(|| envelopes.swap_remove(unexpired.unwrap_or(0)))
 }
 
 /// Returns the license if a trusted key signed it. Another node may have added the key a moment ago, so an unknown key
@@ -295,6 +308,7 @@ async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
         }
         other => other,
     };
+
     match read {
         Ok(license) => Ok(Some(license)),
         Err(
@@ -311,36 +325,36 @@ async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
 
 /// Replaces the license in force with the free basic license.
 pub(super) async fn delete(call: &mut Call) -> Result {
-    let common = common(call)?;
-    match start(call, BuiltinGrant::ElasticBasic, "basic", true).await {
+    let options = output_options(call)?;
+    match start_grant(call, BuiltinGrant::ElasticBasic, "basic", true).await {
         Ok(()) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
-            Ok(render(call, &common, object([("acknowledged", true.into())])))
+            Ok(render(call, &options, object([("acknowledged", true.into())])))
         }
         Err(error) => Err(error),
     }
 }
 
-async fn start(call: &mut Call, grant: BuiltinGrant, kind: &str, acknowledged: bool) -> Result<()> {
+async fn start_grant(call: &mut Call, grant: BuiltinGrant, kind: &str, acknowledged: bool) -> Result<()> {
     let request = StartGrant { grant, kind: kind.into(), acknowledged };
     call.submit(Command::StartGrant(request), b"").await.map(|_| ())
 }
 
-/// The response of `start_basic` or `start_trial` when nothing was started, with the reason.
+/// Returns the response of `start_basic` or `start_trial` when nothing was started, with the reason.
 fn not_started(
     call: &Call,
-    common: &Common,
+    options: &OutputOptions,
     status: StatusCode,
     members: [(&str, Node); 3],
     messages: Option<Node>,
 ) -> Response {
-    let Node::Object(mut all) = object(members) else { return response(call, status, "{}".to_owned()) };
-    all.extend(messages.map(|messages| ("acknowledge".to_owned(), messages)));
-    let text = Node::Object(all).filtered(&common.filter).text(common.pretty.unwrap_or(false));
+    let acknowledge = messages.map(|messages| ("acknowledge", messages));
+    let text =
+        object(members.into_iter().chain(acknowledge)).filtered(&options.filter).text(options.pretty.unwrap_or(false));
     response(call, status, text)
 }
 
 pub(super) async fn start_basic(call: &mut Call) -> Result {
-    let common = &common(call)?;
+    let options = &output_options(call)?;
     let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
     let failure = |acknowledged: bool, reason: &str| {
         [
@@ -349,33 +363,38 @@ pub(super) async fn start_basic(call: &mut Call) -> Result {
             ("error_message", reason.into()),
         ]
     };
-    match start(call, BuiltinGrant::ElasticBasic, "basic", acknowledged).await {
-        Ok(()) => Ok(render(call, common, object([("acknowledged", true.into()), ("basic_was_started", true.into())]))),
+
+    match start_grant(call, BuiltinGrant::ElasticBasic, "basic", acknowledged).await {
+        Ok(()) => {
+            Ok(render(call, options, object([("acknowledged", true.into()), ("basic_was_started", true.into())])))
+        }
         Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
             let members = failure(true, "Operation failed: Current license is basic.");
-            Ok(not_started(call, common, StatusCode::FORBIDDEN, members, None))
+            Ok(not_started(call, options, StatusCode::FORBIDDEN, members, None))
         }
         Err(ApiError::Refused(Refusal::NeedsAcknowledgement { from, to, older })) => {
             let messages = warnings::acknowledge(BASIC, &from, &to, older);
             let members = failure(false, "Operation failed: Needs acknowledgement.");
-            Ok(not_started(call, common, StatusCode::OK, members, Some(messages)))
+            Ok(not_started(call, options, StatusCode::OK, members, Some(messages)))
         }
         Err(error) => Err(error),
     }
 }
 
 pub(super) async fn start_trial(call: &mut Call) -> Result {
-    let common = &common(call)?;
+    let options = &output_options(call)?;
     let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
     let kind = call.head.param("type").unwrap_or("trial").to_ascii_lowercase();
     if !TRIAL_KINDS.contains(&kind.as_str()) {
-        let (kind, kinds) = (quartermaster_presentation::refusal_messages::truncate(&kind), TRIAL_KINDS.join(","));
-        let what = match mode_of(&kind) {
+        let kind = quartermaster_presentation::refusal_messages::truncate(&kind);
+        let kinds = TRIAL_KINDS.join(",");
+        let message = match mode_of(&kind) {
             Some(_) => format!("Cannot start trial of type [{kind}]. Valid trial types are [{kinds}]"),
             None => format!("unrecognised license type [ {kind}], supported license types are [{kinds}]"),
         };
-        return Err(params::bad("type", what).into());
+        return Err(params::bad_query("type", message).into());
     }
+
     let failure = |acknowledged: bool, reason: &str| {
         [
             ("acknowledged", Node::from(acknowledged)),
@@ -383,21 +402,22 @@ pub(super) async fn start_trial(call: &mut Call) -> Result {
             ("error_message", reason.into()),
         ]
     };
-    match start(call, BuiltinGrant::ElasticTrial, &kind, acknowledged).await {
+
+    match start_grant(call, BuiltinGrant::ElasticTrial, &kind, acknowledged).await {
         Ok(()) => {
             let members =
                 [("acknowledged", true.into()), ("trial_was_started", true.into()), ("type", kind.as_str().into())];
-            Ok(render(call, common, object(members)))
+            Ok(render(call, options, object(members)))
         }
         Err(ApiError::Refused(Refusal::TrialUsed)) => {
             let members = failure(acknowledged, "Operation failed: Trial was already activated.");
-            Ok(not_started(call, common, StatusCode::FORBIDDEN, members, None))
+            Ok(not_started(call, options, StatusCode::FORBIDDEN, members, None))
         }
         Err(ApiError::Refused(Refusal::NeedsAcknowledgement { .. })) => {
             let text = "The trial enables every feature for 30 days. Licensed features are disabled when it ends.";
             let messages = object([("message", TRIAL.into()), ("license", list([""; 0])), ("security", list([text]))]);
             let members = failure(false, "Operation failed: Needs acknowledgement.");
-            Ok(not_started(call, common, StatusCode::OK, members, Some(messages)))
+            Ok(not_started(call, options, StatusCode::OK, members, Some(messages)))
         }
         Err(error) => Err(error),
     }

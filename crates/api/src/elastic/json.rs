@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::wildcard;
 
-/// Maximum number of patterns in a `filter_path`, and most segments in a pattern. Both limit the cost of matching.
+/// Maximum number of patterns in a `filter_path`, and of segments in a pattern. Both limit the cost of matching.
 const MAX_PATTERNS: usize = 64;
 const MAX_SEGMENTS: usize = 16;
 
@@ -31,18 +31,18 @@ macro_rules! leaves {
 
 leaves!(&str, String, bool, u16, i32, u64, i64, Value);
 
-/// An object of these members.
-pub(super) fn object<const N: usize>(members: [(&str, Node); N]) -> Node {
+/// Creates an object with these members.
+pub(super) fn object<'a>(members: impl IntoIterator<Item = (&'a str, Node)>) -> Node {
     Node::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
 
-/// A list of these.
+/// Creates a list of these items.
 pub(super) fn list<T: Into<Node>>(items: impl IntoIterator<Item = T>) -> Node {
     Node::List(items.into_iter().map(Into::into).collect())
 }
 
 impl Node {
-    /// The value as text.
+    /// Returns the value as text.
     pub(super) fn text(&self, pretty: bool) -> String {
         let mut out = String::new();
         self.write(&mut out, pretty.then_some(0));
@@ -52,18 +52,21 @@ impl Node {
         out
     }
 
+    /// Appends the value to `out`. `depth` is the level of indentation, or `None` for compact output.
     fn write(&self, out: &mut String, depth: Option<usize>) {
         match self {
             Node::Leaf(value) => out.push_str(&value.to_string()),
             Node::Object(members) => {
                 let colon = if depth.is_some() { " : " } else { ":" };
-                between(out, ('{', '}'), depth, members, |out, (name, value), inner| {
+                write_bracketed(out, ['{', '}'], depth, members, |out, (name, value), inner| {
                     out.push_str(&Value::from(name.as_str()).to_string());
                     out.push_str(colon);
                     value.write(out, inner);
                 });
             }
-            Node::List(items) => between(out, ('[', ']'), depth, items, |out, item, inner| item.write(out, inner)),
+            Node::List(items) => {
+                write_bracketed(out, ['[', ']'], depth, items, |out, item, inner| item.write(out, inner));
+            }
         }
     }
 
@@ -77,16 +80,16 @@ impl Node {
 }
 
 /// Writes entries between brackets. With a `depth`, each has a line of its own, indented by it.
-fn between<T>(
+fn write_bracketed<T>(
     out: &mut String,
-    (open, close): (char, char),
+    [open, close]: [char; 2],
     depth: Option<usize>,
     entries: &[T],
     mut write: impl FnMut(&mut String, &T, Option<usize>),
 ) {
     out.push(open);
-    for (at, entry) in entries.iter().enumerate() {
-        if at > 0 {
+    for (index, entry) in entries.iter().enumerate() {
+        if index > 0 {
             out.push(',');
         }
         if let Some(depth) = depth {
@@ -95,6 +98,7 @@ fn between<T>(
         }
         write(out, entry, depth.map(|depth| depth + 1));
     }
+
     match depth {
         Some(depth) if !entries.is_empty() => {
             out.push('\n');
@@ -106,7 +110,8 @@ fn between<T>(
     out.push(close);
 }
 
-/// A `filter_path`: dotted paths with `*` and `**`. A path after a `-` is excluded.
+/// A `filter_path`: dotted paths in which `*` matches within one name, and `**` matches any number of names. A path
+/// after a `-` is excluded. For example, `license,-**.uid` keeps everything in `license` except members named `uid`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Filter {
     include: Vec<Vec<String>>,
@@ -121,13 +126,14 @@ impl Filter {
         if patterns.len() > MAX_PATTERNS {
             return None;
         }
+
         for pattern in patterns {
             let (list, pattern) = match pattern.strip_prefix('-') {
                 Some(rest) => (&mut filter.exclude, rest),
                 None => (&mut filter.include, pattern),
             };
             let mut segments: Vec<String> = pattern.split('.').map(str::to_owned).collect();
-            // `a.**.**.b` matches the same as `a.**.b`, and costs more
+            // `a.**.**.b` matches the same paths as `a.**.b`, but costs more.
             segments.dedup_by(|one, other| one == "**" && other == "**");
             if segments.len() > MAX_SEGMENTS {
                 return None;
@@ -137,6 +143,8 @@ impl Filter {
         Some(filter)
     }
 
+    /// Filters the node at `path`, and returns `None` if nothing is left of it. `included` is true if the node or one
+    /// of its ancestors is already selected.
     fn keep(&self, node: Node, path: &mut Vec<String>, included: bool) -> Option<Node> {
         match node {
             Node::Leaf(_) => included.then_some(node),
@@ -148,9 +156,9 @@ impl Filter {
                 let mut kept = Vec::new();
                 for (name, value) in members {
                     path.push(name.clone());
-                    let left_out = self.exclude.iter().any(|pattern| matches(pattern, path));
+                    let excluded = self.exclude.iter().any(|pattern| matches(pattern, path));
                     let included = included || self.include.iter().any(|pattern| matches(pattern, path));
-                    if let Some(value) = (!left_out).then(|| self.keep(value, path, included)).flatten() {
+                    if !excluded && let Some(value) = self.keep(value, path, included) {
                         kept.push((name, value));
                     }
                     path.pop();

@@ -15,12 +15,12 @@ const ISSUER: &str = "quartermaster";
 /// The start date of a license that names none.
 const ABSENT: i64 = -1;
 
-/// The license in force.
+/// Returns the license in force.
 pub(super) fn in_force(state: &State) -> Option<&License> {
     in_force::in_force(state, Format::Elastic)
 }
 
-/// The license's status, in the product's terms.
+/// Returns the license's status, in Elasticsearch's terms.
 pub(super) fn status(license: &License, state: &State) -> &'static str {
     match license.status(state, state.now) {
         LicenseStatus::Valid => "active",
@@ -29,7 +29,7 @@ pub(super) fn status(license: &License, state: &State) -> &'static str {
     }
 }
 
-/// All members of a license.
+/// Renders all members of a license. `human` adds a readable start date.
 pub(super) fn details(license: &License, state: &State, human: bool) -> Node {
     let (issuer, start) = issuer_and_start(license);
     let limit = |name: &str| {
@@ -39,6 +39,7 @@ pub(super) fn details(license: &License, state: &State, human: bool) -> Node {
             .and_then(|level| level.limit)
             .map_or(Value::Null, Value::from)
     };
+
     let mut members = vec![
         ("status", Node::from(status(license, state))),
         ("uid", license.issue.as_str().into()),
@@ -60,10 +61,10 @@ pub(super) fn details(license: &License, state: &State, human: bool) -> Node {
         members.push(("start_date", date(start).into()));
     }
     members.push(("start_date_in_millis", start.into()));
-    Node::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    object(members)
 }
 
-/// The issuer and the start date, which only the signed document has.
+/// Returns the issuer and the start date, which only the signed document has.
 fn issuer_and_start(license: &License) -> (String, i64) {
     match Document::parse(&license.text) {
         Ok(Document::Elastic(envelope)) => (envelope.spec.issuer, envelope.spec.start_ms),
@@ -71,7 +72,7 @@ fn issuer_and_start(license: &License) -> (String, i64) {
     }
 }
 
-/// The few members that consoles read.
+/// Returns the few members that consoles read.
 pub(super) fn summary(license: &License, state: &State, human: bool) -> Node {
     let mut members = vec![
         ("uid", Node::from(license.issue.as_ref())),
@@ -85,10 +86,10 @@ pub(super) fn summary(license: &License, state: &State, human: bool) -> Node {
         }
         members.push(("expiry_date_in_millis", license.expires.0.into()));
     }
-    Node::Object(members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    object(members)
 }
 
-/// The mode of the license type, in the product's terms.
+/// Returns the mode of the license type, in Elasticsearch's terms.
 fn mode(license: &License) -> &'static str {
     match in_force::mode_of(&license.kind) {
         Some(Mode::Trial) => "trial",
@@ -101,7 +102,8 @@ fn mode(license: &License) -> &'static str {
     }
 }
 
-/// The product's features, and the lowest mode that allows each. Clients require all of them. A trial allows everything.
+/// Elasticsearch's features, and the lowest mode that allows each. Clients require all of them. A trial allows
+/// everything.
 const FEATURES: [(&str, Mode); 29] = [
     ("aggregate_metric", Mode::Basic),
     ("analytics", Mode::Basic),
@@ -134,12 +136,12 @@ const FEATURES: [(&str, Mode); 29] = [
     ("watcher", Mode::Gold),
 ];
 
-/// The features, and whether the license in force allows them.
+/// Returns the features, and whether the license in force allows them.
 pub(super) fn features(license: Option<&License>, state: &State) -> Node {
-    let counts = license.filter(|license| status(license, state) == "active");
-    let mode = counts.and_then(|license| in_force::mode_of(&license.kind)).unwrap_or(Mode::Missing);
-    let feature = |(name, least): (&str, Mode)| {
-        let available = mode == Mode::Trial || mode >= least;
+    let active = license.filter(|license| status(license, state) == "active");
+    let mode = active.and_then(|license| in_force::mode_of(&license.kind)).unwrap_or(Mode::Missing);
+    let feature = |(name, required): (&str, Mode)| {
+        let available = mode == Mode::Trial || mode >= required;
         (name.to_owned(), object([("available", available.into()), ("enabled", true.into())]))
     };
     Node::Object(FEATURES.into_iter().map(feature).collect())
@@ -149,7 +151,7 @@ fn millis(moment: Moment) -> i64 {
     i64::try_from(moment.0).unwrap_or(i64::MAX)
 }
 
-/// A date as the product writes it. One that the calendar cannot represent stays a number.
+/// Returns a date as Elasticsearch writes it. One that the calendar cannot represent stays a number.
 fn date(ms: i64) -> String {
     let time = DateTime::from_timestamp_millis(ms);
     time.map_or_else(|| ms.to_string(), |time| time.to_rfc3339_opts(SecondsFormat::Millis, true))

@@ -11,12 +11,12 @@ use crate::request::Head;
 pub(super) enum Media {
     /// `application/json`
     Plain,
-    /// The product's own type, for clients of this version.
+    /// Elasticsearch's own type, for clients of this version.
     Versioned(u8),
 }
 
 impl Media {
-    /// The value of the `Content-Type` header.
+    /// Returns the value of the `Content-Type` header.
     pub(super) const fn header(self) -> &'static str {
         match self {
             Media::Versioned(8) => "application/vnd.elasticsearch+json;compatible-with=8",
@@ -28,42 +28,45 @@ impl Media {
 
 /// The media type that an `Accept` or `Content-Type` header names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Requested {
+enum HeaderMedia {
     Absent,
     Plain,
+    /// The vendor type with its `compatible-with` parameter, which may be empty.
     Versioned(String),
     Other,
 }
 
-fn parse(value: Option<&str>) -> Requested {
-    let Some(value) = value.map(str::trim).filter(|value| !value.is_empty()) else { return Requested::Absent };
-    let mut best = Requested::Other;
-    for one in value.split(',') {
-        let mut parts = one.split(';').map(str::trim);
+/// Parses a list of media types. The vendor type takes precedence over plain JSON, wherever it is in the list.
+fn parse(value: Option<&str>) -> HeaderMedia {
+    let Some(value) = value.map(str::trim).filter(|value| !value.is_empty()) else { return HeaderMedia::Absent };
+
+    let mut best = HeaderMedia::Other;
+    for entry in value.split(',') {
+        let mut parts = entry.split(';').map(str::trim);
         let kind = parts.next().unwrap_or_default().to_ascii_lowercase();
         match kind.as_str() {
             "application/vnd.elasticsearch+json" => {
                 let version = parts.find_map(|part| {
                     part.split_once('=').filter(|(name, _)| name.trim().eq_ignore_ascii_case("compatible-with"))
                 });
-                return Requested::Versioned(version.map_or("", |(_, version)| version.trim()).to_owned());
+                return HeaderMedia::Versioned(version.map_or("", |(_, version)| version.trim()).to_owned());
             }
-            "application/json" | "*/*" | "application/*" => best = Requested::Plain,
+            "application/json" | "*/*" | "application/*" => best = HeaderMedia::Plain,
             _other => {}
         }
     }
     best
 }
 
-/// The media type of the response, also for errors: from `Accept`, else from `Content-Type`, else plain JSON.
+/// Returns the media type of the response, also for errors: from `Accept`, else from `Content-Type`, else plain JSON.
 pub(super) fn response_type(head: &Head) -> Media {
-    let media = |requested: Requested| match requested {
-        Requested::Versioned(version) => match version.as_str() {
+    let media = |requested: HeaderMedia| match requested {
+        HeaderMedia::Versioned(version) => match version.as_str() {
             "8" => Some(Media::Versioned(8)),
             _other => Some(Media::Versioned(9)),
         },
-        Requested::Plain => Some(Media::Plain),
-        Requested::Absent | Requested::Other => None,
+        HeaderMedia::Plain => Some(Media::Plain),
+        HeaderMedia::Absent | HeaderMedia::Other => None,
     };
     let accept = media(parse(head.header(ACCEPT)));
     accept.or_else(|| media(parse(head.header(CONTENT_TYPE)))).unwrap_or(Media::Plain)
@@ -71,18 +74,21 @@ pub(super) fn response_type(head: &Head) -> Media {
 
 /// Checks both headers; `Content-Type` only when there is a body.
 pub(super) fn check(head: &Head, has_body: bool) -> Result<(), BadRequest> {
-    let (accept, content) = (parse(head.header(ACCEPT)), parse(head.header(CONTENT_TYPE)));
+    let accept = parse(head.header(ACCEPT));
+    let content = parse(head.header(CONTENT_TYPE));
     check_version("Accept", &accept, head)?;
     if !has_body {
         return Ok(());
     }
+
     check_version("Content-Type", &content, head)?;
-    if matches!(content, Requested::Absent | Requested::Other) {
+    if matches!(content, HeaderMedia::Absent | HeaderMedia::Other) {
         return Err(BadRequest::WrongType { wants: "application/json" });
     }
+
     match (&accept, &content) {
-        (Requested::Versioned(one), Requested::Versioned(other)) if one == other => Ok(()),
-        (Requested::Versioned(_), _) | (_, Requested::Versioned(_)) => {
+        (HeaderMedia::Versioned(one), HeaderMedia::Versioned(other)) if one == other => Ok(()),
+        (HeaderMedia::Versioned(_), _) | (_, HeaderMedia::Versioned(_)) => {
             let what = format!(
                 "A compatible version is required on both Content-Type and Accept headers if either one has requested a \
                  compatible version and the compatible versions must match. {}",
@@ -90,12 +96,12 @@ pub(super) fn check(head: &Head, has_body: bool) -> Result<(), BadRequest> {
             );
             Err(BadRequest::BadHeader { name: "Content-Type, Accept", what })
         }
-        (Requested::Absent | Requested::Plain | Requested::Other, _) => Ok(()),
+        (HeaderMedia::Absent | HeaderMedia::Plain | HeaderMedia::Other, _) => Ok(()),
     }
 }
 
-fn check_version(name: &'static str, requested: &Requested, head: &Head) -> Result<(), BadRequest> {
-    let Requested::Versioned(version) = requested else { return Ok(()) };
+fn check_version(name: &'static str, requested: &HeaderMedia, head: &Head) -> Result<(), BadRequest> {
+    let HeaderMedia::Versioned(version) = requested else { return Ok(()) };
     if matches!(version.as_str(), "8" | "9" | "") {
         return Ok(());
     }

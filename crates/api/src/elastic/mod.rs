@@ -38,6 +38,7 @@ const NO_QUORUM: Duration = Duration::from_millis(100);
 /// The dialect.
 pub struct Elastic;
 
+/// The route for `OPTIONS`. The pipeline passes the allowed methods as its first path parameter.
 static OPTIONS: Route = router::options(|call| Ok(Response::empty(StatusCode::OK).with("allow", call.path_param(0))));
 
 impl Dialect for Elastic {
@@ -60,13 +61,14 @@ impl Dialect for Elastic {
         api_key(head).map_or_else(|| Credentials::from_headers(&head.headers), Ok)
     }
 
+    /// Shortens the request's deadline to its `master_timeout` and `timeout` parameters.
     fn prepare(cx: &Context, head: &mut Head) -> Result<()> {
         for name in params::TIMES {
             match params::time(head, name) {
-                Ok(Some(most)) if most.is_zero() => {
+                Ok(Some(timeout)) if timeout.is_zero() => {
                     head.within(if cx.replica.status().quorum_lost.is_some() { NO_QUORUM } else { AT_ONCE });
                 }
-                Ok(Some(most)) => head.within(most),
+                Ok(Some(timeout)) => head.within(timeout),
                 // Unlimited and malformed times keep the deadline that every request has.
                 Ok(None) | Err(_) => {}
             }
@@ -94,7 +96,7 @@ impl Dialect for Elastic {
 
 /// Returns true if the client wants an immediate response, even if it says that there is no master.
 fn does_not_wait(head: &Head) -> bool {
-    params::TIMES.iter().any(|name| matches!(params::time(head, name), Ok(Some(most)) if most.is_zero()))
+    params::TIMES.iter().any(|name| matches!(params::time(head, name), Ok(Some(timeout)) if timeout.is_zero()))
 }
 
 /// Reads one of our tokens that is sent as an API key: `ApiKey` with the base64 of `id:token`, where the id may be
@@ -105,9 +107,11 @@ fn api_key(head: &Head) -> Option<Credentials> {
     if values.next().is_some() {
         return None;
     }
+
     if value.starts_with(quartermaster_presentation::credentials::TOKEN_PREFIX) {
         return Some(Credentials::Token(value.to_owned()));
     }
+
     let (scheme, rest) = value.split_once(' ')?;
     if !scheme.eq_ignore_ascii_case("apikey") {
         return None;
@@ -116,6 +120,7 @@ fn api_key(head: &Head) -> Option<Credentials> {
     if rest.starts_with(quartermaster_presentation::credentials::TOKEN_PREFIX) {
         return Some(Credentials::Token(rest.to_owned()));
     }
+
     let pair = STANDARD.decode(rest).ok().and_then(|bytes| String::from_utf8(bytes).ok())?;
     let (_id, key) = pair.split_once(':')?;
     Some(Credentials::Token(key.to_owned()))

@@ -1,8 +1,11 @@
 //! `/_nodes`: lists the cluster's members for clients that discover nodes.
+//!
+//! A path such as `/_nodes/_local,n2/http` has a list that selects nodes, and a list of *metrics*, which is
+//! Elasticsearch's word for the sections of a node's description.
 
 use quartermaster_replica::{MemberStatus, Status};
 
-use super::handlers::{build_hash, common, render};
+use super::handlers::{build_hash, output_options, render};
 use super::json::{Node, list, object};
 use super::{VERSION, params};
 use crate::error::BadRequest;
@@ -25,60 +28,66 @@ const METRICS: [&str; 12] = [
     "thread_pool",
     "transport",
 ];
-/// Other APIs of the product below the same path.
+/// Other APIs of Elasticsearch below the same path.
 const ELSEWHERE: [&str; 4] = ["hot_threads", "hotthreads", "stats", "usage"];
 /// The roles of every node.
 const ROLES: [&str; 2] = ["data", "master"];
 
-/// The members, each with the API address that it was configured to advertise.
+/// Returns the members, each with the API address that it was configured to advertise.
 pub(super) fn nodes(call: &Call) -> Result {
     let path = call.head.path.get(1..).unwrap_or_default();
     if path.iter().any(|name| ELSEWHERE.contains(&name.as_str())) {
         return Err(BadRequest::UnknownPath.into());
     }
-    let common = common(call)?;
+
+    let options = output_options(call)?;
     let flat = params::flag(&call.head, "flat_settings")?.unwrap_or(false);
-    let (chosen, metrics) = lists(path);
-    let state = &call.view().state;
+    let (selectors, metrics) = lists(path);
+
     let status = call.cx.replica.status();
-    let has = |metric: &str| words(metrics).any(|word| word == metric || word == "_all");
-    let members = status.members.iter().filter(|member| is_chosen(member, &status, chosen)).map(|member| {
-        let address = address(member);
-        let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
-        let mut node: Vec<(&str, Node)> = vec![
-            ("name", member.member.name.as_str().into()),
-            ("transport_address", address.as_str().into()),
-            ("host", host.into()),
-            ("ip", host.into()),
-            ("version", VERSION.into()),
-            ("build_flavor", "default".into()),
-            ("build_type", "tar".into()),
-            ("build_hash", build_hash().into()),
-            ("roles", list(ROLES)),
-        ];
-        if has("settings") {
-            node.push(("settings", settings(&state.cluster_name, &member.member.name, flat)));
-        }
-        if has("http") {
-            let http = object([
-                ("bound_address", list([address.as_str()])),
-                ("publish_address", address.as_str().into()),
-                ("max_content_length_in_bytes", (call.cx.limits.license_bytes as u64).into()),
-            ]);
-            node.push(("http", http));
-        }
-        let node = Node::Object(node.into_iter().map(|(name, value)| (name.to_owned(), value)).collect());
-        (member.id.to_string(), node)
-    });
-    let members: Vec<(String, Node)> = members.collect();
+    let chosen = status.members.iter().filter(|member| is_chosen(member, &status, selectors));
+    let members: Vec<(String, Node)> =
+        chosen.map(|member| (member.id.to_string(), describe(call, member, metrics, flat))).collect();
+
     let count = members.len() as u64;
     let total = object([("total", count.into()), ("successful", count.into()), ("failed", 0.into())]);
-    let name = state.cluster_name.as_str().into();
-    let node = object([("_nodes", total), ("cluster_name", name), ("nodes", Node::Object(members))]);
-    Ok(render(call, &common, node))
+    let name = call.view().state.cluster_name.as_str().into();
+    let body = object([("_nodes", total), ("cluster_name", name), ("nodes", Node::Object(members))]);
+    Ok(render(call, &options, body))
 }
 
-/// The lists of nodes and of metrics in a path, from its second segment on.
+/// Describes one member, with the sections that `metrics` names.
+fn describe(call: &Call, member: &MemberStatus, metrics: &str, flat: bool) -> Node {
+    let address = address(member);
+    let host = address.rsplit_once(':').map_or(&*address, |(host, _)| host);
+    let mut node: Vec<(&str, Node)> = vec![
+        ("name", member.member.name.as_str().into()),
+        ("transport_address", address.as_str().into()),
+        ("host", host.into()),
+        ("ip", host.into()),
+        ("version", VERSION.into()),
+        ("build_flavor", "default".into()),
+        ("build_type", "tar".into()),
+        ("build_hash", build_hash().into()),
+        ("roles", list(ROLES)),
+    ];
+
+    let wants = |metric: &str| words(metrics).any(|word| word == metric || word == "_all");
+    if wants("settings") {
+        node.push(("settings", settings(&call.view().state.cluster_name, &member.member.name, flat)));
+    }
+    if wants("http") {
+        let http = object([
+            ("bound_address", list([address.as_str()])),
+            ("publish_address", address.as_str().into()),
+            ("max_content_length_in_bytes", (call.cx.limits.license_bytes as u64).into()),
+        ]);
+        node.push(("http", http));
+    }
+    object(node)
+}
+
+/// Returns the lists of nodes and of metrics in a path, from its second segment on.
 fn lists(path: &[String]) -> (&str, &str) {
     match path {
         [] => ("_all", "_all"),
@@ -113,7 +122,7 @@ fn is_named(member: &MemberStatus, word: &str) -> bool {
     names.iter().any(|name| wildcard::matches(word, name))
 }
 
-/// The host and port of a node's URL. Clients need both.
+/// Returns the host and port of a node's URL. Clients need both.
 fn address(member: &MemberStatus) -> String {
     let api = member.member.api.as_str();
     let (scheme, address) = api.split_once("://").unwrap_or(("", api));
@@ -123,7 +132,7 @@ fn address(member: &MemberStatus) -> String {
     if has_port { address.to_owned() } else { format!("{address}:{port}") }
 }
 
-/// The few settings that exist here, in one object or, if `flat`, with dotted names.
+/// Returns the few settings that exist here, in one object or, if `flat`, with dotted names.
 fn settings(cluster: &str, node: &str, flat: bool) -> Node {
     if flat {
         return object([("cluster.name", cluster.into()), ("node.name", node.into())]);

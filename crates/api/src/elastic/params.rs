@@ -25,7 +25,7 @@ const UNITS: [(&str, u64); 7] = [
 
 /// The values of the parameters that every path has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Common {
+pub(super) struct OutputOptions {
     /// Whether to indent the response; `None` is the path's default.
     pub(super) pretty: Option<bool>,
     /// Whether to add human-readable members; `None` is the path's default.
@@ -35,7 +35,7 @@ pub(super) struct Common {
 }
 
 /// Checks all parameters against `known`, and reads the common ones.
-pub(super) fn common(head: &Head, known: &[&str]) -> Result<Common, BadRequest> {
+pub(super) fn output_options(head: &Head, known: &[&str]) -> Result<OutputOptions, BadRequest> {
     let mut unknown: Vec<&str> = head
         .query
         .iter()
@@ -47,56 +47,62 @@ pub(super) fn common(head: &Head, known: &[&str]) -> Result<Common, BadRequest> 
     if !unknown.is_empty() {
         let plural = if unknown.len() == 1 { "" } else { "s" };
         let names: Vec<String> = unknown.iter().map(|name| format!("[{}]", truncate(name))).collect();
-        let what =
+        let message =
             format!("request [{}] contains unrecognized parameter{plural}: {}", head.display_path(), names.join(", "));
-        return Err(bad("unrecognized", what));
+        return Err(bad_query("unrecognized", message));
     }
+
     if let Some(format) = head.param("format").filter(|format| !format.eq_ignore_ascii_case("json")) {
-        return Err(bad("format", format!("format [{}] is not supported, only [json]", truncate(format))));
+        return Err(bad_query("format", format!("format [{}] is not supported, only [json]", truncate(format))));
     }
     let filter = Filter::parse(head.param("filter_path").unwrap_or_default());
     flag(head, "error_trace")?;
-    Ok(Common {
+    Ok(OutputOptions {
         pretty: flag(head, "pretty")?,
         human: flag(head, "human")?,
-        filter: filter.ok_or_else(|| bad("filter_path", "filter_path has too many patterns".to_owned()))?,
+        filter: filter.ok_or_else(|| bad_query("filter_path", "filter_path has too many patterns".to_owned()))?,
     })
 }
 
-/// A Boolean parameter; without a value it is true.
+/// Reads a Boolean parameter. Without a value, it is true.
 pub(super) fn flag(head: &Head, name: &'static str) -> Result<Option<bool>, BadRequest> {
     match head.param(name) {
         None => Ok(None),
         Some("" | "true") => Ok(Some(true)),
         Some("false") => Ok(Some(false)),
         Some(other) => {
-            let what = format!("Failed to parse value [{}] as only [true] or [false] are allowed.", truncate(other));
-            Err(bad(name, what))
+            let message = format!("Failed to parse value [{}] as only [true] or [false] are allowed.", truncate(other));
+            Err(bad_query(name, message))
         }
     }
 }
 
-/// A duration: a whole number and a unit, or `0`. `None` means no limit: the parameter is absent or `-1`.
+/// Reads a duration: a whole number and a unit, or `0`. `None` means no limit: the parameter is absent or `-1`.
 pub(super) fn time(head: &Head, name: &'static str) -> Result<Option<Duration>, BadRequest> {
     let Some(text) = head.param(name) else { return Ok(None) };
-    let wrong = |why: &str| {
-        bad(name, format!("failed to parse setting [{name}] with value [{}] as a time value: {why}", truncate(text)))
+    let invalid = |reason: &str| {
+        bad_query(
+            name,
+            format!("failed to parse setting [{name}] with value [{}] as a time value: {reason}", truncate(text)),
+        )
     };
+
     let lower = text.trim().to_ascii_lowercase();
     match lower.as_str() {
         "-1" => return Ok(None),
         "0" => return Ok(Some(Duration::ZERO)),
         _other => {}
     }
+
     let unit = UNITS.into_iter().find_map(|(unit, nanos)| lower.strip_suffix(unit).map(|rest| (rest.trim(), nanos)));
-    let (number, nanos) = unit.ok_or_else(|| wrong("unit is missing or unrecognized"))?;
+    let (number, nanos) = unit.ok_or_else(|| invalid("unit is missing or unrecognized"))?;
     if number.starts_with('-') {
-        return Err(wrong("negative durations are not supported"));
+        return Err(invalid("negative durations are not supported"));
     }
-    let number: u64 = number.parse().map_err(|_not_a_number| wrong("expected a whole number before the unit"))?;
+    let number: u64 = number.parse().map_err(|_not_a_number| invalid("expected a whole number before the unit"))?;
     Ok(Some(Duration::from_nanos(number.saturating_mul(nanos))))
 }
 
-pub(super) fn bad(name: &'static str, what: String) -> BadRequest {
-    BadRequest::BadQuery { name, what }
+pub(super) fn bad_query(name: &'static str, message: String) -> BadRequest {
+    BadRequest::BadQuery { name, what: message }
 }

@@ -1,4 +1,7 @@
-//! The route table of this dialect. It drives parsing, rights and metrics, and `docs/dialects/elastic.md` documents it.
+//! The route table of this dialect. It drives parsing, permissions and metrics.
+//!
+//! `permission` is the name of Elasticsearch's action, which errors quote. `vendor_query` lists the query parameters
+//! that a route accepts besides the common ones. `docs/dialects/elastic.md` documents the table.
 
 use std::sync::LazyLock;
 

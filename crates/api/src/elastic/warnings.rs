@@ -2,12 +2,14 @@
 
 use quartermaster_core::domain::license::in_force::{Mode, mode_of};
 
-use super::json::{Node, list};
+use super::json::{Node, list, object};
 
+/// The features that every change to a basic license affects.
 const ALWAYS: [&str; 5] = ["security", "watcher", "monitoring", "logstash", "beats"];
+/// The features that only trial, platinum and enterprise licenses have.
 const HIGHER: [&str; 6] = ["graph", "ml", "sql", "ccr", "enterprise_search", "redact_processor"];
 
-/// The features that are lost in whole or in part, in the product's order.
+/// Returns the features that are lost in whole or in part, in Elasticsearch's order.
 fn lost_features(from: &str, to: &str) -> Vec<&'static str> {
     let from = mode_of(from);
     let from_high = matches!(from, Some(Mode::Trial | Mode::Platinum | Mode::Enterprise));
@@ -39,14 +41,14 @@ fn consequence(feature: &str) -> &'static str {
     }
 }
 
-/// The `acknowledge` member of a response: `message`, then `license`, a list that clients require even if it is empty, and
-/// one member for each feature.
+/// Returns the `acknowledge` member of a response: `message`, then `license`, a list that clients require even if it is
+/// empty, and one member for each feature.
 pub(super) fn acknowledge(message: &str, from: &str, to: &str, older: bool) -> Node {
     let text = "The new license was issued before the current one.";
     let license = list(older.then_some(text));
     let features = lost_features(from, to).into_iter().map(|feature| (feature, list([consequence(feature)])));
     let members = [("message", message.into()), ("license", license)].into_iter().chain(features);
-    Node::Object(members.map(|(name, value)| (name.to_owned(), value)).collect())
+    object(members)
 }
 
 #[cfg(test)]

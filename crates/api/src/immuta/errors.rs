@@ -28,7 +28,7 @@ struct Boom {
 }
 
 fn boom(status: StatusCode, message: impl Into<String>) -> Response {
-    // Boom's name for this status, where hyper's differs
+    // Boom's names for these statuses differ from hyper's.
     let error = match status {
         StatusCode::PAYLOAD_TOO_LARGE => "Request Entity Too Large",
         StatusCode::REQUEST_TIMEOUT => "Request Time-out",
@@ -38,7 +38,7 @@ fn boom(status: StatusCode, message: impl Into<String>) -> Response {
     Response::json(status, &Boom { status_code: status.as_u16(), error, message: message.into() })
 }
 
-/// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
+/// Returns the response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let response = describe(head, api_error);
     finish_error_response(head, api_error, response)
@@ -72,7 +72,7 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
     let bad = StatusCode::BAD_REQUEST;
     match bad_request {
         BadRequest::UnknownPath => boom(StatusCode::NOT_FOUND, with_suggestion(head, "Not Found")),
-        // hapi also responds 404 when a path has no route for the method
+        // The hapi server also responds with 404 if a path has no route for the method.
         BadRequest::WrongMethod { allow } => boom(StatusCode::NOT_FOUND, "Not Found").with("allow", allow),
         BadRequest::NotUtf8 => boom(bad, "the path, query or form is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => boom(bad, format!("Invalid request params input: {}", truncate(what))),

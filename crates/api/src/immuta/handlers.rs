@@ -10,7 +10,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::LicenseError;
 use quartermaster_replica::Consistency;
 
-use super::schema::{self, Authenticated, Current, Row, Status};
+use super::schema::{self, CurrentUser, LicenseRow, LoginResponse, SeatStatus};
 use super::{Immuta, credentials};
 use crate::auth::{AuthError, Credentials};
 use crate::error::{ApiError, BadRequest};
@@ -23,25 +23,25 @@ use crate::{Call, Dialect as _, login};
 /// The identity provider of built-in accounts, which is the only one.
 pub(super) const BUILT_IN: &str = "bim";
 
-/// All license keys, without the keys themselves.
+/// Lists all licenses, without their keys.
 pub(super) fn list(call: &Call) -> Result {
     let state = &call.view().state;
-    let rows = installed(state).map(|(entry, license, grant)| Row { license, grant, entry }.listed());
+    let rows = installed(state).map(|(entry, license, grant)| LicenseRow { license, grant, entry }.summary());
     Ok(Response::ok(&rows.collect::<Vec<_>>()))
 }
 
-/// The number of seats, and how many are taken.
+/// Returns the number of seats, and how many are taken.
 pub(super) fn license_status(call: &Call) -> Result {
     Ok(Response::ok(&status(&call.view().state)))
 }
 
-/// One license key, with the key itself.
+/// Returns one license, including its key.
 pub(super) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&row(state, number(call.path_param(0))?)?.whole(state)).with("cache-control", "no-store"))
+    Ok(Response::ok(&row(state, number(call.path_param(0))?)?.details(state)).with("cache-control", "no-store"))
 }
 
-/// The caller.
+/// Returns the caller.
 pub(super) fn current_user(call: &Call) -> Result {
     Ok(Response::ok(&current(call)))
 }
@@ -49,23 +49,23 @@ pub(super) fn current_user(call: &Call) -> Result {
 /// Parses the license number in a path.
 fn number(id: &str) -> Result<u64> {
     let what = || format!("\"licenseId\" must be a number: {id}");
-    Ok(id.parse().map_err(|_not_one| BadRequest::BadQuery { name: "licenseId", what: what() })?)
+    Ok(id.parse().map_err(|_not_a_number| BadRequest::BadQuery { name: "licenseId", what: what() })?)
 }
 
 fn missing(id: u64) -> ApiError {
     ApiError::NotFound { what: "license", name: id.to_string() }
 }
 
-fn row(state: &State, number: u64) -> Result<Row<'_>> {
+fn row(state: &State, number: u64) -> Result<LicenseRow<'_>> {
     let found = installed(state).find(|(entry, ..)| entry.number == number);
     let (entry, license, grant) = found.ok_or_else(|| missing(number))?;
-    Ok(Row { license, grant, entry })
+    Ok(LicenseRow { license, grant, entry })
 }
 
-fn status(state: &State) -> Status {
+fn status(state: &State) -> SeatStatus {
     let taken = state.accounts.seats_taken;
     let seats = seats(state);
-    Status {
+    SeatStatus {
         active_user_count: taken,
         license_seats: seats.map_or(0, |seats| seats.total),
         can_add_user: seats.is_none_or(|seats| taken < seats.total),
@@ -73,7 +73,7 @@ fn status(state: &State) -> Status {
     }
 }
 
-fn bad(what: &str) -> ApiError {
+fn bad_body(what: &str) -> ApiError {
     BadRequest::BadBody { what: what.to_owned() }.into()
 }
 
@@ -82,13 +82,13 @@ fn is_key((name, _): &&(String, String)) -> bool {
     matches!(name.as_str(), "licensekey" | "licenseKey")
 }
 
-/// The license key.
+/// Returns the license key among a request's members. If it is given several times, all values must agree.
 fn key_of(members: &[(String, String)]) -> Result<String> {
     let mut keys = members.iter().filter(is_key);
     let key = keys.next().map(|(_, key)| key.trim()).filter(|key| !key.is_empty());
-    let key = key.ok_or_else(|| bad("\"licenseKey\" is required"))?;
+    let key = key.ok_or_else(|| bad_body("\"licenseKey\" is required"))?;
     if keys.any(|(_, other)| other.trim() != key) {
-        return Err(bad("\"licenseKey\" and \"licensekey\" differ"));
+        return Err(bad_body("\"licenseKey\" and \"licensekey\" differ"));
     }
     Ok(key.to_owned())
 }
@@ -100,25 +100,29 @@ pub(super) async fn add(call: &mut Call) -> Result {
     let given = call.head.query.iter().filter(is_key).filter(|(_, key)| !key.trim().is_empty());
     let mut members: Vec<(String, String)> = given.cloned().collect();
     let in_query = !members.is_empty();
+    // If the key is in the query, the body may be empty.
     if !in_query || !matches!(body.trim_ascii(), b"" | b"null") {
         members.extend(schema::members(&call.head, &body)?);
     }
     let text = key_of(&members)?;
+
     // A key that cannot be read is refused, and counted, by `install_license`.
     if call.read_license(&text).await.is_ok_and(|license| license.format != Format::Immuta) {
         return Err(LicenseError::Unreadable("the license key is for another product".to_owned()).into());
     }
-    let bound = if in_query { text.as_bytes() } else { &body[..] };
-    let (view, id) = match call.install_license(Immuta::NAME, &text, bound).await {
-        Ok((answer, id)) => (answer.view, id),
+
+    let idempotency_text = if in_query { text.as_bytes() } else { &body[..] };
+    let (view, id) = match call.install_license(Immuta::NAME, &text, idempotency_text).await {
+        Ok((reply, id)) => (reply.view, id),
         Err(ApiError::Refused(Refusal::LicenseExists { license })) => {
             (call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?, license)
         }
         Err(error) => return Err(error),
     };
+
     let state = &view.state;
     let number = number_of(state, &id).ok_or_else(|| missing(0))?;
-    Ok(Response::ok(&row(state, number)?.whole(state)).with("cache-control", "no-store"))
+    Ok(Response::ok(&row(state, number)?.details(state)).with("cache-control", "no-store"))
 }
 
 fn number_of(state: &State, id: &LicenseId) -> Option<u64> {
@@ -130,15 +134,17 @@ pub(super) async fn delete(call: &mut Call) -> Result {
     let number = number(call.path_param(0))?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
+
     let before = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let state = &before.state;
     let row = row(state, number)?;
     let license = row.license.id;
-    let answer = match call.submit(Command::RemoveLicense { license }, b"").await {
+
+    let reply = match call.submit(Command::RemoveLicense { license }, b"").await {
         Err(ApiError::Refused(Refusal::NoSuchLicense { .. })) => return Err(missing(number)),
         other => other?,
     };
-    let updated = answer.view.state.accounts.licenses.get(license).map_or(answer.view.state.now, |now| now.updated);
+    let updated = reply.view.state.accounts.licenses.get(license).map_or(reply.view.state.now, |entry| entry.updated);
     Ok(Response::ok(&row.deleted(state, updated)).with("cache-control", "no-store"))
 }
 
@@ -153,20 +159,22 @@ pub(super) async fn by_api_key(call: &mut Call) -> Result {
         Some(key) => Credentials::Token(key),
         None => match credentials(&call.head) {
             Ok(credentials) => credentials,
-            Err(AuthError::Anonymous) => return Err(bad("\"apikey\" is required")),
+            Err(AuthError::Anonymous) => return Err(bad_body("\"apikey\" is required")),
             Err(error) => return Err(error.into()),
         },
     };
+
     let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let caller = call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await?;
     // A restricted key cannot create a login, so the client goes on with the key itself.
-    if let (Credentials::Token(key), Some(token)) =
-        (credentials, restricted_token(&view.state, caller.actor.credential))
+    if let Credentials::Token(key) = credentials
+        && let Some(token) = restricted_token(&view.state, caller.actor.credential)
     {
         return Ok(logged_in(&view.state, key, token));
     }
+
     let ttl_ms = view.state.settings.session_ms;
-    authenticated(call, caller.actor, ttl_ms).await
+    start_session(call, caller.actor, ttl_ms).await
 }
 
 pub(super) async fn by_password(call: &mut Call) -> Result {
@@ -177,31 +185,32 @@ pub(super) async fn by_password(call: &mut Call) -> Result {
     if iam != BUILT_IN {
         return Err(ApiError::NotFound { what: "identity provider", name: iam.to_owned() });
     }
+
     let member = |key: &str| members.iter().find(|(name, _)| name == key).map(|(_, value)| value.clone());
-    let username = member("username").ok_or_else(|| bad("\"username\" is required"))?;
-    let password = member("password").ok_or_else(|| bad("\"password\" is required"))?;
+    let username = member("username").ok_or_else(|| bad_body("\"username\" is required"))?;
+    let password = member("password").ok_or_else(|| bad_body("\"password\" is required"))?;
     let (caller, ttl_ms) = login::check_password(&call.cx, &call.head, username, password).await?;
-    authenticated(call, caller.actor, ttl_ms).await
+    start_session(call, caller.actor, ttl_ms).await
 }
 
-async fn authenticated(call: &Call, actor: Actor, ttl_ms: u64) -> Result {
+async fn start_session(call: &Call, actor: Actor, ttl_ms: u64) -> Result {
     let request =
         TokenRequest { user: actor.user.clone(), kind: TokenKind::Session, label: Immuta::NAME.into(), ttl_ms };
-    let (token, made) = login::make_token(&call.cx, &call.head, actor, &request).await?;
+    let (token, metadata) = login::make_token(&call.cx, &call.head, actor, &request).await?;
     let view = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?;
-    Ok(logged_in(&view.state, token, &made))
+    Ok(logged_in(&view.state, token, &metadata))
 }
 
-fn logged_in(state: &State, token: String, facts: &Token) -> Response {
+fn logged_in(state: &State, token: String, metadata: &Token) -> Response {
     let notices = notices(state).iter().map(ToString::to_string).collect();
-    let token_expiration = facts.expires.unless_never();
-    Response::ok(&Authenticated { authenticated: true, token, token_expiration, notices })
+    let token_expiration = metadata.expires.unless_never();
+    Response::ok(&LoginResponse { authenticated: true, token, token_expiration, notices })
         .with("cache-control", "no-store")
 }
 
-fn current(call: &Call) -> Current {
+fn current(call: &Call) -> CurrentUser {
     let caller = call.caller();
-    Current {
+    CurrentUser {
         name: caller.actor.user.to_string(),
         iamid: BUILT_IN,
         userid: caller.actor.user.to_string(),

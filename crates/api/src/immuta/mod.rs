@@ -37,7 +37,8 @@ impl Dialect for Immuta {
     }
 }
 
-/// `Bearer TOKEN` in any case, as documented; a token or API key without a scheme, as many scripts send it; Basic.
+/// Reads the `Authorization` header. Besides the Bearer and Basic schemes, it accepts a token or API key without a
+/// scheme, as many scripts send it.
 fn credentials(head: &Head) -> Result<Credentials, AuthError> {
     let mut values = head.headers.get_all(AUTHORIZATION).iter();
     match (values.next().and_then(|value| value.to_str().ok()).map(str::trim), values.next()) {

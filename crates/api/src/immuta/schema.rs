@@ -25,7 +25,7 @@ type Switches = BTreeMap<String, Switch>;
 /// A license in the response to adding or reading one: 19 members, in the documentation's order.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Whole {
+pub(super) struct LicenseDetails {
     id: u64,
     license_key: String,
     seats: u64,
@@ -50,7 +50,7 @@ pub(super) struct Whole {
 /// A license in the list: 9 members, and never the key.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Listed {
+pub(super) struct LicenseSummary {
     id: u64,
     uuid: String,
     features: Switches,
@@ -65,7 +65,7 @@ pub(super) struct Listed {
 /// A license that was deleted: 17 members.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Deleted {
+pub(super) struct DeletedLicense {
     id: u64,
     license_key: String,
     seats: u64,
@@ -88,7 +88,7 @@ pub(super) struct Deleted {
 /// The number of seats, and how many are taken.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Status {
+pub(super) struct SeatStatus {
     pub(super) active_user_count: u64,
     pub(super) license_seats: u64,
     pub(super) can_add_user: bool,
@@ -98,7 +98,7 @@ pub(super) struct Status {
 /// The response to a login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Authenticated {
+pub(super) struct LoginResponse {
     pub(super) authenticated: bool,
     pub(super) token: String,
     pub(super) token_expiration: Option<Timestamp>,
@@ -108,7 +108,7 @@ pub(super) struct Authenticated {
 
 /// The caller.
 #[derive(Debug, Serialize)]
-pub(super) struct Current {
+pub(super) struct CurrentUser {
     pub(super) name: String,
     pub(super) iamid: &'static str,
     pub(super) userid: String,
@@ -116,20 +116,20 @@ pub(super) struct Current {
 }
 
 /// An account license, with what the cluster stores about it.
-pub(super) struct Row<'a> {
+pub(super) struct LicenseRow<'a> {
     pub(super) license: &'a License,
     pub(super) grant: &'a AccountGrant,
     pub(super) entry: AccountLicense,
 }
 
-impl Row<'_> {
-    fn is(&self, state: &State, standing: LicenseStatus) -> bool {
-        self.license.status(state, state.now) == standing
+impl LicenseRow<'_> {
+    fn has_status(&self, state: &State, status: LicenseStatus) -> bool {
+        self.license.status(state, state.now) == status
     }
 
-    pub(super) fn whole(&self, state: &State) -> Whole {
-        let (license, grant) = (self.license, self.grant);
-        Whole {
+    pub(super) fn details(&self, state: &State) -> LicenseDetails {
+        let LicenseRow { license, grant, .. } = *self;
+        LicenseDetails {
             id: self.entry.number,
             license_key: license.text.to_string(),
             seats: grant.seats,
@@ -137,24 +137,24 @@ impl Row<'_> {
             expires: license.expires.unless_never(),
             uuid: license.issue.to_string(),
             deleted: false,
-            invalidated: self.is(state, LicenseStatus::Untrusted),
+            invalidated: self.has_status(state, LicenseStatus::Untrusted),
             features: switches(&grant.features),
             handlers: switches(&grant.handlers),
             hard_expiration: grant.hard_expiration,
             renewal_token: Value::Null,
-            notice: text(&grant.notice),
-            notice_on_expire: text(&grant.notice_on_expire),
+            notice: non_empty(&grant.notice),
+            notice_on_expire: non_empty(&grant.notice_on_expire),
             classify_username: Value::Null,
             classify_token: Value::Null,
             created_at: license.created.unless_never(),
             updated_at: self.entry.updated.unless_never(),
-            expired: self.is(state, LicenseStatus::Expired),
+            expired: self.has_status(state, LicenseStatus::Expired),
         }
     }
 
-    pub(super) fn listed(&self) -> Listed {
-        let (license, grant) = (self.license, self.grant);
-        Listed {
+    pub(super) fn summary(&self) -> LicenseSummary {
+        let LicenseRow { license, grant, .. } = *self;
+        LicenseSummary {
             id: self.entry.number,
             uuid: license.issue.to_string(),
             features: switches(&grant.features),
@@ -162,15 +162,15 @@ impl Row<'_> {
             expires: license.expires.unless_never(),
             seats: grant.seats,
             created_at: license.created.unless_never(),
-            notice: text(&grant.notice),
-            notice_on_expire: text(&grant.notice_on_expire),
+            notice: non_empty(&grant.notice),
+            notice_on_expire: non_empty(&grant.notice_on_expire),
         }
     }
 
-    /// As it was in `state`, deleted at `updated`.
-    pub(super) fn deleted(&self, state: &State, updated: Moment) -> Deleted {
-        let (license, grant) = (self.license, self.grant);
-        Deleted {
+    /// Describes the license as it was in `state`, before it was deleted at the time `updated`.
+    pub(super) fn deleted(&self, state: &State, updated: Moment) -> DeletedLicense {
+        let LicenseRow { license, grant, .. } = *self;
+        DeletedLicense {
             id: self.entry.number,
             license_key: license.text.to_string(),
             seats: grant.seats,
@@ -178,21 +178,21 @@ impl Row<'_> {
             expires: license.expires.unless_never(),
             uuid: license.issue.to_string(),
             deleted: true,
-            invalidated: self.is(state, LicenseStatus::Untrusted),
+            invalidated: self.has_status(state, LicenseStatus::Untrusted),
             features: switches(&grant.features),
             handlers: switches(&grant.handlers),
             hard_expiration: grant.hard_expiration,
-            notice: text(&grant.notice),
-            notice_on_expire: text(&grant.notice_on_expire),
+            notice: non_empty(&grant.notice),
+            notice_on_expire: non_empty(&grant.notice_on_expire),
             created_at: license.created.unless_never(),
             updated_at: updated.unless_never(),
             hard_delete: grant.hard_delete,
-            expired: self.is(state, LicenseStatus::Expired),
+            expired: self.has_status(state, LicenseStatus::Expired),
         }
     }
 }
 
-fn text(text: &Name) -> Option<String> {
+fn non_empty(text: &Name) -> Option<String> {
     (!text.is_empty()).then(|| text.to_string())
 }
 
@@ -200,17 +200,19 @@ fn switches(switches: &Map<Name, bool>) -> Switches {
     switches.iter().map(|(name, on)| (name.to_string(), Switch { enabled: *on })).collect()
 }
 
-/// The members of a body, which is a JSON object or a form. JSON values other than strings are left empty.
+/// Parses a JSON object or a form into names and values. JSON values other than strings are left empty.
 ///
 /// # Errors
-/// When the body is neither, when its content type is another, or when a member that must be a string is not.
+/// Fails if the body is malformed, has another content type, or has a member that must be a string but is not.
 pub(super) fn members(head: &Head, body: &[u8]) -> Result<Vec<(String, String)>, BadRequest> {
-    let kind = head.header("content-type").unwrap_or("application/json").split(';').next().unwrap_or_default().trim();
-    if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
+    let content_type =
+        head.header("content-type").unwrap_or("application/json").split(';').next().unwrap_or_default().trim();
+    if content_type.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
         let text = std::str::from_utf8(body).ok().and_then(split_query);
         return text.ok_or(BadRequest::NotUtf8);
     }
-    if !(kind.eq_ignore_ascii_case("application/json") || kind.to_ascii_lowercase().ends_with("+json")) {
+    if !(content_type.eq_ignore_ascii_case("application/json") || content_type.to_ascii_lowercase().ends_with("+json"))
+    {
         return Err(BadRequest::WrongType { wants: "application/json or application/x-www-form-urlencoded" });
     }
     json_members(body)
@@ -222,6 +224,7 @@ fn json_members(body: &[u8]) -> Result<Vec<(String, String)>, BadRequest> {
     let value =
         quartermaster_core::signing::json::parse(body).map_err(|_broken| bad("Invalid request payload JSON format"))?;
     let Value::Object(members) = value else { return Err(bad("Invalid request payload input")) };
+
     members
         .into_iter()
         .map(|(name, value)| match value {

@@ -10,7 +10,7 @@ use crate::Call;
 use crate::response::Response;
 use crate::router::Result;
 
-/// Default page size, as documented by the product.
+/// Default page size, as documented by Immuta.
 const DEFAULT_PAGE_SIZE: u64 = 10;
 
 #[derive(Debug, Serialize)]
@@ -52,20 +52,28 @@ pub(super) fn usage(call: &Call) -> Result {
     let offset = call.head.number("offset")?.unwrap_or(0);
     let size = call.head.number("size")?.unwrap_or(DEFAULT_PAGE_SIZE).min(MAX_USERS as u64);
     let page = offset..offset.saturating_add(size);
+
     let mut usage = Usage { users: Vec::new(), summary: Summary::default() };
     let people = state.accounts.users.iter().filter(|(_, user)| user.slave.is_none());
     for ((name, user), index) in people.zip(0..) {
         let Summary { data_consumers, policy_owners } = &mut usage.summary;
-        let (user_type, counts) = match is_licensed(state, name, user) {
-            true => ("dataConsumer", data_consumers),
-            false => ("policyOwner", policy_owners),
+        let (user_type, counts) = if is_licensed(state, name, user) {
+            ("dataConsumer", data_consumers)
+        } else {
+            ("policyOwner", policy_owners)
         };
         counts.total_count += 1;
         counts.active_count += u64::from(!user.disabled);
+
         if page.contains(&index) {
-            let (name, userid) = (name.to_string(), name.to_string());
-            let active = !user.disabled;
-            usage.users.push(Account { user_type, name, email: Value::Null, iamid: BUILT_IN, userid, active });
+            usage.users.push(Account {
+                user_type,
+                name: name.to_string(),
+                email: Value::Null,
+                iamid: BUILT_IN,
+                userid: name.to_string(),
+                active: !user.disabled,
+            });
         }
     }
     Ok(Response::ok(&usage))

@@ -22,7 +22,7 @@ use crate::similar_routes::with_suggestion;
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Body {
+struct ErrorBody {
     server_id: &'static str,
     user_message: Option<String>,
     developer_message: String,
@@ -31,23 +31,23 @@ struct Body {
 }
 
 fn error(status: StatusCode, code: &'static str, message: impl Into<String>) -> Response {
-    with_more(status, code, message, json!({}))
+    error_with_info(status, code, message, json!({}))
 }
 
-fn with_more(status: StatusCode, code: &'static str, message: impl Into<String>, more: Value) -> Response {
+fn error_with_info(status: StatusCode, code: &'static str, message: impl Into<String>, info: Value) -> Response {
     let message = message.into();
     let user_message = status.is_client_error().then(|| message.clone());
-    let body = Body {
+    let body = ErrorBody {
         server_id: SERVER_ID,
         user_message,
         developer_message: message,
         error_code: code,
-        additional_info: more,
+        additional_info: info,
     };
     Response::json(status, &body)
 }
 
-/// The response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
+/// Returns the response to an error. For a 5xx, a header says whether it is certain that a write did not happen.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     finish_error_response(head, api_error, describe(head, api_error))
 }
@@ -115,8 +115,8 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> Response {
 }
 
 fn unsupported(message: &str) -> Response {
-    let more = json!({"supportedMediaTypes": MEDIA});
-    with_more(StatusCode::UNSUPPORTED_MEDIA_TYPE, "MEDIA_TYPE_NOT_SUPPORTED", message, more)
+    let info = json!({"supportedMediaTypes": MEDIA});
+    error_with_info(StatusCode::UNSUPPORTED_MEDIA_TYPE, "MEDIA_TYPE_NOT_SUPPORTED", message, info)
 }
 
 fn unauthorised(message: &str) -> Response {
@@ -153,11 +153,11 @@ fn auth_error(auth_error: AuthError) -> Response {
     }
 }
 
-/// Refusals about seats, workers and license types become the product's license exception, whatever status they have in
+/// Refusals about seats, workers and license types become Nuix's license exception, whatever status they have in
 /// other dialects.
 fn refused(refusal: &Refusal) -> Response {
     let refusal_messages::RefusalMessage { status, message, numbers, hint, .. } = refusal_messages::refusal(refusal);
-    let none = matches!(refusal, Refusal::NoSuchSeatType { seat_type } if seat_type.is_empty());
+    let has_no_license = matches!(refusal, Refusal::NoSuchSeatType { seat_type } if seat_type.is_empty());
     // These hints suggest the queue, which a Nuix login cannot join.
     let suggests_queue = matches!(
         refusal,
@@ -166,29 +166,31 @@ fn refused(refusal: &Refusal) -> Response {
             | Refusal::ReadingStale { .. }
             | Refusal::TokenLimit { .. }
     );
-    let message = if none {
+    let message = if has_no_license {
         "no license is available".to_owned()
     } else if suggests_queue {
         message
     } else {
         format!("{message}; {hint}")
     };
-    if let Some(mut more) = about_licenses(refusal) {
-        more["rootExceptionMessage"] = Value::from(message.as_str());
-        return with_more(StatusCode::CONFLICT, "LICENSE_EXCEPTION", message, more);
+
+    if let Some(mut info) = license_exception_info(refusal) {
+        info["rootExceptionMessage"] = Value::from(message.as_str());
+        return error_with_info(StatusCode::CONFLICT, "LICENSE_EXCEPTION", message, info);
     }
+
     let code = match status {
         StatusCode::UNAUTHORIZED => return unauthorised("the authentication token is no longer valid"),
         StatusCode::FORBIDDEN => "UNAUTHORISED",
         StatusCode::NOT_FOUND => "RESOURCE_NOT_FOUND",
         _other => "INVALID_ARGUMENT",
     };
-    with_more(status, code, message, numbers.numbers())
+    error_with_info(status, code, message, numbers.numbers())
 }
 
-/// The additional information of a license exception; `None` for other refusals.
+/// Returns the additional information of a license exception; `None` for other refusals.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other refusals keep the status that they have in all dialects")]
-fn about_licenses(refusal: &Refusal) -> Option<Value> {
+fn license_exception_info(refusal: &Refusal) -> Option<Value> {
     match refusal {
         Refusal::NoSuchSeatType { seat_type }
         | Refusal::SeatTypeExpired { seat_type, .. }

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Nuix;
 use super::routes::version;
-use super::schema::{About, LicenseType, Media, OlderAbout};
+use super::schema::{LicenseType, Media, ServerInfo, ServerInfoV1};
 use crate::auth::Caller;
 use crate::response::Response;
 use crate::router::Result;
@@ -18,22 +18,22 @@ use crate::{Call, Dialect as _, consistency};
 
 /// The server's ID in responses; the same on every node.
 pub(super) const SERVER_ID: &str = "quartermaster";
-/// The version of the product's API that is implemented here: that of the documentation.
+/// The version of Nuix's API that is implemented here: that of the documentation.
 const API_VERSION: &str = "8.8.0";
 
-/// The health check.
+/// Responds to the health check.
 pub(super) fn health(call: &Call) -> Result {
     Ok(render(StatusCode::OK, Media::accepted(&call.head)?, &json!({"success": true})))
 }
 
-/// A response in the requested media type.
+/// Returns a response in the requested media type.
 pub(super) fn render(status: StatusCode, media: Media, value: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(value).unwrap_or_default();
     body.push(b'\n');
     Response::of(status, media.name(), body)
 }
 
-/// The state, and the caller of a route that needs no credentials. Invalid credentials are treated like none.
+/// Returns the state, and the caller of a route that needs no credentials. Invalid credentials are treated like none.
 async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
     let view = call.cx.replica.view(consistency(&call.head)?, call.head.deadline).await?;
     let caller = match Nuix::credentials(&call.head) {
@@ -43,7 +43,7 @@ async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
     Ok((view, caller.filter(|caller| !caller.closing && !caller.is_lapsed)))
 }
 
-/// License types, and how many of each are free.
+/// Lists the license types, and how many seats of each are free.
 pub(super) async fn licenses(call: &Call) -> Result {
     let media = Media::accepted(&call.head)?;
     let (view, caller) = optional_caller(call).await?;
@@ -55,25 +55,26 @@ pub(super) async fn licenses(call: &Call) -> Result {
     Ok(render(StatusCode::OK, media, &types))
 }
 
-fn license_type(state: &State, view: &TypeView<'_>, known: bool) -> LicenseType {
-    let kind = view.seat_type;
-    let limits = state.jobs.limits.get(&kind.name).filter(|_| known);
+/// Describes a seat type. Some members are shown only to authenticated callers.
+fn license_type(state: &State, view: &TypeView<'_>, is_authenticated: bool) -> LicenseType {
+    let seat_type = view.seat_type;
+    let limits = if is_authenticated { state.jobs.limits.get(&seat_type.name) } else { None };
     LicenseType {
-        shortname: kind.name.to_string(),
+        shortname: seat_type.name.to_string(),
         count: view.free,
-        configured_count: kind.count,
-        description: kind.description.to_string(),
+        configured_count: seat_type.count,
+        description: seat_type.description.to_string(),
         workers: view.free_workers,
-        configured_workers: kind.workers,
-        audited: kind.audited,
-        audit_threshold: kind.audit_threshold_bytes,
-        source: known.then(|| format!("server {}", state.cluster_name)),
-        kind: known.then_some("server"),
-        location: known.then(|| state.cluster_name.to_string()),
-        expiry: (known && kind.expires != NEVER).then_some(kind.expires.0),
+        configured_workers: seat_type.workers,
+        audited: seat_type.audited,
+        audit_threshold: seat_type.audit_threshold_bytes,
+        source: is_authenticated.then(|| format!("server {}", state.cluster_name)),
+        kind: is_authenticated.then_some("server"),
+        location: is_authenticated.then(|| state.cluster_name.to_string()),
+        expiry: (is_authenticated && seat_type.expires != NEVER).then_some(seat_type.expires.0),
         legal_hold_hold_count_limit: limits.and_then(|limits| limits.holds),
         concurrent_user_limit: limits.and_then(|limits| limits.users),
-        can_choose_workers: known.then_some(kind.can_choose_workers),
+        can_choose_workers: is_authenticated.then_some(seat_type.can_choose_workers),
     }
 }
 
@@ -81,20 +82,21 @@ fn license_type(state: &State, view: &TypeView<'_>, known: bool) -> LicenseType 
 pub(super) async fn about(call: &Call) -> Result {
     let media = Media::accepted(&call.head)?;
     let (view, caller) = optional_caller(call).await?;
-    let first = version(&call.head.path) == Some(1) || media == Media::V1;
-    let known = caller.is_some();
+    let is_v1 = version(&call.head.path) == Some(1) || media == Media::V1;
+    let is_authenticated = caller.is_some();
+
     let started = view.state.nodes.by_id.values().map(|node| node.joined.0).min();
-    let older = first.then(|| OlderAbout { licence_source: "server", ..OlderAbout::default() });
+    let v1 = is_v1.then(|| ServerInfoV1 { licence_source: "server", ..ServerInfoV1::default() });
     Ok(render(
         StatusCode::OK,
         media,
-        &About {
+        &ServerInfo {
             server: call.cx.own_url(),
             server_id: SERVER_ID,
-            startup_time: started.filter(|_| known),
-            nuix_restful_version: (known || first).then_some(API_VERSION),
-            engine_version: known.then_some(env!("CARGO_PKG_VERSION")),
-            older,
+            startup_time: if is_authenticated { started } else { None },
+            nuix_restful_version: (is_authenticated || is_v1).then_some(API_VERSION),
+            engine_version: is_authenticated.then_some(env!("CARGO_PKG_VERSION")),
+            v1,
         },
     ))
 }

@@ -9,7 +9,7 @@ use quartermaster_core::domain::state::State;
 use serde_json::{Value, json};
 
 use super::handlers::render;
-use super::schema::{FunctionStatus, Media, Members, Started};
+use super::schema::{FunctionReference, FunctionStatus, Media, Members};
 use super::session::own_session;
 use crate::Call;
 use crate::error::{ApiError, BadRequest};
@@ -18,26 +18,29 @@ use crate::router::Result;
 /// The kinds of functions, by their names in requests.
 const ACTIONS: [(&str, Kind); 2] = [("processing", Kind::Processing), ("legalHold", Kind::LegalHold)];
 
-/// The functions of the session.
+/// Returns the functions of the session.
 pub(super) fn list(call: &Call) -> Result {
     let state = &call.view().state;
     let session = session_of(state, call.caller().actor.credential);
     let jobs = session.into_iter().flat_map(|session| state.jobs.of_session(session));
+
     let param = |name| call.head.param(name).filter(|word| !word.is_empty());
-    let (case, label) = (param("caseId"), param("friendlyName"));
+    let case = param("caseId");
+    let label = param("friendlyName");
     // Functions have no case here, so a filter by case matches none.
     let jobs = jobs.filter(|job| case.is_none() && label.is_none_or(|label| *job.label == *label));
+
     let media = Media::accepted(&call.head)?;
     Ok(render(StatusCode::OK, media, &jobs.map(|job| status(job, state)).collect::<Vec<_>>()))
 }
 
-/// One function.
+/// Returns one function.
 pub(super) fn get(call: &Call) -> Result {
     let job = find(call, call.path_param(0))?;
     Ok(render(StatusCode::OK, Media::accepted(&call.head)?, &status(job, &call.view().state)))
 }
 
-/// One of the caller's own functions. Those of other users are reported as missing.
+/// Returns one of the caller's own functions. Those of other users are reported as missing.
 fn find<'a>(call: &'a Call, key: &str) -> Result<&'a Job> {
     let job = call.view().state.jobs.by_key(key).filter(|job| job.user == call.caller().actor.user);
     job.ok_or_else(|| missing(key))
@@ -53,6 +56,7 @@ pub(super) async fn start(call: &mut Call) -> Result {
     let limit = call.cx.limits.login_bytes;
     let body = call.body.read(&call.head, limit).await?;
     let members = Members::parse(&call.head, &body)?;
+
     let action = members.text("action")?.unwrap_or_else(|| ACTIONS[0].0.to_owned());
     let kind = ACTIONS.iter().find(|(name, _)| *name == action).map(|(_, kind)| *kind);
     let kind = kind.ok_or_else(|| BadRequest::BadQuery {
@@ -62,6 +66,7 @@ pub(super) async fn start(call: &mut Call) -> Result {
     let run_ms = members.number("runMs", MAX_RUN_MS)?;
     let run_ms =
         run_ms.ok_or_else(|| BadRequest::BadQuery { name: "runMs", what: super::schema::MISSING.to_owned() })?;
+
     let job = NewJob {
         session: own_session(call)?,
         key: uuid::Uuid::new_v4().to_string().into(),
@@ -72,8 +77,9 @@ pub(super) async fn start(call: &mut Call) -> Result {
     };
     let key = job.key.to_string();
     call.submit(Command::Job(JobCommand::Submit(Box::new(job))), &body).await?;
+
     let location = format!("/svc/v1/asyncFunctions/{key}");
-    Ok(render(StatusCode::CREATED, media, &Started { function_key: key, location }))
+    Ok(render(StatusCode::CREATED, media, &FunctionReference { function_key: key, location }))
 }
 
 /// Stops a function.
@@ -87,10 +93,10 @@ pub(super) async fn stop(call: &mut Call) -> Result {
 
 async fn cancel(call: &mut Call) -> Result<()> {
     let key = call.path_param(0).to_owned();
-    let refused = |refusal: &Refusal| matches!(refusal, Refusal::NoSuchJob { .. } | Refusal::NotYourSeat { .. });
+    let is_missing = |refusal: &Refusal| matches!(refusal, Refusal::NoSuchJob { .. } | Refusal::NotYourSeat { .. });
     match call.submit(Command::Job(JobCommand::Cancel { key: key.as_str().into() }), b"").await {
         Ok(_) => Ok(()),
-        Err(ApiError::Refused(refusal)) if refused(&refusal) => Err(missing(&key)),
+        Err(ApiError::Refused(refusal)) if is_missing(&refusal) => Err(missing(&key)),
         Err(error) => Err(error),
     }
 }
@@ -109,7 +115,7 @@ pub(super) async fn set_status(call: &mut Call) -> Result {
     Ok(render(StatusCode::OK, media, &json!({"success": true})))
 }
 
-/// The functions that wait to run.
+/// Returns the functions that wait to run.
 pub(super) fn queue(call: &Call) -> Result {
     let state = &call.view().state;
     let session = session_of(state, call.caller().actor.credential);
@@ -120,6 +126,7 @@ pub(super) fn queue(call: &Call) -> Result {
         .filter(|job| job.stage == Stage::Queued)
         .map(|job| &*job.key)
         .collect();
+
     let queue = json!({
         "executeImmediate": waiting.is_empty(),
         "singleItemQueue": waiting,
@@ -142,7 +149,8 @@ fn status(job: &Job, state: &State) -> FunctionStatus {
         Stage::Done => ("FINISHED", job.run_ms),
         Stage::Cancelled => ("CANCELLED", 0),
     };
-    let ended = job.ends.filter(|_| !job.is_open());
+    let ended = if job.is_open() { None } else { job.ends };
+
     FunctionStatus {
         done: !job.is_open(),
         cancelled: job.stage == Stage::Cancelled,

@@ -6,8 +6,8 @@ use super::{handlers, jobs, session};
 use crate::Needs;
 use crate::router::{Route, Router, async_route, sync_route};
 
-/// Every route. Each is also served under the other base paths, and without one. The route that starts a function is our
-/// addition: the product's own functions work on cases, which a license master does not have.
+/// Every route. Each is also served under the other base paths, and without one. The route that starts a function is
+/// our addition: Nuix's own functions work on cases, which a license master does not have.
 pub static ROUTES: [Route; 11] = [
     async_route("GET", "/svc/licenses", Needs::Public, |call| Box::pin(handlers::licenses(call))),
     async_route("PUT", "/svc/authenticatedUsers/login", Needs::Public, |call| Box::pin(session::login(call))),
@@ -36,12 +36,12 @@ pub(super) fn table_path(path: &[String]) -> Vec<String> {
     [["svc".to_owned()].as_slice(), rest].concat()
 }
 
-/// The API version that a path names, if any: 1 or 2.
+/// Returns the API version that a path names, if any: 1 or 2.
 pub(super) fn version(path: &[String]) -> Option<u8> {
     split_base(path).0
 }
 
-/// Returns the version in a path's base, and the segments after the base. The base is that of the product or of the
+/// Returns the version in a path's base, and the segments after the base. The base is that of Nuix or of the
 /// embedded service, with or without a version. A path may also have no base at all.
 fn split_base(path: &[String]) -> (Option<u8>, &[String]) {
     let rest = match path {

@@ -31,22 +31,23 @@ impl Media {
         }
     }
 
-    /// The media type that the client accepts: the first supported one in its list.
+    /// Returns the media type that the client accepts: the first supported one in its list.
     ///
     /// # Errors
-    /// When the client accepts no supported type.
+    /// Fails if the client accepts no supported type.
     pub(super) fn accepted(head: &Head) -> Result<Media, BadRequest> {
         let Some(accept) = head.header("accept").filter(|accept| !accept.trim().is_empty()) else {
             return Ok(Media::Json);
         };
+
         let mut ranges = accept.split(',').map(|range| range.split(';').next().unwrap_or_default().trim());
-        let known = |range: &str| match range.to_ascii_lowercase().as_str() {
+        let supported = |range: &str| match range.to_ascii_lowercase().as_str() {
             "*/*" | "application/*" | "application/json" => Some(Media::Json),
             "application/vnd.nuix.v1+json" => Some(Media::V1),
             "application/vnd.nuix.v2+json" => Some(Media::V2),
             _other => None,
         };
-        ranges.find_map(known).ok_or_else(|| BadRequest::BadHeader {
+        ranges.find_map(supported).ok_or_else(|| BadRequest::BadHeader {
             name: "Accept",
             what: format!("expected one of {}", MEDIA[..3].join(", ")),
         })
@@ -78,7 +79,7 @@ pub(super) struct LicenseType {
 /// The response to a login.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct LoggedIn {
+pub(super) struct LoginResponse {
     pub(super) username: String,
     pub(super) auth_token: String,
     pub(super) license_short_name: String,
@@ -90,20 +91,20 @@ pub(super) struct LoggedIn {
 /// Describes the server: the documentation's five members.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct About {
+pub(super) struct ServerInfo {
     pub(super) server: String,
     pub(super) server_id: &'static str,
     pub(super) startup_time: Option<u64>,
     pub(super) nuix_restful_version: Option<&'static str>,
     pub(super) engine_version: Option<&'static str>,
     #[serde(flatten)]
-    pub(super) older: Option<OlderAbout>,
+    pub(super) v1: Option<ServerInfoV1>,
 }
 
 /// Additional members of version 1, all deprecated.
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct OlderAbout {
+pub(super) struct ServerInfoV1 {
     pub(super) licence_source: &'static str,
     pub(super) case_privilege_security_enabled: bool,
     pub(super) item_security_enabled: bool,
@@ -145,10 +146,10 @@ pub(super) struct FunctionStatus {
     pub(super) error: Value,
 }
 
-/// A function that was started.
+/// The response to starting a function.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Started {
+pub(super) struct FunctionReference {
     pub(super) function_key: String,
     pub(super) location: String,
 }
@@ -160,15 +161,17 @@ impl Members {
     /// Parses a body.
     ///
     /// # Errors
-    /// When the body is neither, or its content type is another.
+    /// Fails if the body is neither a JSON object nor a form.
     pub(super) fn parse(head: &Head, body: &[u8]) -> Result<Members, BadRequest> {
-        let kind = head.header("content-type").unwrap_or(Media::Json.name()).split(';').next().unwrap_or_default();
-        let kind = kind.trim().to_ascii_lowercase();
-        if kind == MEDIA[3] {
+        let content_type =
+            head.header("content-type").unwrap_or(Media::Json.name()).split(';').next().unwrap_or_default();
+        let content_type = content_type.trim().to_ascii_lowercase();
+        if content_type == MEDIA[3] {
             let text = std::str::from_utf8(body).ok().and_then(split_query).ok_or(BadRequest::NotUtf8)?;
             return Ok(Members(text.into_iter().map(|(name, value)| (name, Value::String(value))).collect()));
         }
-        if !MEDIA.contains(&kind.as_str()) {
+
+        if !MEDIA.contains(&content_type.as_str()) {
             return Err(BadRequest::WrongType { wants: "JSON or a form" });
         }
         check_depth(body)?;
@@ -179,10 +182,10 @@ impl Members {
         }
     }
 
-    /// A string; null and absent are the same.
+    /// Returns a string member. Null and absent are the same.
     ///
     /// # Errors
-    /// When the member is not a string.
+    /// Fails if the member is not a string.
     pub(super) fn text(&self, name: &'static str) -> Result<Option<String>, BadRequest> {
         match self.0.get(name) {
             None | Some(Value::Null) => Ok(None),
@@ -191,29 +194,29 @@ impl Members {
         }
     }
 
-    /// A required string.
+    /// Returns a required string.
     ///
     /// # Errors
-    /// When it is missing or empty, or not a string.
+    /// Fails if it is missing or empty, or not a string.
     pub(super) fn required(&self, name: &'static str) -> Result<String, BadRequest> {
         let text = self.text(name)?.filter(|text| !text.is_empty());
         text.ok_or_else(|| BadRequest::BadQuery { name, what: MISSING.to_owned() })
     }
 
-    /// A whole number, also as text, since forms have nothing else; null, absent and empty are the same.
+    /// Returns a whole number, which a form sends as text. Null, absent and empty are the same.
     ///
     /// # Errors
-    /// When it is not a whole number, or is larger than `most`.
-    pub(super) fn number(&self, name: &'static str, most: u64) -> Result<Option<u64>, BadRequest> {
+    /// Fails if it is not a whole number, or is larger than `max`.
+    pub(super) fn number(&self, name: &'static str, max: u64) -> Result<Option<u64>, BadRequest> {
         let number = match self.0.get(name) {
             None | Some(Value::Null) => return Ok(None),
             Some(Value::String(text)) if text.is_empty() => return Ok(None),
             Some(Value::String(text)) => text.parse().ok(),
             Some(value) => value.as_u64(),
         };
-        match number.filter(|number| *number <= most) {
+        match number.filter(|number| *number <= max) {
             Some(number) => Ok(Some(number)),
-            None => Err(BadRequest::BadQuery { name, what: format!("expected a whole number from 0 to {most}") }),
+            None => Err(BadRequest::BadQuery { name, what: format!("expected a whole number from 0 to {max}") }),
         }
     }
 }

@@ -20,17 +20,17 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::handlers::render;
-use super::schema::{LoggedIn, Media, Members};
+use super::schema::{LoginResponse, Media, Members};
 use crate::auth::{AuthError, Caller, token};
 use crate::error::{ApiError, BadRequest};
 use crate::router::Result;
 use crate::{Call, idempotency_key, login, submit};
 
-/// How long a forced logout waits for the session's jobs: the product tries three times, five seconds apart.
+/// How long a forced logout waits for the session's jobs: Nuix tries three times, five seconds apart.
 const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
 /// Shortest time between two checks while it waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Maximum number of workers that a client can request: the product reads a signed 32-bit number.
+/// Maximum number of workers that a client can request: Nuix reads a signed 32-bit number.
 const MAX_WORKERS: u64 = i32::MAX as u64;
 
 /// The parameters of a login.
@@ -67,6 +67,8 @@ pub(super) async fn login(call: &mut Call) -> Result {
         LoginRequest::from_members(&Members::parse(&call.head, &body)?)?;
     let (caller, _) = login::check_password(&call.cx, &call.head, username, password).await?;
     let (token, hash) = token::fresh()?;
+
+    // The block releases the state before the write.
     let (choice, address) = {
         let state = call.cx.replica.view(Consistency::Stale, call.head.deadline).await?.state;
         (current_choice(&state, Policy::WorkersBeyondFree), client_address(state.rules, call.head.peer))
@@ -75,6 +77,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
         Choice::Refuse => OverflowPolicy::Refuse,
         Choice::Accept | Choice::Clamp => OverflowPolicy::Clamp,
     };
+
     let key = idempotency_key(&call.head, format!("seat {seat_type:?} {workers:?}").as_bytes())?;
     let command = Command::Seat(SeatCommand::Checkout {
         request: Checkout {
@@ -88,12 +91,13 @@ pub(super) async fn login(call: &mut Call) -> Result {
         },
         short_lease: false,
     });
-    let answer = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await;
+    let reply = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await;
     // This route is public, so the pipeline does not know the user.
-    let answer = answer.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
-    let session = granted_session(&answer)
+    let reply = reply.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
+
+    let session = granted_session(&reply)
         .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
-    let logged_in = LoggedIn {
+    let response = LoginResponse {
         username: session.user.to_string(),
         auth_token: token,
         license_short_name: session.seat_type.to_string(),
@@ -101,22 +105,22 @@ pub(super) async fn login(call: &mut Call) -> Result {
         worker_count: session.workers,
         workers_granted: session.workers,
     };
-    Ok(render(StatusCode::CREATED, media, &logged_in).with("cache-control", "no-store"))
+    Ok(render(StatusCode::CREATED, media, &response).with("cache-control", "no-store"))
 }
 
-/// The session that a checkout granted: a new one or, for a repeated request, the earlier one.
-fn granted_session(answer: &Reply) -> Option<Session> {
-    let Outcome::Done(events) = &answer.outcome else { return None };
+/// Returns the session that a checkout granted: a new one or, for a repeated request, the earlier one.
+fn granted_session(reply: &Reply) -> Option<Session> {
+    let Outcome::Done(events) = &reply.outcome else { return None };
     events.iter().find_map(|event| match event {
         Event::Seat(SeatEvent::Taken { session, .. }) => Some((**session).clone()),
         Event::Seat(SeatEvent::Claimed { id, .. }) => {
-            answer.view.state.seats.sessions.get(id).map(|session| (**session).clone())
+            reply.view.state.seats.sessions.get(id).map(|session| (**session).clone())
         }
         _other => None,
     })
 }
 
-/// The session of the request's token.
+/// Returns the session of the request's token.
 pub(super) fn own_session(call: &Call) -> Result<u64> {
     let found = session_of(&call.view().state, call.caller().actor.credential);
     found.ok_or_else(|| AuthError::Wrong.into())
@@ -132,16 +136,18 @@ pub(super) async fn logout(call: &mut Call) -> Result {
     if &*call.caller().actor.user != call.path_param(0) {
         return Err(AuthError::Forbidden { needs: Right::ManageSeats }.into());
     }
+
     let session = own_session(call)?;
     let command = Command::Job(JobCommand::Close { session, ignore_done });
-    let answer = match call.submit(command, b"").await {
+    let reply = match call.submit(command, b"").await {
         Err(ApiError::Refused(Refusal::SeatEnded { .. } | Refusal::CredentialStale)) => {
             return Err(AuthError::Wrong.into());
         }
         other => other?,
     };
-    if forced && is_open(&answer.view.state, session) {
-        wait(call, session).await?;
+
+    if forced && is_open(&reply.view.state, session) {
+        wait_until_ended(call, session).await?;
     }
     Ok(render(StatusCode::OK, media, &json!({"success": true})))
 }
@@ -151,25 +157,31 @@ fn is_open(state: &State, session: u64) -> bool {
 }
 
 /// Waits until a session has ended, for [`FORCED_LOGOUT_WAIT`] at most. A session that takes longer ends later.
-async fn wait(call: &Call, session: u64) -> Result<()> {
+async fn wait_until_ended(call: &Call, session: u64) -> Result<()> {
     let until = Instant::now() + FORCED_LOGOUT_WAIT;
     loop {
         let view = call.cx.replica.view(Consistency::Linearizable, until + FORCED_LOGOUT_WAIT).await?;
-        let left = until.saturating_duration_since(Instant::now());
-        if !is_open(&view.state, session) || left.is_zero() {
+        let remaining = until.saturating_duration_since(Instant::now());
+        if !is_open(&view.state, session) || remaining.is_zero() {
             return Ok(());
         }
+
+        // Wait for the next record, which may end the session.
         let after = view.state.heads.seq;
         drop(view);
-        call.cx.replica.journal(Page { after, limit: 1 }, left).await?;
+        call.cx.replica.journal(Page { after, limit: 1 }, remaining).await?;
         // The journal's wait can end early. The sleep keeps that from becoming a busy loop.
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The session of the caller's token, if its lease is due for renewal.
+/// Returns the session of the caller's token, if its lease is due for renewal.
 fn session_to_renew(state: &State, caller: &Caller) -> Option<u64> {
-    let session = session_of(state, caller.actor.credential).filter(|_| !caller.closing)?;
+    if caller.closing {
+        return None;
+    }
+
+    let session = session_of(state, caller.actor.credential)?;
     let session = state.seats.sessions.get(&session)?;
     let lease_ms = state.seats.lease_ms(session);
     let ends_soon = session.ends.0.saturating_sub(state.now.0) <= lease_ms / 2;
@@ -188,6 +200,7 @@ pub(super) async fn heartbeat(call: &mut Call) {
     };
     let Some(id) = session_to_renew(&view.state, call.caller()) else { return };
     drop(view);
+
     let command = Command::Seat(SeatCommand::Heartbeat { id });
     if let Err(error) = call.submit(command, b"beat").await {
         tracing::debug!(?error, "cannot renew a session's lease");

@@ -27,7 +27,7 @@ struct ErrorBody {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// The response to an error.
+/// Returns the response to an error.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let ErrorBody { status, code, description, violation, headers } = describe(head, api_error);
     let mut body = json!({ "error_code": code, "description": description, "message": description });
@@ -144,8 +144,8 @@ fn auth_error(auth_error: AuthError) -> ErrorBody {
     }
 }
 
-/// A refusal by a rule. A license whose terms are violated is a 406 that names the violation; one that is signed by an
-/// untrusted key is a 400.
+/// Converts a refusal. A license whose terms are violated is a 406 that names the violation, and one that is signed by
+/// an untrusted key is a 400.
 #[expect(clippy::wildcard_enum_match_arm, reason = "only these refusals have a status of the product's own")]
 fn refused(refusal: &Refusal) -> ErrorBody {
     let texts = refusal_messages::refusal(refusal);

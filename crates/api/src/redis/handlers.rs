@@ -46,38 +46,40 @@ pub(super) async fn put(call: &mut Call) -> Result {
 
 /// Shards and features in use, as the slaves report them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct InUse {
-    pub(super) all: u64,
+pub(super) struct ReportedUsage {
+    pub(super) total: u64,
     pub(super) ram: u64,
     pub(super) flash: u64,
     features: Vec<Level>,
 }
 
-impl InUse {
+impl ReportedUsage {
     /// Adds up the reports of slaves that are not silent.
-    pub(super) fn from_state(state: &State) -> InUse {
+    pub(super) fn from_state(state: &State) -> ReportedUsage {
         let levels = usage::levels(state);
         let used = levels.iter().filter(|(name, value)| **value > 0 && in_force::feature_of(name).is_some());
         let features = used.map(|(name, value)| Level { name: (*name).into(), value: *value }).collect();
         let [ram, flash] = ["ram_shards", "flash_shards"].map(|name| levels.get(name).copied().unwrap_or(0));
-        InUse { all: usage::shards(&levels), ram, flash, features }
+        ReportedUsage { total: usage::shards(&levels), ram, flash, features }
     }
 
     /// Returns the usage that a new license must cover: the shards, and the first feature in use that it lacks. One is
     /// enough for a refusal, and a log entry must not grow with what slaves report.
     fn levels(&self, license: &License) -> Vec<Level> {
         let level = |name: &str, value| Level { name: name.into(), value };
-        let has = |level: &&Level| license.features().any(|has| in_force::feature_of(&level.name) == Some(&**has));
-        let lacks = self.features.iter().find(|level| !has(level)).cloned();
-        let shards = [level("shards", self.all), level("ram_shards", self.ram), level("flash_shards", self.flash)];
-        shards.into_iter().chain(lacks).collect()
+        let is_licensed =
+            |level: &&Level| license.features().any(|feature| in_force::feature_of(&level.name) == Some(&**feature));
+        let unlicensed = self.features.iter().find(|level| !is_licensed(level)).cloned();
+
+        let shards = [level("shards", self.total), level("ram_shards", self.ram), level("flash_shards", self.flash)];
+        shards.into_iter().chain(unlicensed).collect()
     }
 }
 
-/// Like [`InUse::from_state`], but on a thread for blocking work, because there may be many slaves.
-async fn in_use(view: &View) -> Result<InUse> {
+/// Like [`ReportedUsage::from_state`], but on a thread for blocking work, because there may be many slaves.
+async fn in_use(view: &View) -> Result<ReportedUsage> {
     let state = view.state.clone();
-    let result = tokio::task::spawn_blocking(move || InUse::from_state(&state)).await;
+    let result = tokio::task::spawn_blocking(move || ReportedUsage::from_state(&state)).await;
     result.map_err(|error| Unavailable::NotServing(format!("cannot count shards: {error}")).into())
 }
 
@@ -90,19 +92,20 @@ pub(super) async fn get(call: &mut Call) -> Result {
     Ok(Response::ok(&render(license, state, &in_use)).with("cache-control", "no-store"))
 }
 
-/// The 13 members, in the order of their names. Whoever may view the license gets its text, as in the product.
-fn render(license: &License, state: &State, in_use: &InUse) -> Value {
+/// Renders a license. As in Redis Enterprise, everybody who may view the license also gets its text.
+fn render(license: &License, state: &State, in_use: &ReportedUsage) -> Value {
     let limit = |name: &str| {
         let limit = license.levels().find(|level| *level.level == *name).and_then(|level| level.limit);
         limit.map(|limit| limit.min(MAX_NUMBER))
     };
     let cluster = license.terms.iter().find_map(|term| if let Term::Cluster(name) = term { Some(name) } else { None });
-    let standing = license.status(state, state.now);
+    let status = license.status(state, state.now);
+
     json!({
         "activation_date": date(license.starts),
         "cluster_name": cluster.map_or(&*state.cluster_name, |name| &**name),
         "expiration_date": date(license.expires),
-        "expired": matches!(standing, LicenseStatus::Expired | LicenseStatus::Untrusted),
+        "expired": matches!(status, LicenseStatus::Expired | LicenseStatus::Untrusted),
         "features": license.features().map(AsRef::as_ref).collect::<Vec<&str>>(),
         "flash_shards_in_use": in_use.flash.min(MAX_NUMBER),
         "flash_shards_limit": limit("flash_shards"),
@@ -115,7 +118,7 @@ fn render(license: &License, state: &State, in_use: &InUse) -> Value {
     })
 }
 
-/// A date without a fraction or offset, which is the only format that clients read.
+/// Returns a date without a fraction or offset, which is the only format that clients read.
 fn date(moment: Moment) -> Option<String> {
     let time = i64::try_from(moment.0).ok().and_then(DateTime::from_timestamp_millis)?;
     Some(time.to_rfc3339_opts(SecondsFormat::Secs, true))
@@ -125,15 +128,17 @@ async fn replace(call: &mut Call) -> Result {
     if call.head.flag("dry_run")? {
         Arc::make_mut(&mut call.head).dry_run = true;
     }
-    let kind = call.head.header(CONTENT_TYPE).map(|kind| kind.split(';').next().unwrap_or_default().trim());
-    if kind.is_some_and(|kind| !kind.eq_ignore_ascii_case("application/json")) {
+    let content_type = call.head.header(CONTENT_TYPE).map(|header| header.split(';').next().unwrap_or_default().trim());
+    if content_type.is_some_and(|content_type| !content_type.eq_ignore_ascii_case("application/json")) {
         return Err(BadRequest::WrongType { wants: "application/json" }.into());
     }
+
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
-    let license = call.read_license(&text(&body)?).await?;
+    let license = call.read_license(&license_text(&body)?).await?;
     if license.format != Format::Redis {
         return Err(LicenseError::Unreadable("the license is for another product".to_owned()).into());
     }
+
     let in_use = in_use(call.view()).await?.levels(&license);
     let request = ReplaceLicense { license: Box::new(license), acknowledged: true, in_use };
     match call.submit(Command::ReplaceLicense(request), &body).await {
@@ -143,18 +148,18 @@ async fn replace(call: &mut Call) -> Result {
     }
 }
 
-/// The license in a body: an object with the one member `license`.
-fn text(body: &[u8]) -> Result<String> {
+/// Returns the license in a body: an object with the one member `license`.
+fn license_text(body: &[u8]) -> Result<String> {
     check_depth(body)?;
-    let wrong = |what: String| ApiError::from(BadRequest::BadBody { what });
+    let bad_body = |what: String| ApiError::from(BadRequest::BadBody { what });
     match json::parse(body) {
         Ok(Value::Object(mut members)) => match (members.remove("license"), members.keys().next()) {
             (Some(Value::String(text)), None) => Ok(text),
-            (Some(_), None) => Err(wrong("license must be a string".to_owned())),
-            (_, Some(other)) => Err(wrong(format!("unexpected key {other:?}; the only key is license"))),
-            (None, None) => Err(wrong("the key license is missing".to_owned())),
+            (Some(_), None) => Err(bad_body("license must be a string".to_owned())),
+            (_, Some(other)) => Err(bad_body(format!("unexpected key {other:?}; the only key is license"))),
+            (None, None) => Err(bad_body("the key license is missing".to_owned())),
         },
-        Ok(_) => Err(wrong("the body must be a JSON object".to_owned())),
-        Err(error) => Err(wrong(format!("the body is not JSON: {error}"))),
+        Ok(_) => Err(bad_body("the body must be a JSON object".to_owned())),
+        Err(error) => Err(bad_body(format!("the body is not JSON: {error}"))),
     }
 }

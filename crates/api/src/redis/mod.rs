@@ -35,6 +35,7 @@ pub static ROUTES: [Route; 4] = [get("/v1/license"), put("/v1/license"), get("/l
 
 static ROUTER: LazyLock<Router> = LazyLock::new(|| Router::new(&ROUTES, 0));
 
+/// The route for `OPTIONS`. The pipeline passes the allowed methods as its first path parameter.
 static OPTIONS: Route =
     router::options(|call| Ok(Response::empty(StatusCode::NO_CONTENT).with("allow", call.path_param(0))));
 

@@ -4,10 +4,10 @@ use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_types::quantity;
 
-use super::params::{Args, truncate, wrong};
+use super::params::{Args, bad_argument, truncate};
 use crate::error::ApiError;
 
-/// The command that creates a pool (`POST licenser/pools`). Without `slaves`, the pool has no members yet.
+/// Returns the command that creates a pool (`POST licenser/pools`). Without `slaves`, the pool has no members yet.
 pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
     let text = |name| args.one(name).map(Option::unwrap_or_default);
     Ok(CreatePool {
@@ -21,11 +21,11 @@ pub(super) fn new_pool(args: &Args) -> Result<CreatePool, ApiError> {
     })
 }
 
-/// The command that changes a pool (`POST licenser/pools/{name}`).
+/// Returns the command that changes a pool (`POST licenser/pools/{name}`).
 pub(super) fn pool_changes(name: &str, args: &Args) -> Result<EditPool, ApiError> {
     let append = match (args.flag("append_slaves")?, args.flag("append_peers")?) {
         (Some(one), Some(other)) if one != other => {
-            return Err(wrong("\"append_slaves\" and \"append_peers\" are aliases; specify only one of them."));
+            return Err(bad_argument("\"append_slaves\" and \"append_peers\" are aliases; specify only one of them."));
         }
         (one, other) => one.or(other).unwrap_or(false),
     };
@@ -45,8 +45,8 @@ fn quota(text: &str) -> Result<Quota, ApiError> {
     if text.trim().eq_ignore_ascii_case("max") {
         return Ok(Quota::Max);
     }
-    quantity::bytes(text).map(Quota::Bytes).map_err(|_why| {
-        wrong(format!(
+    quantity::bytes(text).map(Quota::Bytes).map_err(|_invalid| {
+        bad_argument(format!(
             "quota must be MAX or a number of bytes such as 52428800, 50MB or 10GB, not \"{}\".",
             truncate(text)
         ))
@@ -62,9 +62,11 @@ fn members(text: &str) -> Members {
     }
 }
 
-/// Returns the text that a new pool's idempotency key is bound to. Its hash is stored, so it must never change.
+/// Returns the text that a new pool's idempotency key is bound to. Its hash is stored, so it must never change. It
+/// looks like `Debug` output, but is spelled out so that a new field does not affect it.
 pub(super) fn creation_text(CreatePool { pool, stack, quota, members, description, .. }: &CreatePool) -> String {
-    let (quota, members) = (quota_text(*quota), members_text(members));
+    let quota = quota_text(*quota);
+    let members = members_text(members);
     format!(
         "CreatePool {{ pool: {pool:?}, stack: {stack:?}, quota: {quota}, members: {members}, description: {description:?} }}"
     )
@@ -72,11 +74,15 @@ pub(super) fn creation_text(CreatePool { pool, stack, quota, members, descriptio
 
 /// Like [`creation_text`], for changes to a pool.
 pub(super) fn edit_text(EditPool { pool, quota, members, append, description, .. }: &EditPool) -> String {
-    let [quota, members] = [quota.map(quota_text), members.as_ref().map(members_text)]
-        .map(|text| text.map_or("None".to_owned(), |text| format!("Some({text})")));
+    let quota = option_text(quota.map(quota_text));
+    let members = option_text(members.as_ref().map(members_text));
     format!(
         "EditPool {{ pool: {pool:?}, quota: {quota}, members: {members}, append: {append}, description: {description:?} }}"
     )
+}
+
+fn option_text(text: Option<String>) -> String {
+    text.map_or("None".to_owned(), |text| format!("Some({text})"))
 }
 
 fn quota_text(quota: Quota) -> String {

@@ -25,6 +25,7 @@ use crate::similar_routes::with_suggestion;
 /// An error message, with its status and headers.
 pub(super) struct ErrorBody {
     pub(super) status: StatusCode,
+    /// The type of the message: `ERROR` or `WARN`.
     kind: &'static str,
     code: Option<&'static str>,
     text: String,
@@ -33,7 +34,7 @@ pub(super) struct ErrorBody {
     not_done: bool,
 }
 
-/// An error with this status.
+/// Returns an error with this status.
 pub(super) fn error(status: StatusCode, text: impl Into<String>) -> ErrorBody {
     ErrorBody { status, kind: "ERROR", code: None, text: text.into(), headers: Vec::new(), not_done: true }
 }
@@ -49,7 +50,7 @@ impl ErrorBody {
     }
 }
 
-/// The response to an error. For a 503 or 504, a header says whether it is certain that a write did not happen.
+/// Returns the response to an error. For a 503 or 504, a header says whether it is certain that a write did not happen.
 pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
     let error = describe(head, api_error);
     let status = error.status;
@@ -61,6 +62,7 @@ pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
             "request failed"
         );
     }
+
     let mut reply = render_message(mode, &error);
     for (name, value) in error.headers {
         if let Ok(value) = value.parse() {
@@ -81,7 +83,7 @@ fn render_message(mode: Mode, error: &ErrorBody) -> Response {
     render::response(mode, error.status, text)
 }
 
-/// The response to a login without a valid name and password.
+/// Returns the response to a login without a valid name and password.
 pub(super) fn login_failed(mode: Mode, status: StatusCode) -> Response {
     render_message(mode, &failed_login(status))
 }
@@ -91,12 +93,12 @@ fn failed_login(status: StatusCode) -> ErrorBody {
     ErrorBody { code, ..warning(status, "Login failed") }
 }
 
-/// The message of a method that needs a name in the path.
+/// Returns the message of a method that needs a name in the path.
 pub(super) fn no_target(head: &Head) -> String {
     format!("Cannot perform action \"{}\" without a target name to act on.", truncate(head.method.as_str()))
 }
 
-/// The message for the name of a license file where the node has no license folder.
+/// Returns the message for the name of a license file where the node has no license folder.
 pub(super) fn no_license_folder(name: &str) -> String {
     format!(
         "{}: failed to add because: this node does not read license files, since license_folder is not set. Send \
@@ -105,7 +107,7 @@ pub(super) fn no_license_folder(name: &str) -> String {
     )
 }
 
-/// The message for a license that cannot be read.
+/// Returns the message for a license that cannot be read.
 pub(super) fn bad_license(problem: &LicenseError) -> String {
     format!("failed to add because: {}", explain(problem, Format::Splunk))
 }
@@ -115,7 +117,7 @@ pub(super) fn damaged_license(problem: &LicenseError) -> String {
     format!("{}. The form is not URL-encoded; with curl, use --data-urlencode payload@FILE.", bad_license(problem))
 }
 
-/// The message for a license file that is not accepted, whatever the reason.
+/// Returns the message for a license file that is not accepted, whatever the reason.
 pub(super) fn no_license_file(name: &str) -> String {
     format!(
         "{}: failed to add because: the file cannot be read. Send the license as payload, or name a file in this node's \
@@ -142,13 +144,13 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
     }
 }
 
-/// The error for a caller who lacks a right.
+/// Returns the error for a caller who lacks a right.
 pub(super) fn forbidden(needs: Right) -> ErrorBody {
     let text = format!("You do not have permission to perform this operation (requires capability: {}).", needs.name());
     error(StatusCode::FORBIDDEN, text)
 }
 
-/// The error for an entry that does not exist.
+/// Returns the error for an entry that does not exist.
 pub(super) fn missing(name: &str) -> ErrorBody {
     error(StatusCode::NOT_FOUND, format!("Could not find object id={}", truncate(name)))
 }

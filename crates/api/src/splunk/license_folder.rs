@@ -19,27 +19,30 @@ const MAX_LINKS: usize = 40;
 
 /// The file cannot be read, whatever the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct NotThere;
+pub(super) struct UnreadableFile;
 
 /// Reads a text file in the folder, up to a maximum size.
-pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, NotThere> {
-    let path = inside(folder, name).ok_or(NotThere)?;
-    let open = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-    let file = open_below(folder, &path, open).map_err(|error| {
+pub(super) fn read(folder: &Path, name: &str, max_bytes: usize) -> Result<String, UnreadableFile> {
+    let path = relative_path(folder, name).ok_or(UnreadableFile)?;
+    // Without `NONBLOCK`, opening a named pipe would hang.
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
+    let file = open_below(folder, &path, flags).map_err(|error| {
         tracing::info!(%error, ?path, "cannot open a file in the license folder");
-        NotThere
+        UnreadableFile
     })?;
-    let about = fstat(&file).map_err(|_io| NotThere)?;
-    let is_small_enough = usize::try_from(about.st_size).is_ok_and(|bytes| bytes <= most);
-    if FileType::from_raw_mode(about.st_mode) != FileType::RegularFile || !is_small_enough {
-        return Err(NotThere);
+
+    let metadata = fstat(&file).map_err(|_io| UnreadableFile)?;
+    let is_small_enough = usize::try_from(metadata.st_size).is_ok_and(|bytes| bytes <= max_bytes);
+    if FileType::from_raw_mode(metadata.st_mode) != FileType::RegularFile || !is_small_enough {
+        return Err(UnreadableFile);
     }
+
     let mut bytes = Vec::new();
     // The file may have grown since the check, so limit the read too.
-    let mut bounded = File::from(file).take(most as u64 + 1);
-    bounded.read_to_end(&mut bytes).map_err(|_io| NotThere)?;
-    let text = text::decode(&bytes).map_err(|_not_text| NotThere)?;
-    if bytes.len() > most { Err(NotThere) } else { Ok(text.into_owned()) }
+    let mut bounded = File::from(file).take(max_bytes as u64 + 1);
+    bounded.read_to_end(&mut bytes).map_err(|_io| UnreadableFile)?;
+    let text = text::decode(&bytes).map_err(|_not_text| UnreadableFile)?;
+    if bytes.len() > max_bytes { Err(UnreadableFile) } else { Ok(text.into_owned()) }
 }
 
 /// Opens the path one component at a time, so that it cannot escape the folder even if files change concurrently.
@@ -49,6 +52,9 @@ pub(super) fn read(folder: &Path, name: &str, most: usize) -> Result<String, Not
 /// Kubernetes Secret or ConfigMap volume is such a link.
 fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<OwnedFd> {
     let root = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
+
+    // `opened` holds the components below `root` that lead to the current position, so `..` pops one. `remaining` is a
+    // stack with the next component on top, and a link pushes the components of its target.
     let mut opened: Vec<OwnedFd> = Vec::new();
     let mut remaining: Vec<OsString> = path.iter().rev().map(OsStr::to_owned).collect();
     let mut links = 0;
@@ -61,6 +67,7 @@ fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<O
             if links > MAX_LINKS {
                 return Err(Errno::LOOP);
             }
+
             let mut target = Path::new(OsStr::from_bytes(target.as_bytes()));
             if target.is_absolute() {
                 target = target.strip_prefix(folder).map_err(|_outside| Errno::XDEV)?;
@@ -75,13 +82,13 @@ fn open_below(folder: &Path, path: &Path, flags: OFlags) -> rustix::io::Result<O
     opened.pop().ok_or(Errno::ISDIR)
 }
 
-/// The path relative to the folder, for a relative name or an absolute one inside the folder. Names with `..` have
-/// none. A URL is treated as a relative path, at which there is no file.
-fn inside(folder: &Path, name: &str) -> Option<PathBuf> {
+/// Returns the path relative to the folder, for a relative name or an absolute one inside the folder. Names with `..`
+/// have none. A URL is treated as a relative path, at which there is no file.
+fn relative_path(folder: &Path, name: &str) -> Option<PathBuf> {
     let path = Path::new(name);
     let path = if path.is_absolute() { path.strip_prefix(folder).ok()? } else { path };
-    let plain = path.components().all(|part| matches!(part, Component::Normal(_)));
-    (plain && path.file_name().is_some()).then(|| path.to_owned())
+    let is_plain = path.components().all(|part| matches!(part, Component::Normal(_)));
+    (is_plain && path.file_name().is_some()).then(|| path.to_owned())
 }
 
 #[cfg(test)]
@@ -123,7 +130,7 @@ mod tests {
             ("dangling", PathBuf::from("nothing")),
         ] {
             link(name, &target);
-            assert_eq!(read(&folder, name, 100), Err(NotThere), "{name}");
+            assert_eq!(read(&folder, name, 100), Err(UnreadableFile), "{name}");
         }
     }
 
@@ -159,10 +166,10 @@ mod tests {
             "http://127.0.0.1/a.lic",
             "a.lic\0",
         ] {
-            assert_eq!(read(name), Err(NotThere), "{name}");
+            assert_eq!(read(name), Err(UnreadableFile), "{name}");
         }
         let elsewhere = root.path().join("drop2");
         fs::create_dir(&elsewhere).expect("made");
-        assert_eq!(super::read(&elsewhere, &folder.join("a.lic").to_string_lossy(), 100), Err(NotThere));
+        assert_eq!(super::read(&elsewhere, &folder.join("a.lic").to_string_lossy(), 100), Err(UnreadableFile));
     }
 }

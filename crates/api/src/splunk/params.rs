@@ -26,7 +26,7 @@ pub(super) enum Mode {
 }
 
 impl Mode {
-    /// The format that the query asks for; XML if it is unknown.
+    /// Returns the format that the query asks for; XML if it is unknown.
     pub(super) fn of(head: &Head) -> Mode {
         head.param("output_mode").and_then(Mode::named).unwrap_or_default()
     }
@@ -48,48 +48,52 @@ pub(super) struct Args {
     form: Bytes,
 }
 
-/// An error in the arguments; `what` is the whole text of the message.
-pub(super) fn wrong(what: impl Into<String>) -> ApiError {
-    BadRequest::BadBody { what: what.into() }.into()
+/// Creates an error in the arguments. The client sees exactly this message.
+pub(super) fn bad_argument(message: impl Into<String>) -> ApiError {
+    BadRequest::BadBody { what: message.into() }.into()
 }
 
-/// The pairs of a form. They are counted before they are parsed, because a parsed pair takes much more memory than a
-/// sent one.
+/// Returns the pairs of a form. They are counted before they are parsed, because a parsed pair takes much more memory
+/// than a sent one.
 fn pairs(body: &[u8]) -> Result<Vec<(String, String)>, ApiError> {
     let count = body.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).count();
     if count > MAX_ARGUMENTS {
-        return Err(wrong(format!("Too many arguments: {count}; the limit is {MAX_ARGUMENTS}.")));
+        return Err(bad_argument(format!("Too many arguments: {count}; the limit is {MAX_ARGUMENTS}.")));
     }
     let text = std::str::from_utf8(body).ok().and_then(|text| split_query(text.trim_ascii()));
-    text.ok_or_else(|| wrong("The form is not valid UTF-8."))
+    text.ok_or_else(|| bad_argument("The form is not valid UTF-8."))
 }
 
 impl Args {
-    /// The arguments of the query.
+    /// Returns the arguments of the query.
     pub(super) fn from_query(head: &Head) -> Args {
         Args { pairs: head.query.clone(), form: Bytes::new() }
     }
 
-    /// The arguments of the query and of the form, which may have `limit` bytes. Some clients send one with a GET.
+    /// Returns the arguments of the query and of the form, which may have `limit` bytes. Some clients send one with a
+    /// GET.
     pub(super) async fn read(call: &mut Call, limit: usize) -> Result<Args, ApiError> {
         let mut args = Args::from_query(&call.head);
-        if call.head.method == Method::POST || call.head.method == Method::GET {
-            let kind = call.head.header(CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
-            if kind.starts_with("multipart/") && call.head.method == Method::POST {
-                return Err(BadRequest::WrongType { wants: "application/x-www-form-urlencoded" }.into());
-            }
-            let body = call.body.read(&call.head, limit).await?;
-            if call.head.method == Method::POST {
-                args.pairs.extend(pairs(&body)?);
-            } else {
-                // The query takes precedence, and a body that is not a form is ignored.
-                let mut form = pairs(&body).unwrap_or_default();
-                form.retain(|(name, _)| LIST_ARGS.contains(&name.as_str()) || COMMON_ARGS.contains(&name.as_str()));
-                form.retain(|(name, _)| call.head.param(name).is_none());
-                args.pairs.extend(form);
-            }
-            args.form = body;
+        if call.head.method != Method::POST && call.head.method != Method::GET {
+            return Ok(args);
         }
+
+        let content_type = call.head.header(CONTENT_TYPE).unwrap_or_default().to_ascii_lowercase();
+        if content_type.starts_with("multipart/") && call.head.method == Method::POST {
+            return Err(BadRequest::WrongType { wants: "application/x-www-form-urlencoded" }.into());
+        }
+
+        let body = call.body.read(&call.head, limit).await?;
+        if call.head.method == Method::POST {
+            args.pairs.extend(pairs(&body)?);
+        } else {
+            // The query takes precedence, and a body that is not a form is ignored.
+            let mut form = pairs(&body).unwrap_or_default();
+            form.retain(|(name, _)| LIST_ARGS.contains(&name.as_str()) || COMMON_ARGS.contains(&name.as_str()));
+            form.retain(|(name, _)| call.head.param(name).is_none());
+            args.pairs.extend(form);
+        }
+        args.form = body;
         Ok(args)
     }
 
@@ -104,20 +108,19 @@ impl Args {
         self.form.trim_ascii().iter().any(|byte| byte.is_ascii_whitespace() || b"<>\"".contains(byte))
     }
 
-    /// The format that the arguments ask for.
+    /// Returns the format that the arguments ask for.
     ///
     /// # Errors
     /// Fails if there is no such format.
     pub(super) fn mode(&self) -> Result<Mode, ApiError> {
         match self.one("output_mode")? {
             None => Ok(Mode::Xml),
-            Some(name) => {
-                Mode::named(name).ok_or_else(|| wrong(format!("Invalid output mode specified ({}).", truncate(name))))
-            }
+            Some(name) => Mode::named(name)
+                .ok_or_else(|| bad_argument(format!("Invalid output mode specified ({}).", truncate(name)))),
         }
     }
 
-    /// The value of an argument that may be given once.
+    /// Returns the value of an argument that may be given once.
     ///
     /// # Errors
     /// Fails if the argument is given more than once.
@@ -126,16 +129,16 @@ impl Args {
         let first = values.next();
         match values.next() {
             None => Ok(first),
-            Some(_) => Err(wrong(format!("Argument \"{name}\" was given more than once."))),
+            Some(_) => Err(bad_argument(format!("Argument \"{name}\" was given more than once."))),
         }
     }
 
-    /// The values of an argument that may be given more than once.
+    /// Returns the values of an argument that may be given more than once.
     pub(super) fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
         self.pairs.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a Boolean argument.
+    /// Returns the value of a Boolean argument.
     ///
     /// # Errors
     /// Fails if the argument is not a boolean.
@@ -144,7 +147,10 @@ impl Args {
         match value.to_ascii_lowercase().as_str() {
             "1" | "true" | "t" | "yes" | "on" => Ok(Some(true)),
             "0" | "false" | "f" | "no" | "off" => Ok(Some(false)),
-            _ => Err(wrong(format!("Argument \"{name}\" must be a Boolean (1 or 0), not \"{}\".", truncate(value)))),
+            _ => Err(bad_argument(format!(
+                "Argument \"{name}\" must be a Boolean (1 or 0), not \"{}\".",
+                truncate(value)
+            ))),
         }
     }
 
@@ -152,37 +158,42 @@ impl Args {
     /// with `_` are the clients' own and are ignored, as are unknown arguments of a GET.
     ///
     /// # Errors
-    /// With the first argument that is unknown, or all that are missing.
-    pub(super) fn check(&self, takes: &[Arg]) -> Result<(), ApiError> {
+    /// Fails with the first argument that is unknown, or all that are missing.
+    pub(super) fn check(&self, accepted: &[Arg]) -> Result<(), ApiError> {
         if self.pairs.len() > MAX_ARGUMENTS {
-            return Err(wrong(format!("Too many arguments: {}; the limit is {MAX_ARGUMENTS}.", self.pairs.len())));
+            return Err(bad_argument(format!(
+                "Too many arguments: {}; the limit is {MAX_ARGUMENTS}.",
+                self.pairs.len()
+            )));
         }
-        let known = |name: &str| {
+
+        let is_known = |name: &str| {
             name.starts_with('_')
                 || COMMON_ARGS.contains(&name)
                 || LIST_ARGS.contains(&name)
-                || takes.iter().any(|arg| arg.name == name)
+                || accepted.iter().any(|arg| arg.name == name)
         };
-        if let Some((name, _)) = self.pairs.iter().find(|(name, _)| !known(name)) {
-            return Err(wrong(format!("Argument \"{}\" is not supported by this handler.", truncate(name))));
+        if let Some((name, _)) = self.pairs.iter().find(|(name, _)| !is_known(name)) {
+            return Err(bad_argument(format!("Argument \"{}\" is not supported by this handler.", truncate(name))));
         }
-        let given = |name: &str| self.pairs.iter().any(|(key, value)| key == name && !value.is_empty());
+
+        let is_given = |name: &str| self.pairs.iter().any(|(key, value)| key == name && !value.is_empty());
         let missing: Vec<&str> =
-            takes.iter().filter(|arg| arg.required && !given(arg.name)).map(|arg| arg.name).collect();
+            accepted.iter().filter(|arg| arg.required && !is_given(arg.name)).map(|arg| arg.name).collect();
         if missing.is_empty() {
             return Ok(());
         }
-        Err(wrong(format!("The following required arguments are missing: {}.", missing.join(", "))))
+        Err(bad_argument(format!("The following required arguments are missing: {}.", missing.join(", "))))
     }
 
-    /// An argument that has an old and a new name.
+    /// Returns an argument that has an old and a new name.
     ///
     /// # Errors
     /// Fails if both arguments are given with different values.
     pub(super) fn either(&self, old: &str, new: &str) -> Result<Option<&str>, ApiError> {
         match (self.one(old)?, self.one(new)?) {
             (Some(one), Some(other)) if one != other => {
-                Err(wrong(format!("\"{old}\" and \"{new}\" are aliases; specify only one of them.")))
+                Err(bad_argument(format!("\"{old}\" and \"{new}\" are aliases; specify only one of them.")))
             }
             (one, other) => Ok(one.or(other)),
         }

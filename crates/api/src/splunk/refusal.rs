@@ -19,7 +19,7 @@ fn conflict(text: impl Into<String>) -> ErrorBody {
     error(StatusCode::CONFLICT, text)
 }
 
-/// The error for any refusal.
+/// Returns the error for any refusal.
 #[expect(clippy::too_many_lines, reason = "one arm for each refusal, and no `_` arm")]
 pub(super) fn describe(refusal: &Refusal) -> ErrorBody {
     match refusal {

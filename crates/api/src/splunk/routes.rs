@@ -1,5 +1,8 @@
 //! The table of all endpoints: those of Splunk Enterprise 6.2, plus those that later clients call. It drives parsing,
 //! rights, arguments and `eai:attributes`, and a test compares it with `docs/dialects/splunk.md`.
+//!
+//! The table is generated: each [`Collection`] gets the endpoints for reading and for writing that its
+//! [`Kind`] supports.
 
 use std::sync::LazyLock;
 
@@ -129,7 +132,7 @@ static ACCOUNTS: [Collection; 2] = [
     Collection { kind: Kind::Users, path: "authentication/users", title: "users", namespaced: false, links: &["list"] },
 ];
 
-/// The names of the licenser's collections.
+/// Returns the names of the licenser's collections.
 pub(super) fn licenser_endpoints() -> impl Iterator<Item = &'static str> {
     LICENSER.iter().filter_map(|collection| collection.path.strip_prefix("licenser/"))
 }
@@ -142,30 +145,42 @@ pub struct Arg {
     pub required: bool,
 }
 
-const fn must(name: &'static str) -> Arg {
+const fn required(name: &'static str) -> Arg {
     Arg { name, required: true }
 }
 
-const fn may(name: &'static str) -> Arg {
+const fn optional(name: &'static str) -> Arg {
     Arg { name, required: false }
 }
 
 /// Arguments of `POST licenser/groups/{name}`.
-pub const GROUP_ARGS: &[Arg] = &[must("is_active")];
+pub const GROUP_ARGS: &[Arg] = &[required("is_active")];
 /// Arguments of `POST licenser/licenses`; `name` is required where there is no `payload`.
-pub const LICENSE_ARGS: &[Arg] = &[must("name"), may("payload")];
+pub const LICENSE_ARGS: &[Arg] = &[required("name"), optional("payload")];
 /// Arguments of `POST licenser/pools` (`peers` since version 9).
-pub const NEW_POOL_ARGS: &[Arg] =
-    &[must("name"), must("quota"), must("stack_id"), may("description"), may("peers"), may("slaves")];
+pub const NEW_POOL_ARGS: &[Arg] = &[
+    required("name"),
+    required("quota"),
+    required("stack_id"),
+    optional("description"),
+    optional("peers"),
+    optional("slaves"),
+];
 /// Arguments of `POST licenser/pools/{name}` (`peers` since version 9).
-pub const POOL_ARGS: &[Arg] =
-    &[may("append_peers"), may("append_slaves"), may("description"), may("peers"), may("quota"), may("slaves")];
+pub const POOL_ARGS: &[Arg] = &[
+    optional("append_peers"),
+    optional("append_slaves"),
+    optional("description"),
+    optional("peers"),
+    optional("quota"),
+    optional("slaves"),
+];
 /// Arguments of `POST licenser/localslave` (`manager_uri` since version 9).
-pub const LOCAL_ARGS: &[Arg] = &[may("manager_uri"), may("master_uri")];
+pub const LOCAL_ARGS: &[Arg] = &[optional("manager_uri"), optional("master_uri")];
 /// Arguments of a login.
-pub const LOGIN_ARGS: &[Arg] = &[may("cookie"), may("password"), may("username")];
+pub const LOGIN_ARGS: &[Arg] = &[optional("cookie"), optional("password"), optional("username")];
 /// Arguments that `licenser/slaves/{name}` has but clients should not use.
-pub const SLAVE_ARGS: &[Arg] = &[may("poolid"), may("stackid")];
+pub const SLAVE_ARGS: &[Arg] = &[optional("poolid"), optional("stackid")];
 
 /// Arguments of every list ("pagination and filtering parameters").
 pub const LIST_ARGS: [&str; 8] = ["count", "f", "offset", "search", "sort_dir", "sort_key", "sort_mode", "summarize"];
@@ -235,12 +250,12 @@ pub struct Endpoint {
 }
 
 /// Every endpoint there is.
-pub static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(all);
+pub static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(all_endpoints);
 
 pub(super) static ROUTER: LazyLock<Router> =
     LazyLock::new(|| Router::new(ENDPOINTS.iter().map(|endpoint| &endpoint.route), 2));
 
-/// The endpoint of a route.
+/// Returns the endpoint of a route.
 ///
 /// # Panics
 /// Never: the router has only the routes of endpoints.
@@ -248,8 +263,8 @@ pub(super) fn endpoint(route: &'static Route) -> &'static Endpoint {
     ENDPOINTS.iter().find(|endpoint| std::ptr::eq(&raw const endpoint.route, route)).expect("a route has an endpoint")
 }
 
-/// The path as in the route table. The namespace in `/servicesNS/{user}/{app}/…` is dropped, because it changes nothing
-/// but the URL. A `+` is a space, because clients encode names that way.
+/// Returns the path as in the route table. The namespace in `/servicesNS/{user}/{app}/…` is dropped, because it changes
+/// nothing but the URL. A `+` is a space, because clients encode names that way.
 ///
 /// # Errors
 /// Fails if the decoded path is not UTF-8.
@@ -262,24 +277,24 @@ pub(super) fn path(head: &Head) -> Result<Vec<String>, BadRequest> {
     Ok(segments)
 }
 
-/// An endpoint of a request's path, whatever its method.
-fn of_path(head: &Head) -> Option<&'static Endpoint> {
+/// Returns an endpoint of a request's path, whatever its method.
+fn endpoint_at_path(head: &Head) -> Option<&'static Endpoint> {
     let (template, _) = ROUTER.find(&path(head).ok()?, head.method.as_str())?;
     template.methods().next().and_then(|method| template.route(method)).map(endpoint)
 }
 
 /// Returns true if a path is that of a collection, where the error for a wrong method differs from that of other paths.
 pub(super) fn is_collection(head: &Head) -> bool {
-    of_path(head).is_some_and(|endpoint| endpoint.shape == Shape::Collection)
+    endpoint_at_path(head).is_some_and(|endpoint| endpoint.shape == Shape::Collection)
 }
 
 /// Returns true if a request is a login.
 pub(super) fn is_login(head: &Head) -> bool {
-    head.method == hyper::Method::POST && of_path(head).is_some_and(|endpoint| endpoint.collection.is_none())
+    head.method == hyper::Method::POST && endpoint_at_path(head).is_some_and(|endpoint| endpoint.collection.is_none())
 }
 
 impl Collection {
-    /// The right that changing its entries needs; `None` where nothing can be changed.
+    /// Returns the right that changing its entries needs; `None` where nothing can be changed.
     #[must_use]
     pub fn write_right(&self) -> Option<Right> {
         match self.kind {
@@ -316,7 +331,7 @@ impl Collection {
         }
     }
 
-    /// The arguments that create an entry.
+    /// Returns the arguments that create an entry.
     #[must_use]
     pub fn new_args(&self) -> &'static [Arg] {
         match self.kind {
@@ -335,7 +350,7 @@ impl Collection {
         }
     }
 
-    /// The arguments that change an entry.
+    /// Returns the arguments that change an entry.
     #[must_use]
     pub fn edit_args(&self) -> &'static [Arg] {
         match self.kind {
@@ -355,36 +370,38 @@ impl Collection {
     }
 }
 
-const fn row(method: &'static str, path: &'static str, needs: Needs) -> Route {
+const fn new_route(method: &'static str, path: &'static str, needs: Needs) -> Route {
     async_route(method, path, needs, |call| Box::pin(handlers::handle(call)))
 }
 
-fn all() -> Vec<Endpoint> {
+fn all_endpoints() -> Vec<Endpoint> {
     let mut endpoints = vec![Endpoint {
-        route: row("POST", "/services/auth/login", Needs::Public),
+        route: new_route("POST", "/services/auth/login", Needs::Public),
         collection: None,
         shape: Shape::Collection,
         action: Action::Login,
         takes: LOGIN_ARGS,
     }];
     for collection in LICENSER.iter().chain([&SERVER, &DIRECTORY]).chain(&ACCOUNTS) {
-        reads(&mut endpoints, collection);
-        writes(&mut endpoints, collection);
+        add_read_endpoints(&mut endpoints, collection);
+        add_write_endpoints(&mut endpoints, collection);
     }
     endpoints
 }
 
-fn reads(endpoints: &mut Vec<Endpoint>, collection: &'static Collection) {
-    let slaves: &'static [Arg] = if collection.kind == Kind::Slaves { SLAVE_ARGS } else { &[] };
+fn add_read_endpoints(endpoints: &mut Vec<Endpoint>, collection: &'static Collection) {
+    let read_args: &'static [Arg] = if collection.kind == Kind::Slaves { SLAVE_ARGS } else { &[] };
     let mut add = |method, shape, action, takes| endpoints.push(endpoint_of(collection, method, shape, action, takes));
-    add("GET", Shape::Collection, Action::List, slaves);
+    add("GET", Shape::Collection, Action::List, read_args);
     if collection.kind == Kind::Endpoints {
         return;
     }
-    add("GET", Shape::Entry, Action::Show, slaves);
+
+    add("GET", Shape::Entry, Action::Show, read_args);
     if matches!(collection.kind, Kind::ServerInfo | Kind::CurrentUser | Kind::Users) {
         return;
     }
+
     add("GET", Shape::New, Action::New, &[]);
     for method in ["GET", "POST"] {
         add(method, Shape::Reload, Action::Reload, &[]);
@@ -393,23 +410,24 @@ fn reads(endpoints: &mut Vec<Endpoint>, collection: &'static Collection) {
     add("GET", Shape::Acl, Action::Acl, &[]);
 }
 
-fn writes(endpoints: &mut Vec<Endpoint>, collection: &'static Collection) {
-    let (new, edit) = (collection.new_args(), collection.edit_args());
+fn add_write_endpoints(endpoints: &mut Vec<Endpoint>, collection: &'static Collection) {
+    let new_args = collection.new_args();
+    let edit_args = collection.edit_args();
     let mut add = |method, shape, action, takes| endpoints.push(endpoint_of(collection, method, shape, action, takes));
     match collection.kind {
-        Kind::Groups => add("POST", Shape::Entry, Action::Activate, edit),
+        Kind::Groups => add("POST", Shape::Entry, Action::Activate, edit_args),
         Kind::Licenses => {
-            add("POST", Shape::Collection, Action::AddLicense, new);
+            add("POST", Shape::Collection, Action::AddLicense, new_args);
             add("DELETE", Shape::Entry, Action::RemoveLicense, &[]);
         }
         Kind::Pools => {
-            add("POST", Shape::Collection, Action::CreatePool, new);
-            add("POST", Shape::Entry, Action::EditPool, edit);
+            add("POST", Shape::Collection, Action::CreatePool, new_args);
+            add("POST", Shape::Entry, Action::EditPool, edit_args);
             add("DELETE", Shape::Entry, Action::DeletePool, &[]);
         }
         Kind::LocalSlave => {
-            add("POST", Shape::Collection, Action::EditLocal, edit);
-            add("POST", Shape::Entry, Action::EditLocal, edit);
+            add("POST", Shape::Collection, Action::EditLocal, edit_args);
+            add("POST", Shape::Entry, Action::EditLocal, edit_args);
         }
         Kind::Messages
         | Kind::Slaves
@@ -437,17 +455,19 @@ fn endpoint_of(
         Shape::EntryReload => "/{name}/_reload",
         Shape::Acl => "/{name}/acl",
     };
-    let changes = !matches!(
+    // The path is leaked on purpose: it is created once, and needed until the process ends.
+    let path = format!("/services/{}{tail}", collection.path).leak();
+
+    let is_write = !matches!(
         action,
         Action::List | Action::Show | Action::New | Action::Reload | Action::ReloadOne | Action::Acl | Action::Login
     );
-    let right = if changes { collection.write_right() } else { None };
-    // Leaked on purpose: it is made once, and needed until the process ends.
-    let path = format!("/services/{}{tail}", collection.path).leak();
-    let own = matches!(collection.kind, Kind::CurrentUser | Kind::Users);
-    let needs = if own { Needs::Authenticated } else { Needs::Right(right.unwrap_or(Right::View)) };
-    let mut route = row(method, path, needs);
-    // These go through all slaves.
+    let right = if is_write { collection.write_right() } else { None };
+    let is_account = matches!(collection.kind, Kind::CurrentUser | Kind::Users);
+    let needs = if is_account { Needs::Authenticated } else { Needs::Right(right.unwrap_or(Right::View)) };
+
+    let mut route = new_route(method, path, needs);
+    // These lists iterate over all slaves.
     route.is_long = action == Action::List && matches!(collection.kind, Kind::Slaves | Kind::Pools);
     Endpoint { route, collection: Some(collection), shape, action, takes }
 }

@@ -19,7 +19,7 @@ const COOKIE_NAME: &str = "splunkd_8089";
 /// The prefix of every session cookie's name.
 const COOKIE_PREFIX: &str = "splunkd_";
 
-/// The credential that a request carries: the header if there is one, else the cookie.
+/// Returns the credential that a request carries: the header if there is one, else the cookie.
 pub(super) fn credentials(headers: &HeaderMap) -> Result<Credentials, AuthError> {
     if !headers.contains_key(AUTHORIZATION) {
         return cookie(headers).map(Credentials::Token).ok_or(AuthError::Anonymous);
@@ -32,7 +32,7 @@ pub(super) fn credentials(headers: &HeaderMap) -> Result<Credentials, AuthError>
     }
 }
 
-/// The scheme and the key in the `Authorization` header, if there is exactly one header.
+/// Returns the scheme and the key in the `Authorization` header, if there is exactly one header.
 fn scheme(headers: &HeaderMap) -> Option<(&str, &str)> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let value = values.next()?.to_str().ok()?;
@@ -54,11 +54,13 @@ pub(super) fn is_token(headers: &HeaderMap) -> bool {
 
 /// Exchanges a name and a password for a session key. With `cookie=1`, it is also set as a cookie.
 pub(super) async fn login(call: &Call, args: &Args, mode: Mode) -> Result<Response, ApiError> {
-    let (user, password) = (args.one("username")?, args.one("password")?);
+    let user = args.one("username")?;
+    let password = args.one("password")?;
     let wants_cookie = args.flag("cookie")?.unwrap_or(false);
     let (Some(user), Some(password)) = (user.filter(|user| !user.is_empty()), password) else {
         return Ok(login_failed(mode, StatusCode::BAD_REQUEST));
     };
+
     let (caller, ttl_ms) = login::check_password(&call.cx, &call.head, user.to_owned(), password.to_owned()).await?;
     let request = TokenRequest {
         user: caller.actor.user.clone(),
@@ -67,6 +69,7 @@ pub(super) async fn login(call: &Call, args: &Args, mode: Mode) -> Result<Respon
         ttl_ms,
     };
     let (key, _) = login::make_token(&call.cx, &call.head, caller.actor, &request).await?;
+
     let text = match mode {
         Mode::Xml => xml::session(&key),
         Mode::Json => json::session(&key),

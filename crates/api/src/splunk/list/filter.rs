@@ -5,7 +5,7 @@
 //! public.
 
 use crate::error::ApiError;
-use crate::splunk::params::{truncate, wrong};
+use crate::splunk::params::{bad_argument, truncate};
 use crate::splunk::render::value::{Content, Value};
 use crate::wildcard;
 
@@ -21,15 +21,15 @@ const RENAMED: [(&str, &str); 2] =
 /// A search: an entry matches if it matches all terms of one of the inner lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::splunk) struct Search {
-    any: Vec<Vec<Term>>,
+    alternatives: Vec<Vec<Term>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Term {
-    not: bool,
+    negated: bool,
     /// The field; `None` for any.
     field: Option<String>,
-    /// Lower case; with `*` at both ends where no field is named.
+    /// The pattern in lower case. If no field is named, it has a `*` at both ends.
     pattern: String,
 }
 
@@ -40,41 +40,45 @@ impl Search {
     /// Fails if `text` is too long, has an unterminated quote, or has an `OR` or `NOT` without a term.
     pub(in crate::splunk) fn parse(text: &str) -> Result<Search, ApiError> {
         if text.chars().count() > MAX_SEARCH_CHARS {
-            return Err(wrong(format!("search can have at most {MAX_SEARCH_CHARS} characters.")));
+            return Err(bad_argument(format!("search can have at most {MAX_SEARCH_CHARS} characters.")));
         }
-        let bad = |why: &str| wrong(format!("search \"{}\": {why}.", truncate(text)));
-        let words = words(text).ok_or_else(|| bad("unterminated quote"))?;
+        let invalid = |reason: &str| bad_argument(format!("search \"{}\": {reason}.", truncate(text)));
+        let words = words(text).ok_or_else(|| invalid("unterminated quote"))?;
         if words.len() > MAX_TERMS {
-            return Err(bad("too many terms"));
+            return Err(invalid("too many terms"));
         }
-        let mut any = vec![Vec::new()];
-        let mut not = false;
+
+        let mut alternatives = vec![Vec::new()];
+        let mut negated = false;
         for word in &words {
             match word.as_str() {
-                "OR" if !not && any.last().is_some_and(|terms: &Vec<Term>| !terms.is_empty()) => any.push(Vec::new()),
-                "OR" => return Err(bad("OR must be between two terms")),
+                "OR" if !negated && alternatives.last().is_some_and(|terms: &Vec<Term>| !terms.is_empty()) => {
+                    alternatives.push(Vec::new());
+                }
+                "OR" => return Err(invalid("OR must be between two terms")),
                 "AND" => {}
-                "NOT" => not = !not,
+                "NOT" => negated = !negated,
                 word => {
-                    let term = term(word, std::mem::take(&mut not));
-                    any.last_mut().expect("there is always one list").push(term);
+                    let term = term(word, std::mem::take(&mut negated));
+                    alternatives.last_mut().expect("there is always one list").push(term);
                 }
             }
         }
-        if not || (any.len() > 1 && any.last().is_some_and(Vec::is_empty)) {
-            return Err(bad("expected a term at the end"));
+
+        if negated || (alternatives.len() > 1 && alternatives.last().is_some_and(Vec::is_empty)) {
+            return Err(invalid("expected a term at the end"));
         }
-        Ok(Search { any })
+        Ok(Search { alternatives })
     }
 
     /// Returns true if every entry matches.
-    pub(in crate::splunk) fn is_all(&self) -> bool {
-        self.any.iter().all(Vec::is_empty)
+    pub(in crate::splunk) fn matches_everything(&self) -> bool {
+        self.alternatives.iter().all(Vec::is_empty)
     }
 
     /// Returns true if an entry matches.
     pub(in crate::splunk) fn matches(&self, name: &str, content: &Content) -> bool {
-        self.any.iter().any(|terms| terms.iter().all(|term| term.matches(name, content)))
+        self.alternatives.iter().any(|terms| terms.iter().all(|term| term.matches(name, content)))
     }
 
     /// Gives a message its category's new name if the search asks for that one.
@@ -82,7 +86,8 @@ impl Search {
         let Some(category) = content.get_mut("category") else { return };
         let renamed = RENAMED.into_iter().find(|(old, _)| category.any(&|text: &str| text == *old));
         let Some((old, new)) = renamed else { return };
-        let mut terms = self.any.iter().flatten().filter(|term| !term.not && term.may_mean("category"));
+
+        let mut terms = self.alternatives.iter().flatten().filter(|term| !term.negated && term.applies_to("category"));
         if terms.any(|term| wildcard::matches(&term.pattern, new) && !wildcard::matches(&term.pattern, old)) {
             *category = Value::text(new);
         }
@@ -91,35 +96,37 @@ impl Search {
 
 impl Term {
     fn matches(&self, name: &str, content: &Content) -> bool {
-        let like = |text: &str| wildcard::matches(&self.pattern, &text.to_lowercase());
-        let has = |(key, value): (&&str, &Value)| {
-            let is_renamed = |text: &str| RENAMED.iter().any(|(old, new)| text == *old && like(new));
-            value.any(&like) || (*key == "category" && value.any(&is_renamed))
+        let matches_text = |text: &str| wildcard::matches(&self.pattern, &text.to_lowercase());
+        let matches_field = |(key, value): (&&str, &Value)| {
+            let is_renamed = |text: &str| RENAMED.iter().any(|(old, new)| text == *old && matches_text(new));
+            value.any(&matches_text) || (*key == "category" && value.any(&is_renamed))
         };
+
         let found = match self.field.as_deref() {
-            Some("name" | "title") => like(name),
-            Some(field) => content.get_key_value(field).is_some_and(has),
-            None => like(name) || content.iter().any(has),
+            Some("name" | "title") => matches_text(name),
+            Some(field) => content.get_key_value(field).is_some_and(matches_field),
+            None => matches_text(name) || content.iter().any(matches_field),
         };
-        found != self.not
+        found != self.negated
     }
 
-    /// Returns true if it looks at this field.
-    fn may_mean(&self, field: &str) -> bool {
+    /// Returns true if the term looks at this field.
+    fn applies_to(&self, field: &str) -> bool {
         self.field.as_deref().is_none_or(|own| own == field)
     }
 }
 
-fn term(word: &str, not: bool) -> Term {
+/// Parses `text`, `field=value` or `field!=value`. A preceding `NOT` and `!=` cancel each other.
+fn term(word: &str, negated: bool) -> Term {
     let is_field =
         |field: &str| !field.is_empty() && field.chars().all(|c| c.is_ascii_alphanumeric() || "_.:".contains(c));
     match word.split_once('=') {
         Some((field, value)) if is_field(field.trim_end_matches('!')) => {
-            let differs = field.ends_with('!');
+            let is_inequality = field.ends_with('!');
             let field = field.trim_end_matches('!').to_owned();
-            Term { not: not != differs, field: Some(field), pattern: value.to_lowercase() }
+            Term { negated: negated != is_inequality, field: Some(field), pattern: value.to_lowercase() }
         }
-        _ => Term { not, field: None, pattern: format!("*{}*", word.to_lowercase()) },
+        _ => Term { negated, field: None, pattern: format!("*{}*", word.to_lowercase()) },
     }
 }
 
@@ -127,23 +134,29 @@ fn term(word: &str, not: bool) -> Term {
 fn words(text: &str) -> Option<Vec<String>> {
     let mut words = Vec::new();
     let mut word = String::new();
-    let (mut quoted, mut begun) = (false, false);
+    let mut quoted = false;
+    // This differs from `!word.is_empty()`, because `""` is a word.
+    let mut in_word = false;
     for letter in text.chars() {
         match letter {
-            '"' => (quoted, begun) = (!quoted, true),
+            '"' => {
+                quoted = !quoted;
+                in_word = true;
+            }
             letter if letter.is_whitespace() && !quoted => {
-                if begun {
+                if in_word {
                     words.push(std::mem::take(&mut word));
                 }
-                begun = false;
+                in_word = false;
             }
             letter => {
                 word.push(letter);
-                begun = true;
+                in_word = true;
             }
         }
     }
-    if begun {
+
+    if in_word {
         words.push(word);
     }
     (!quoted).then_some(words)

@@ -10,13 +10,13 @@ pub(super) mod sort;
 use futures_util::stream;
 use quartermaster_replica::View;
 use query::{ListQuery, SortMode};
-use sort::{Key, Next, Order, number};
+use sort::{Key, Order, SortPass, number};
 use tokio::sync::mpsc;
 
 use super::params::Mode;
 use super::render;
 use super::render::entries::{RenderContext, Row};
-use super::render::stream::{CHUNKS_WAITING, ChunkWriter, Gone};
+use super::render::stream::{CHUNKS_WAITING, ChunkWriter, ReaderGone};
 use super::render::value::{Feed, Value};
 use super::routes::{Collection, Kind};
 use crate::auth::Caller;
@@ -29,7 +29,7 @@ const MAX_SHORT_ROWS: usize = 1_000;
 /// Maximum number of rows that a sorting pass keeps, about three megabytes of names. Longer lists take several passes.
 const MAX_KEPT_ROWS: usize = 20_000;
 
-/// The page size in the response to a client that asked for all entries, as the product writes it. Clients divide by it.
+/// The page size in the response to a client that asked for all entries, as Splunk writes it. Clients divide by it.
 const ALL_PER_PAGE: usize = 10_000_000;
 
 /// A request for a list.
@@ -48,16 +48,17 @@ pub(super) struct ListRequest {
     pub(super) mode: Mode,
 }
 
-/// The response to a request for a list. A long list is streamed.
+/// Returns the response to a request for a list. A long list is streamed.
 pub(super) async fn reply(request: ListRequest) -> Response {
     let mode = request.mode;
     if is_short(&request) {
         let mut writer = ChunkWriter::default();
         return match write(&request, &mut writer).await {
-            Ok(()) | Err(Gone) => render::response(mode, hyper::StatusCode::OK, writer.text),
+            Ok(()) | Err(ReaderGone) => render::response(mode, hyper::StatusCode::OK, writer.text),
         };
     }
-    let (sender, waiting) = mpsc::channel(CHUNKS_WAITING);
+
+    let (sender, receiver) = mpsc::channel(CHUNKS_WAITING);
     tokio::spawn(async move {
         let mut writer = ChunkWriter::to(sender);
         let written = write(&request, &mut writer).await;
@@ -66,10 +67,11 @@ pub(super) async fn reply(request: ListRequest) -> Response {
         }
     });
     let chunks =
-        stream::unfold(waiting, |mut waiting| async move { waiting.recv().await.map(|chunk| (chunk, waiting)) });
+        stream::unfold(receiver, |mut receiver| async move { receiver.recv().await.map(|chunk| (chunk, receiver)) });
     render::with_headers(Response::stream(render::media_type(mode), Box::pin(chunks)))
 }
 
+/// Returns true if the response is small enough to be built in memory.
 fn is_short(request: &ListRequest) -> bool {
     let state = &request.view.state;
     let context = RenderContext::new(state, request.collection, &request.caller);
@@ -81,41 +83,42 @@ fn is_short(request: &ListRequest) -> bool {
 
 type Rows<'a> = Box<dyn Iterator<Item = Row<'a>> + Send + 'a>;
 
-/// The rows that match, in the order of the state.
+/// Returns the rows that match, in the order of the state.
 fn rows<'a>(context: &'a RenderContext<'a>, query: &'a ListQuery) -> Rows<'a> {
     Box::new(context.walk().filter(move |row| matches(context, query, row)))
 }
 
 /// Lets other tasks run after every [`ROWS_PER_YIELD`] rows.
-async fn yield_periodically(at: usize) {
-    if at % ROWS_PER_YIELD == ROWS_PER_YIELD - 1 {
+async fn yield_periodically(index: usize) {
+    if index % ROWS_PER_YIELD == ROWS_PER_YIELD - 1 {
         tokio::task::yield_now().await;
     }
 }
 
-async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), Gone> {
+async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), ReaderGone> {
     let context = RenderContext::new(&request.view.state, request.collection, &request.caller);
     let query = &request.query;
     let (total, order) = survey(&context, query).await;
     let mut feed = feed(&context, request.base.clone(), total);
     feed.per_page = query.count.unwrap_or(ALL_PER_PAGE);
     feed.offset = query.offset;
+
     render::begin(request.mode, &mut writer.text, &feed);
-    let mut page = Page { context: &context, query, mode: request.mode, feed: &feed, writer, written: 0 };
+    let mut page = PageWriter { context: &context, query, mode: request.mode, feed: &feed, writer, written: 0 };
     match order {
         None => {
             for row in rows(&context, query).skip(query.offset).take(query.count.unwrap_or(usize::MAX)) {
-                page.entry(&row).await?;
+                page.write_entry(&row).await?;
             }
         }
-        Some(order) => page.in_order(&order, MAX_KEPT_ROWS).await?,
+        Some(order) => page.write_sorted(&order, MAX_KEPT_ROWS).await?,
     }
     render::end(request.mode, &mut writer.text, &feed);
     Ok(())
 }
 
 /// The page that is being written.
-struct Page<'a> {
+struct PageWriter<'a> {
     context: &'a RenderContext<'a>,
     query: &'a ListQuery,
     mode: Mode,
@@ -124,46 +127,51 @@ struct Page<'a> {
     written: usize,
 }
 
-impl Page<'_> {
-    async fn entry(&mut self, row: &Row<'_>) -> Result<(), Gone> {
+impl PageWriter<'_> {
+    async fn write_entry(&mut self, row: &Row<'_>) -> Result<(), ReaderGone> {
         let mut entry = self.context.entry(row);
         self.query.search.use_new_names(&mut entry.content);
         self.query.keep_fields(&mut entry.content);
-        render::entry(self.mode, self.writer, (self.feed, &entry, self.written), self.context.state).await?;
+        render::entry(self.mode, self.writer, self.feed, &entry, self.written, self.context.state).await?;
         yield_periodically(self.written).await;
         self.written += 1;
         Ok(())
     }
 
-    /// Writes the rows in an order that is not that of the state. Each pass keeps the next `most` of them.
-    async fn in_order(&mut self, order: &Order, most: usize) -> Result<(), Gone> {
-        let (context, query) = (self.context, self.query);
+    /// Writes the rows in an order that is not that of the state. Each pass keeps the next `capacity` of them.
+    async fn write_sorted(&mut self, order: &Order, capacity: usize) -> Result<(), ReaderGone> {
+        let context = self.context;
+        let query = self.query;
         let end = query.offset.saturating_add(query.count.unwrap_or(usize::MAX)).min(self.feed.total);
-        let (mut passed, mut after) = (0, None);
-        while passed < end {
-            let mut next = Next::new(after, most.min(end - passed));
-            for (at, row) in rows(context, query).enumerate() {
-                next.offer((key(context, query, order, &row), at), row);
-                yield_periodically(at).await;
+
+        // The rows before the page must be sorted too, but they are not written.
+        let mut sorted_count = 0;
+        let mut after = None;
+        while sorted_count < end {
+            let mut pass = SortPass::new(after, capacity.min(end - sorted_count));
+            for (index, row) in rows(context, query).enumerate() {
+                pass.offer((key(context, query, order, &row), index), row);
+                yield_periodically(index).await;
             }
-            let (kept, last) = next.rows();
-            debug_assert!(!kept.is_empty(), "the state does not change, so the rows that were counted are there");
-            if kept.is_empty() {
+            let (batch, last) = pass.finish();
+            debug_assert!(!batch.is_empty(), "the state does not change, so the rows that were counted are there");
+            if batch.is_empty() {
                 return Ok(());
             }
             after = last;
-            for row in &kept {
-                if passed >= query.offset {
-                    self.entry(row).await?;
+
+            for row in &batch {
+                if sorted_count >= query.offset {
+                    self.write_entry(row).await?;
                 }
-                passed += 1;
+                sorted_count += 1;
             }
         }
         Ok(())
     }
 }
 
-/// The feed of a collection with `total` entries.
+/// Returns the feed of a collection with `total` entries.
 pub(super) fn feed(context: &RenderContext<'_>, base: String, total: usize) -> Feed {
     Feed {
         title: context.collection.title,
@@ -178,10 +186,10 @@ pub(super) fn feed(context: &RenderContext<'_>, base: String, total: usize) -> F
 }
 
 fn matches(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> bool {
-    query.search.is_all() || query.search.matches(&context.name(row), &context.content(row))
+    query.search.matches_everything() || query.search.matches(&context.name(row), &context.content(row))
 }
 
-/// The text that a row is sorted by.
+/// Returns the text that a row is sorted by.
 fn sorted_by(context: &RenderContext<'_>, query: &ListQuery, row: &Row<'_>) -> String {
     match &query.sort_key {
         None => context.name(row).to_string(),
@@ -196,12 +204,15 @@ fn key(context: &RenderContext<'_>, query: &ListQuery, order: &Order, row: &Row<
 /// Returns the number of matching rows, and the requested order unless they are already in it.
 async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Option<Order>) {
     // The names of messages mean nothing, so unless the client asks for an order, messages are listed by subject.
-    let any_order = context.collection.kind == Kind::Messages && !query.ordered;
-    let numbers = query.sort_mode == SortMode::Auto && !any_order && are_numbers(context, query).await;
-    let order = Order::new(query, numbers);
-    let (mut total, mut in_order, mut last) = (0, true, None::<Key>);
+    let keeps_stored_order = context.collection.kind == Kind::Messages && !query.ordered;
+    let all_numbers = query.sort_mode == SortMode::Auto && !keeps_stored_order && are_numbers(context, query).await;
+    let order = Order::new(query, all_numbers);
+
+    let mut total = 0;
+    let mut in_order = true;
+    let mut last: Option<Key> = None;
     for row in rows(context, query) {
-        if in_order && !any_order {
+        if in_order && !keeps_stored_order {
             let key = key(context, query, &order, &row);
             in_order = last.is_none_or(|last| last <= key);
             last = Some(key);
@@ -214,11 +225,11 @@ async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Optio
 
 /// Returns true if all rows are sorted by numbers. Stops at the first one that is not.
 async fn are_numbers(context: &RenderContext<'_>, query: &ListQuery) -> bool {
-    for (at, row) in rows(context, query).enumerate() {
+    for (index, row) in rows(context, query).enumerate() {
         if number(&sorted_by(context, query, &row)).is_none() {
             return false;
         }
-        yield_periodically(at).await;
+        yield_periodically(index).await;
     }
     true
 }

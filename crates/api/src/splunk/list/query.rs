@@ -2,13 +2,13 @@
 
 use super::filter::Search;
 use crate::error::ApiError;
-use crate::splunk::params::{Args, truncate, wrong};
+use crate::splunk::params::{Args, bad_argument, truncate};
 use crate::splunk::render::value::Content;
 use crate::wildcard;
 
 /// Default page size.
 const DEFAULT_PAGE_SIZE: usize = 30;
-/// Most field filters of a request.
+/// Maximum number of field filters in a request.
 const MAX_FIELD_FILTERS: usize = 100;
 
 /// The comparison used for sorting.
@@ -51,15 +51,18 @@ impl ListQuery {
     pub(in crate::splunk) fn from_args(args: &Args) -> Result<ListQuery, ApiError> {
         let fields: Vec<String> = args.all("f").map(str::to_owned).collect();
         if fields.len() > MAX_FIELD_FILTERS {
-            return Err(wrong(format!("at most {MAX_FIELD_FILTERS} fields can be named with \"f\".")));
+            return Err(bad_argument(format!("at most {MAX_FIELD_FILTERS} fields can be named with \"f\".")));
         }
         // `summarize` allows a shorter response, but there is nothing to omit, so it is only validated.
         args.flag("summarize")?;
+
         let sort_key = args.one("sort_key")?.filter(|key| !key.is_empty());
         let descending = match args.one("sort_dir")? {
             None | Some("asc" | "") => false,
             Some("desc") => true,
-            Some(other) => return Err(wrong(format!("sort_dir must be asc or desc, not \"{}\".", truncate(other)))),
+            Some(other) => {
+                return Err(bad_argument(format!("sort_dir must be asc or desc, not \"{}\".", truncate(other))));
+            }
         };
         let sort_mode = match args.one("sort_mode")? {
             None | Some("auto" | "") => SortMode::Auto,
@@ -67,12 +70,13 @@ impl ListQuery {
             Some("alpha_case") => SortMode::AlphaCase,
             Some("num") => SortMode::Num,
             Some(other) => {
-                return Err(wrong(format!(
+                return Err(bad_argument(format!(
                     "sort_mode must be auto, alpha, alpha_case or num, not \"{}\".",
                     truncate(other)
                 )));
             }
         };
+
         Ok(ListQuery {
             count: count(args.one("count")?)?,
             offset: offset(args.one("offset")?)?,
@@ -93,17 +97,18 @@ impl ListQuery {
     }
 }
 
-/// Absent means the default page size. 0 and negative numbers mean all, because clients send -1.
+/// Parses `count`. Absent means the default page size. 0 and negative numbers mean all, because clients send -1.
 fn count(text: Option<&str>) -> Result<Option<usize>, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(Some(DEFAULT_PAGE_SIZE)) };
     match text.trim().parse::<i64>() {
         Ok(count) => Ok(usize::try_from(count).ok().filter(|count| *count > 0)),
-        Err(_) => Err(wrong(format!("count must be a whole number, not \"{}\"; 0 means all.", truncate(text)))),
+        Err(_) => Err(bad_argument(format!("count must be a whole number, not \"{}\"; 0 means all.", truncate(text)))),
     }
 }
 
 fn offset(text: Option<&str>) -> Result<usize, ApiError> {
     let Some(text) = text.filter(|text| !text.is_empty()) else { return Ok(0) };
     let offset = text.trim().parse::<usize>().ok();
-    offset.ok_or_else(|| wrong(format!("offset must be a non-negative whole number, not \"{}\".", truncate(text))))
+    offset
+        .ok_or_else(|| bad_argument(format!("offset must be a non-negative whole number, not \"{}\".", truncate(text))))
 }

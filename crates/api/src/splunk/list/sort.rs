@@ -1,4 +1,7 @@
 //! Sorts a list in passes. Each pass finds the next rows in order, and keeps only a bounded number in memory.
+//!
+//! A pass reads all rows, and keeps the smallest ones that follow the last row of the previous pass. For example, with
+//! room for two rows, the list `d a e c b` takes three passes, which yield `a b`, `c d` and `e`.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,7 +15,7 @@ const MAX_KEY_CHARS: usize = 200;
 #[derive(Debug, Clone, Copy)]
 pub(in crate::splunk) struct Order {
     numeric: bool,
-    with_case: bool,
+    case_sensitive: bool,
     descending: bool,
 }
 
@@ -20,14 +23,14 @@ pub(in crate::splunk) struct Order {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::splunk) enum Key {
     /// The smallest comes first.
-    Up(Compared),
+    Ascending(SortValue),
     /// The largest comes first.
-    Down(Reverse<Compared>),
+    Descending(Reverse<SortValue>),
 }
 
 /// A key without its direction.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::splunk) enum Compared {
+pub(in crate::splunk) enum SortValue {
     /// A number; `None` stands for any other value and comes before all numbers.
     Number(Option<i128>),
     /// A text.
@@ -38,26 +41,26 @@ pub(in crate::splunk) enum Compared {
 pub(in crate::splunk) type Position = (Key, usize);
 
 impl Order {
-    /// The requested order; `numbers` says whether all rows are sorted by numbers.
-    pub(in crate::splunk) fn new(query: &ListQuery, numbers: bool) -> Order {
+    /// Returns the requested order; `all_numbers` says whether all rows are sorted by numbers.
+    pub(in crate::splunk) fn new(query: &ListQuery, all_numbers: bool) -> Order {
         let numeric = match query.sort_mode {
             SortMode::Num => true,
-            SortMode::Auto => numbers,
+            SortMode::Auto => all_numbers,
             SortMode::Alpha | SortMode::AlphaCase => false,
         };
-        Order { numeric, with_case: query.sort_mode == SortMode::AlphaCase, descending: query.descending }
+        Order { numeric, case_sensitive: query.sort_mode == SortMode::AlphaCase, descending: query.descending }
     }
 
-    /// The key of a text.
+    /// Returns the key of a text.
     pub(in crate::splunk) fn key(&self, text: &str) -> Key {
         let value = if self.numeric {
-            Compared::Number(number(text))
-        } else if self.with_case {
-            Compared::Text(text.chars().take(MAX_KEY_CHARS).collect())
+            SortValue::Number(number(text))
+        } else if self.case_sensitive {
+            SortValue::Text(text.chars().take(MAX_KEY_CHARS).collect())
         } else {
-            Compared::Text(text.chars().take(MAX_KEY_CHARS).flat_map(char::to_lowercase).collect())
+            SortValue::Text(text.chars().take(MAX_KEY_CHARS).flat_map(char::to_lowercase).collect())
         };
-        if self.descending { Key::Down(Reverse(value)) } else { Key::Up(value) }
+        if self.descending { Key::Descending(Reverse(value)) } else { Key::Ascending(value) }
     }
 }
 
@@ -66,61 +69,64 @@ pub(in crate::splunk) fn number(text: &str) -> Option<i128> {
     text.parse().ok()
 }
 
-/// The first `most` rows after a position.
-pub(in crate::splunk) struct Next<T> {
-    most: usize,
+/// One pass of a sort. It collects the first `capacity` rows after a position.
+pub(in crate::splunk) struct SortPass<T> {
+    capacity: usize,
     after: Option<Position>,
-    kept: BinaryHeap<Kept<T>>,
+    /// A max-heap, so that the row to evict is on top.
+    candidates: BinaryHeap<Candidate<T>>,
 }
 
-struct Kept<T> {
+/// A row that is compared by its position alone.
+struct Candidate<T> {
     position: Position,
     row: T,
 }
 
-impl<T> PartialEq for Kept<T> {
-    fn eq(&self, other: &Kept<T>) -> bool {
+impl<T> PartialEq for Candidate<T> {
+    fn eq(&self, other: &Candidate<T>) -> bool {
         self.position == other.position
     }
 }
 
-impl<T> Eq for Kept<T> {}
+impl<T> Eq for Candidate<T> {}
 
-impl<T> PartialOrd for Kept<T> {
-    fn partial_cmp(&self, other: &Kept<T>) -> Option<std::cmp::Ordering> {
+impl<T> PartialOrd for Candidate<T> {
+    fn partial_cmp(&self, other: &Candidate<T>) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<T> Ord for Kept<T> {
-    fn cmp(&self, other: &Kept<T>) -> std::cmp::Ordering {
+impl<T> Ord for Candidate<T> {
+    fn cmp(&self, other: &Candidate<T>) -> std::cmp::Ordering {
         self.position.cmp(&other.position)
     }
 }
 
-impl<T> Next<T> {
-    /// Starts without rows. Without a position, it takes rows from the first one on.
-    pub(in crate::splunk) fn new(after: Option<Position>, most: usize) -> Next<T> {
-        Next { most, after, kept: BinaryHeap::new() }
+impl<T> SortPass<T> {
+    /// Starts a pass. `after` is the last position of the previous pass, if there was one.
+    pub(in crate::splunk) fn new(after: Option<Position>, capacity: usize) -> SortPass<T> {
+        SortPass { capacity, after, candidates: BinaryHeap::new() }
     }
 
     /// Keeps a row if it is among the first ones after the position.
     pub(in crate::splunk) fn offer(&mut self, position: Position, row: T) {
         let is_after = self.after.as_ref().is_none_or(|after| position > *after);
-        let is_first = self.kept.len() < self.most || self.kept.peek().is_some_and(|last| position < last.position);
-        if is_after && is_first {
-            if self.kept.len() == self.most {
-                self.kept.pop();
+        let has_place = self.candidates.len() < self.capacity
+            || self.candidates.peek().is_some_and(|last| position < last.position);
+        if is_after && has_place {
+            if self.candidates.len() == self.capacity {
+                self.candidates.pop();
             }
-            self.kept.push(Kept { position, row });
+            self.candidates.push(Candidate { position, row });
         }
     }
 
-    /// The rows in order, and the position of the last one.
-    pub(in crate::splunk) fn rows(self) -> (Vec<T>, Option<Position>) {
-        let sorted = self.kept.into_sorted_vec();
+    /// Returns the rows in order, and the position of the last one.
+    pub(in crate::splunk) fn finish(self) -> (Vec<T>, Option<Position>) {
+        let sorted = self.candidates.into_sorted_vec();
         let last = sorted.last().map(|last| last.position.clone());
-        (sorted.into_iter().map(|kept| kept.row).collect(), last)
+        (sorted.into_iter().map(|candidate| candidate.row).collect(), last)
     }
 }
 
@@ -133,26 +139,26 @@ mod tests {
     use super::*;
 
     /// A row that counts how many rows are in memory.
-    struct Counted<'a> {
+    struct CountedRow<'a> {
         text: &'a str,
         alive: &'a Cell<usize>,
     }
 
-    impl<'a> Counted<'a> {
-        fn new(text: &'a str, alive: &'a Cell<usize>) -> Counted<'a> {
+    impl<'a> CountedRow<'a> {
+        fn new(text: &'a str, alive: &'a Cell<usize>) -> CountedRow<'a> {
             alive.set(alive.get() + 1);
-            Counted { text, alive }
+            CountedRow { text, alive }
         }
     }
 
-    impl Drop for Counted<'_> {
+    impl Drop for CountedRow<'_> {
         fn drop(&mut self) {
             self.alive.set(self.alive.get() - 1);
         }
     }
 
-    fn order(numeric: bool, with_case: bool, descending: bool) -> Order {
-        Order { numeric, with_case, descending }
+    fn order(numeric: bool, case_sensitive: bool, descending: bool) -> Order {
+        Order { numeric, case_sensitive, descending }
     }
 
     #[test]
@@ -174,7 +180,7 @@ mod tests {
         #[test]
         fn passes_match_a_full_sort_within_the_memory_limit(
             texts in proptest::collection::vec("[a-cA-C0-9]{0,3}", 0..200),
-            most in 1_usize..20,
+            capacity in 1_usize..20,
             kind in 0_u8..8,
         ) {
             let order = order(kind & 1 > 0, kind & 2 > 0, kind & 4 > 0);
@@ -182,12 +188,12 @@ mod tests {
             expected.sort_by_key(|text| order.key(text));
             let (alive, mut found, mut after) = (Cell::new(0), Vec::new(), None);
             loop {
-                let mut next = Next::new(after.take(), most);
-                for (at, text) in texts.iter().enumerate() {
-                    next.offer((order.key(text), at), Counted::new(text, &alive));
-                    prop_assert!(alive.get() <= most, "{} rows are kept, at most {most} may be", alive.get());
+                let mut pass = SortPass::new(after.take(), capacity);
+                for (index, text) in texts.iter().enumerate() {
+                    pass.offer((order.key(text), index), CountedRow::new(text, &alive));
+                    prop_assert!(alive.get() <= capacity, "{} rows are kept, at most {capacity} may be", alive.get());
                 }
-                let (rows, last) = next.rows();
+                let (rows, last) = pass.finish();
                 if rows.is_empty() {
                     break;
                 }

@@ -54,26 +54,26 @@ pub(in crate::splunk) struct RenderContext<'a> {
     pub(in crate::splunk) state: &'a State,
     /// The collection.
     pub(in crate::splunk) collection: &'static Collection,
-    /// Sums of the sized pools by stack.
-    pub(in crate::splunk) sized: Map<Name, u64>,
+    /// The sum of the quotas of each stack's pools, without those whose quota is `MAX`.
+    pub(in crate::splunk) allocated_by_stack: Map<Name, u64>,
     /// The license master's id as a slave of its own.
     pub(in crate::splunk) master: Name,
     /// The authenticated caller.
     pub(in crate::splunk) caller: &'a Caller,
     /// The one slave that the caller is bound to.
-    bound: Option<&'a Arc<Slave>>,
+    bound_slave: Option<&'a Arc<Slave>>,
     acl: Acl,
 }
 
 impl<'a> RenderContext<'a> {
-    /// The context of one response.
+    /// Returns the context of one response.
     pub(in crate::splunk) fn new(
         state: &'a State,
         collection: &'static Collection,
         caller: &'a Caller,
     ) -> RenderContext<'a> {
         let write = collection.write_right();
-        let having = |right: Right| -> Vec<Name> {
+        let roles_with = |right: Right| -> Vec<Name> {
             let roles = state.accounts.roles.iter().filter(|(_, role)| role.rights.contains(&right));
             roles.map(|(name, _)| name.clone()).collect()
         };
@@ -81,16 +81,17 @@ impl<'a> RenderContext<'a> {
             owner: if collection.namespaced { "nobody" } else { "system" },
             app: if collection.namespaced { "system" } else { "" },
             can_write: write.is_some_and(|right| caller.may(right)),
-            read: having(Right::View),
-            write: write.map(having).unwrap_or_default(),
+            read: roles_with(Right::View),
+            write: write.map(roles_with).unwrap_or_default(),
         };
+
         RenderContext {
             state,
             collection,
-            sized: pool::sized_sums(state),
+            allocated_by_stack: pool::sized_sums(state),
             master: slaves::master_id(state),
             caller,
-            bound: caller.slave.as_ref().and_then(|slave| state.slaves.get(slave)),
+            bound_slave: caller.slave.as_ref().and_then(|slave| state.slaves.get(slave)),
             acl,
         }
     }
@@ -99,6 +100,7 @@ impl<'a> RenderContext<'a> {
     pub(in crate::splunk) fn size(&self) -> usize {
         let state = self.state;
         match self.collection.kind {
+            // These collections have only a few rows.
             Kind::Groups | Kind::LocalSlave | Kind::Usage | Kind::ServerInfo | Kind::CurrentUser => 6,
             Kind::Endpoints => licenser_endpoints().count(),
             Kind::Users => state.accounts.users.len(),
@@ -117,7 +119,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// All rows, in the state's own order.
+    /// Returns all rows, in the state's own order.
     pub(in crate::splunk) fn walk(&self) -> Box<dyn Iterator<Item = Row<'a>> + Send + 'a> {
         let state = self.state;
         match self.collection.kind {
@@ -126,17 +128,18 @@ impl<'a> RenderContext<'a> {
                 let metered = state.licensing.licenses.values().filter(|license| fields::is_metered(license));
                 Box::new(metered.map(Row::License))
             }
-            Kind::LocalSlave => Box::new(std::iter::once(Row::Local(self.bound))),
+            Kind::LocalSlave => Box::new(std::iter::once(Row::Local(self.bound_slave))),
             Kind::Messages => {
                 let own = messages::messages(state).filter(is_metered);
                 Box::new(own.map(|message| Row::Message(Box::new(message))))
             }
             Kind::Pools => Box::new(state.pools.by_name.values().map(Row::Pool)),
             Kind::Slaves => {
+                // The master lists itself at the place where its id sorts, unless it has also reported as a slave.
                 let own = (!state.slaves.contains_key(&self.master)).then_some(Row::Slave(None));
-                let from = |from, to| state.slaves.range(from, to).map(|slave| Row::Slave(Some(slave)));
-                let before = from(Bound::Unbounded, Bound::Excluded(&*self.master));
-                let after = from(Bound::Included(&*self.master), Bound::Unbounded);
+                let range = |from, to| state.slaves.range(from, to).map(|slave| Row::Slave(Some(slave)));
+                let before = range(Bound::Unbounded, Bound::Excluded(&*self.master));
+                let after = range(Bound::Included(&*self.master), Bound::Unbounded);
                 Box::new(before.chain(own).chain(after))
             }
             Kind::Stacks => Box::new(state.licensing.stacks.values().map(Row::Stack)),
@@ -151,7 +154,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// One row by its name.
+    /// Returns one row by its name.
     pub(in crate::splunk) fn find(&self, name: &str) -> Option<Row<'a>> {
         let state = self.state;
         match self.collection.kind {
@@ -160,7 +163,7 @@ impl<'a> RenderContext<'a> {
                 let license = fields::license_id(name).and_then(|id| state.licensing.licenses.get(&id));
                 license.filter(|license| fields::is_metered(license)).map(Row::License)
             }
-            Kind::LocalSlave => (name == "license").then_some(Row::Local(self.bound)),
+            Kind::LocalSlave => (name == "license").then_some(Row::Local(self.bound_slave)),
             Kind::Messages => {
                 let found = messages::message(state, name).filter(is_metered);
                 found.map(|message| Row::Message(Box::new(message)))
@@ -182,7 +185,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// A row's name.
+    /// Returns a row's name.
     pub(in crate::splunk) fn name(&self, row: &Row<'_>) -> Name {
         match row {
             Row::Group(group) => group.name.into(),
@@ -201,12 +204,12 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// The content of a row.
+    /// Returns the content of a row.
     pub(in crate::splunk) fn content(&self, row: &Row<'_>) -> Content {
         fields::content(self, row)
     }
 
-    /// A row as an entry of a list.
+    /// Returns a row as an entry of a list.
     pub(in crate::splunk) fn entry(&self, row: &Row<'_>) -> Entry {
         let name = self.name(row);
         let fixed = matches!(row, Row::Pool(pool) if pool.fixed);
@@ -221,15 +224,15 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// A row as the only entry of a response, which also lists its arguments.
+    /// Returns a row as the only entry of a response, which also lists its arguments.
     pub(in crate::splunk) fn single(&self, row: &Row<'_>) -> Entry {
         let has_arguments = !matches!(self.collection.kind, Kind::ServerInfo | Kind::CurrentUser | Kind::Users);
         let fields = has_arguments.then(|| fields(self.collection.edit_args()));
         Entry { fields, ..self.entry(row) }
     }
 
-    /// The entry `_new`, which has no content, only the arguments that create an entry.
-    pub(in crate::splunk) fn blank(&self) -> Entry {
+    /// Returns the entry `_new`, which has no content, only the arguments that create an entry.
+    pub(in crate::splunk) fn template_entry(&self) -> Entry {
         Entry {
             name: "_new".into(),
             path: self.path_of("_new"),
@@ -251,7 +254,7 @@ fn may_see(caller: &Caller, user: &Name) -> bool {
     *user == caller.actor.user || caller.may(Right::ManageUsers)
 }
 
-/// Returns true if a message is about no license, or about one that `licenser/licenses` lists.
+/// Returns true if a message is about a stack or a slave. Other messages do not exist in this dialect.
 fn is_metered(message: &MessageView) -> bool {
     // Splunk's clients know nothing about gates.
     message.category != Category::PoolGateClosed && (!message.stack.is_empty() || !message.slave.is_empty())

@@ -26,46 +26,46 @@ const PERPETUAL: u64 = 2_147_483_647;
 /// The timeouts that a slave would have, in seconds. There is no such connection here.
 const TIMEOUT_S: u64 = 30;
 
-/// A row's content.
+/// Returns a row's content.
 pub(in crate::splunk) fn content(context: &RenderContext<'_>, row: &Row<'_>) -> Content {
     let state = context.state;
     match row {
-        Row::Group(group) => of_group(group),
-        Row::License(license) => of_license(license, state),
-        Row::Local(slave) => of_local(slave.map(AsRef::as_ref), state),
-        Row::Message(message) => of_message(message),
-        Row::Pool(pool) => of_pool(pool, context),
-        Row::Slave(slave) => of_slave(slave.map(AsRef::as_ref), context),
-        Row::Stack(stack) => of_stack(stack),
-        Row::Usage => of_usage(context),
-        Row::Server => of_server(context),
+        Row::Group(group) => group_content(group),
+        Row::License(license) => license_content(license, state),
+        Row::Local(slave) => local_content(slave.map(AsRef::as_ref), state),
+        Row::Message(message) => message_content(message),
+        Row::Pool(pool) => pool_content(pool, context),
+        Row::Slave(slave) => slave_content(slave.map(AsRef::as_ref), context),
+        Row::Stack(stack) => stack_content(stack),
+        Row::Usage => usage_content(context),
+        Row::Server => server_content(context),
         Row::Endpoint(_) => Content::new(),
-        Row::User(name) => of_user(name, state),
+        Row::User(name) => user_content(name, state),
     }
 }
 
-fn of_group(group: &GroupView) -> Content {
+fn group_content(group: &GroupView) -> Content {
     Content::from([("is_active", Value::Flag(group.is_active)), ("stack_ids", Value::list(&group.stacks))])
 }
 
-/// The name of a built-in license: 64 letters, which monitoring tools skip by name.
+/// Returns the name of a built-in license: 64 letters, which monitoring tools skip by name.
 fn builtin_name(license: &License) -> Option<String> {
-    let is = |grant: BuiltinGrant| license.format == Format::Builtin && license.id == grant.id();
-    if is(BuiltinGrant::SplunkFree) {
+    let is_grant = |grant: BuiltinGrant| license.format == Format::Builtin && license.id == grant.id();
+    if is_grant(BuiltinGrant::SplunkFree) {
         Some("F".repeat(64))
-    } else if is(BuiltinGrant::SplunkForwarder) {
+    } else if is_grant(BuiltinGrant::SplunkForwarder) {
         Some("F".repeat(63) + "D")
     } else {
         None
     }
 }
 
-/// A license's name: the hash of its signed bytes, or a built-in one's own.
+/// Returns a license's name: the hash of its signed bytes, or a built-in one's own.
 pub(in crate::splunk) fn license_name(license: &License) -> Name {
     builtin_name(license).unwrap_or_else(|| hex(&license.id).to_ascii_uppercase()).into()
 }
 
-/// The ID of the license with a name, in any case.
+/// Returns the ID of the license with a name, in any case.
 pub(in crate::splunk) fn license_id(name: &str) -> Option<LicenseId> {
     let upper = name.to_ascii_uppercase();
     if upper.len() == 64 && upper.starts_with(&"F".repeat(63)) {
@@ -87,12 +87,13 @@ fn seconds(moment: Moment) -> Value {
     Value::Number(if moment == quartermaster_core::domain::time::NEVER { PERPETUAL } else { moment.seconds() })
 }
 
-fn of_license(license: &License, state: &State) -> Content {
+fn license_content(license: &License, state: &State) -> Content {
     let status = match license.status(state, state.now) {
         LicenseStatus::Valid => "VALID",
         // There are only two statuses, and a license that does not count must not look valid.
         LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => "EXPIRED",
     };
+
     let mut content = Content::from([
         ("add_ons", Value::Nothing),
         ("creation_time", seconds(license.created)),
@@ -104,6 +105,7 @@ fn of_license(license: &License, state: &State) -> Content {
         ("status", Value::text(status)),
         ("type", Value::Text(license.kind.clone())),
     ]);
+
     if let Some(meter) = license.meters().next() {
         content.insert("features", Value::list(&meter.features));
         content.insert("group_id", Value::Text(meter.group.clone()));
@@ -116,7 +118,7 @@ fn of_license(license: &License, state: &State) -> Content {
     content
 }
 
-/// A feature's state as the vendor writes it.
+/// Returns a feature's state as the vendor writes it.
 const fn feature(status: FeatureStatus) -> &'static str {
     match status {
         FeatureStatus::Enabled => "ENABLED",
@@ -125,20 +127,22 @@ const fn feature(status: FeatureStatus) -> &'static str {
     }
 }
 
-/// The valid licenses of the active group.
+/// Returns the valid licenses of the active group.
 fn keys_in_use(state: &State) -> Vec<&License> {
-    let counts = |license: &&License| {
+    let is_in_use = |license: &&License| {
         license.meters().any(|meter| meter.group == state.licensing.active_group)
             && license.status(state, state.now) == LicenseStatus::Valid
     };
-    state.licensing.licenses.values().map(AsRef::as_ref).filter(counts).collect()
+    state.licensing.licenses.values().map(AsRef::as_ref).filter(is_in_use).collect()
 }
 
-fn of_local(slave: Option<&Slave>, state: &State) -> Content {
+/// Returns an instance's own view of its license. `None` stands for the license master itself.
+fn local_content(slave: Option<&Slave>, state: &State) -> Content {
     let local = slaves::local(state, slave);
     let contact = seconds(slave.map_or(state.now, |slave| slave.last_report));
     let features = local.features.iter().map(|(name, status)| (name.clone(), Value::text(feature(status))));
     let master = Value::Text(slaves::master_id(state));
+
     Content::from([
         ("add_ons", Value::Nothing),
         ("connection_timeout", Value::Number(TIMEOUT_S)),
@@ -165,7 +169,7 @@ fn of_local(slave: Option<&Slave>, state: &State) -> Content {
     ])
 }
 
-fn of_message(message: &MessageView) -> Content {
+fn message_content(message: &MessageView) -> Content {
     Content::from([
         ("category", Value::text(message.category.name())),
         ("create_time", seconds(message.created)),
@@ -178,13 +182,14 @@ fn of_message(message: &MessageView) -> Content {
     ])
 }
 
-fn of_pool(pool: &Pool, context: &RenderContext<'_>) -> Content {
+fn pool_content(pool: &Pool, context: &RenderContext<'_>) -> Content {
     let members = Value::List(pool.members.written().into_iter().map(Name::from).collect());
     let quota = match pool.quota {
         Quota::Max => Value::text("MAX"),
         Quota::Bytes(bytes) => Value::Number(bytes),
     };
-    let effective = pool::effective_quota(context.state, pool, &context.sized);
+    let effective = pool::effective_quota(context.state, pool, &context.allocated_by_stack);
+
     Content::from([
         ("description", Value::Text(pool.description.clone())),
         ("effective_quota", Value::Number(effective)),
@@ -199,13 +204,15 @@ fn of_pool(pool: &Pool, context: &RenderContext<'_>) -> Content {
     ])
 }
 
-fn of_slave(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content {
+/// Describes a slave. `None` stands for the license master, which lists itself as one.
+fn slave_content(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content {
     let state = context.state;
     let (id, label, requested_pool, warnings) = match slave {
         Some(slave) => (&slave.id, &slave.label, &*slave.requested_pool, warning::of_slave(state, slave).len()),
         None => (&context.master, &state.cluster_name, "", slaves::local(state, None).warnings),
     };
     let (pools, stacks): (Vec<_>, Vec<_>) = slaves::pools_of(state, id).map(|pool| (&pool.name, &pool.stack)).unzip();
+
     Content::from([
         ("active_pool_ids", Value::list(placement::pool_of(state, id, requested_pool).map(|pool| &pool.name))),
         ("label", Value::Text(label.clone())),
@@ -215,7 +222,7 @@ fn of_slave(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content {
     ])
 }
 
-fn of_stack(stack: &Stack) -> Content {
+fn stack_content(stack: &Stack) -> Content {
     Content::from([
         ("is_unlimited", Value::Flag(false)),
         ("label", Value::Text(stack.label.clone())),
@@ -226,7 +233,7 @@ fn of_stack(stack: &Stack) -> Content {
     ])
 }
 
-fn of_usage(context: &RenderContext<'_>) -> Content {
+fn usage_content(context: &RenderContext<'_>) -> Content {
     let state = context.state;
     let stacks = || state.licensing.active_stacks.iter().filter_map(|stack| state.licensing.stacks.get(stack));
     let used = stacks().map(|stack| stack.used.on(state.calendar.today)).fold(0, u64::saturating_add);
@@ -238,13 +245,14 @@ fn of_usage(context: &RenderContext<'_>) -> Content {
     ])
 }
 
-fn of_server(context: &RenderContext<'_>) -> Content {
+fn server_content(context: &RenderContext<'_>) -> Content {
     let state = context.state;
     let keys = keys_in_use(state);
     let labels: Set<Name> = keys.iter().map(|license| license.label.clone()).collect();
     let active = |group: &str| Value::Flag(*state.licensing.active_group == *group);
     let guid = || Value::Text(context.master.clone());
     let itself = || Value::text("self");
+
     Content::from([
         ("activeLicenseGroup", Value::Text(state.licensing.active_group.clone())),
         ("activeLicenseSubgroup", Value::text("Production")),
@@ -269,8 +277,8 @@ fn of_server(context: &RenderContext<'_>) -> Content {
     ])
 }
 
-/// An account, with the product's names for what it may do. Keys that have no meaning here are empty.
-fn of_user(name: &Name, state: &State) -> Content {
+/// Returns an account, with Splunk's names for what it may do. Keys that have no meaning here are empty.
+fn user_content(name: &Name, state: &State) -> Content {
     let accounts = &state.accounts;
     let user = accounts.users.get(name);
     let groups = accounts.user_groups.of_user(name).filter_map(|group| accounts.user_groups.get(group));
@@ -278,6 +286,7 @@ fn of_user(name: &Name, state: &State) -> Content {
     let roles: Set<Name> = own.chain(groups.flat_map(|group| &group.roles)).cloned().collect();
     let rights = user.map(|user| rights_of(state, name, user)).unwrap_or_default();
     let capabilities = privileges(Splunk::NAME, &rights).into_iter().map(Name::from).collect();
+
     let nothing = || Value::text("");
     Content::from([
         ("capabilities", Value::List(capabilities)),

@@ -1,4 +1,6 @@
 //! Writes feeds as JSON with native types. Unlike in XML, the ACL and the fields are siblings of the content.
+//!
+//! A feed can be too large for memory, so it is written piece by piece instead of being serialized as a whole.
 
 use quartermaster_core::domain::name::Name;
 use serde_json::{Value as Json, json};
@@ -30,9 +32,11 @@ pub(in crate::splunk) fn begin_entry(out: &mut String, feed: &Feed, entry: &Entr
     out.push_str(&Json::from(&*entry.name).to_string());
     member(out, "id", &Json::from(format!("{}{}", feed.base, entry.path)));
     member(out, "updated", &Json::from(feed.updated.as_str()));
+
     let relations = std::iter::once(&"alternate").chain(&entry.links);
     let links = relations.map(|relation| ((*relation).to_owned(), Json::from(entry.link(relation))));
     member(out, "links", &Json::Object(links.collect()));
+
     let acl = &entry.acl;
     member(out, "author", &Json::from(acl.owner));
     member(
@@ -43,6 +47,7 @@ pub(in crate::splunk) fn begin_entry(out: &mut String, feed: &Feed, entry: &Entr
             "perms": {"read": list(&acl.read), "write": list(&acl.write)}, "removable": false, "sharing": "system",
         }),
     );
+
     if let Some(fields) = &entry.fields {
         let fields = json!({"required": fields.required, "optional": fields.optional, "wildcard": []});
         member(out, "fields", &fields);
@@ -78,7 +83,7 @@ pub(in crate::splunk) fn end_dict(out: &mut String) {
     out.push('}');
 }
 
-/// The whole response to an error.
+/// Returns the whole response to an error.
 pub(in crate::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> String {
     let mut message = json!({"type": kind, "text": text});
     if let Some(code) = code {
@@ -87,7 +92,7 @@ pub(in crate::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> 
     json!({"messages": [message]}).to_string()
 }
 
-/// The whole response to a login.
+/// Returns the whole response to a login.
 pub(in crate::splunk) fn session(key: &str) -> String {
     json!({"sessionKey": key}).to_string()
 }
@@ -109,6 +114,7 @@ fn list(names: &[Name]) -> Json {
     names.iter().map(|name| Json::from(&**name)).collect()
 }
 
+/// Writes a member that is not the first of its object.
 fn member(out: &mut String, name: &str, value: &Json) {
     out.push(',');
     out.push_str(&Json::from(name).to_string());

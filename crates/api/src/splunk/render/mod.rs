@@ -1,4 +1,6 @@
 //! Writes feeds and other responses, as XML or JSON.
+//!
+//! A *feed* is Splunk's list of entries. Each entry has metadata and a *content* of keys and values.
 
 pub(super) mod entries;
 pub(super) mod fields;
@@ -13,13 +15,13 @@ use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::pools;
-use stream::{ChunkWriter, Gone};
+use stream::{ChunkWriter, ReaderGone};
 use value::{Entry, Feed, Value};
 
 use super::params::Mode;
 use crate::response::Response;
 
-/// The media type of a format.
+/// Returns the media type of a format.
 pub(super) const fn media_type(mode: Mode) -> &'static str {
     match mode {
         Mode::Xml => "text/xml; charset=utf-8",
@@ -27,7 +29,7 @@ pub(super) const fn media_type(mode: Mode) -> &'static str {
     }
 }
 
-/// A response that is complete in memory.
+/// Returns a response that is complete in memory.
 pub(super) fn response(mode: Mode, status: StatusCode, text: String) -> Response {
     with_headers(Response::of(status, media_type(mode), text))
 }
@@ -39,7 +41,7 @@ pub(super) fn with_headers(reply: Response) -> Response {
         .with("expires", "Fri, 30 Oct 1998 00:00:00 GMT")
 }
 
-/// A moment as feeds write it: ISO 8601 with an offset, in whole seconds.
+/// Returns a moment as feeds write it: ISO 8601 with an offset, in whole seconds.
 pub(super) fn updated(at: Moment) -> String {
     let text = at.to_string();
     format!("{}+00:00", text.get(.."YYYY-MM-DDTHH:MM:SS".len()).unwrap_or("1970-01-01T00:00:00"))
@@ -61,20 +63,22 @@ pub(super) fn end(mode: Mode, out: &mut String, feed: &Feed) {
     }
 }
 
-/// Writes the entry at position `at` of a feed.
+/// Writes the entry at position `index` of a feed.
 pub(super) async fn entry(
     mode: Mode,
     writer: &mut ChunkWriter,
-    (feed, entry, at): (&Feed, &Entry, usize),
+    feed: &Feed,
+    entry: &Entry,
+    index: usize,
     state: &State,
-) -> Result<(), Gone> {
+) -> Result<(), ReaderGone> {
     let content = match mode {
         Mode::Xml => {
             xml::begin_entry(&mut writer.text, feed, entry);
-            xml::with_own_keys(entry)
+            xml::content_with_metadata(entry)
         }
         Mode::Json => {
-            if at > 0 {
+            if index > 0 {
                 writer.text.push(',');
             }
             json::begin_entry(&mut writer.text, feed, entry);
@@ -83,17 +87,16 @@ pub(super) async fn entry(
             content
         }
     };
+
     for (name, value) in &content {
         match value {
-            Value::UsedBy(pool) => used_by(mode, writer, name, (state, *pool)).await?,
+            Value::UsedBy(pool) => write_usage_by_slave(mode, writer, name, state, *pool).await?,
             Value::Text(_) | Value::Number(_) | Value::Flag(_) | Value::Nothing | Value::List(_) | Value::Dict(_) => {
-                match mode {
-                    Mode::Xml => xml::key(&mut writer.text, name, value),
-                    Mode::Json => json::key(&mut writer.text, name, value),
-                }
+                key(mode, &mut writer.text, name, value);
             }
         }
     }
+
     match mode {
         Mode::Xml => xml::end_entry(&mut writer.text),
         Mode::Json => json::end_entry(&mut writer.text),
@@ -101,8 +104,16 @@ pub(super) async fn entry(
     writer.flush_if_full().await
 }
 
+/// Writes one key of an entry's content.
+fn key(mode: Mode, out: &mut String, name: &str, value: &Value) {
+    match mode {
+        Mode::Xml => xml::key(out, name, value),
+        Mode::Json => json::key(out, name, value),
+    }
+}
+
 /// Returns today's usage of a pool by slave.
-fn users(state: &State, pool: PoolUid) -> Box<dyn Iterator<Item = (SlaveId, u64)> + Send + '_> {
+fn usage_by_slave(state: &State, pool: PoolUid) -> Box<dyn Iterator<Item = (SlaveId, u64)> + Send + '_> {
     let existing = state.pools.names.get(&pool).and_then(|name| state.pools.by_name.get(name));
     match existing {
         Some(pool) => Box::new(pools::slaves_used(state, pool, None).filter(|(_, bytes)| *bytes > 0)),
@@ -111,20 +122,19 @@ fn users(state: &State, pool: PoolUid) -> Box<dyn Iterator<Item = (SlaveId, u64)
 }
 
 /// Writes what each slave used of a pool today, one slave at a time.
-async fn used_by(
+async fn write_usage_by_slave(
     mode: Mode,
     writer: &mut ChunkWriter,
     name: &str,
-    (state, pool): (&State, PoolUid),
-) -> Result<(), Gone> {
-    let mut used = users(state, pool).peekable();
+    state: &State,
+    pool: PoolUid,
+) -> Result<(), ReaderGone> {
+    let mut used = usage_by_slave(state, pool).peekable();
     if used.peek().is_none() {
-        match mode {
-            Mode::Xml => xml::key(&mut writer.text, name, &Value::Nothing),
-            Mode::Json => json::key(&mut writer.text, name, &Value::Nothing),
-        }
+        key(mode, &mut writer.text, name, &Value::Nothing);
         return Ok(());
     }
+
     match mode {
         Mode::Xml => xml::begin_dict(&mut writer.text, name),
         Mode::Json => json::begin_dict(&mut writer.text, name),
@@ -143,13 +153,13 @@ async fn used_by(
     Ok(())
 }
 
-/// A feed of one entry, or of none.
+/// Returns a feed of one entry, or of none.
 pub(super) async fn single(mode: Mode, feed: &Feed, entry: Option<&Entry>, state: &State) -> String {
     let mut writer = ChunkWriter::default();
     begin(mode, &mut writer.text, feed);
     if let Some(entry) = entry {
         // Writing to memory cannot fail: there is no reader that could disconnect.
-        let written = self::entry(mode, &mut writer, (feed, entry, 0), state).await;
+        let written = self::entry(mode, &mut writer, feed, entry, 0, state).await;
         debug_assert!(written.is_ok(), "a writer without a reader takes everything");
     }
     end(mode, &mut writer.text, feed);

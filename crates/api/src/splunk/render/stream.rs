@@ -11,7 +11,7 @@ pub(in crate::splunk) const CHUNKS_WAITING: usize = 2;
 
 /// The reader has disconnected.
 #[derive(Debug)]
-pub(in crate::splunk) struct Gone;
+pub(in crate::splunk) struct ReaderGone;
 
 /// Collects the text of a response, and sends it in chunks if there is a reader.
 #[derive(Debug, Default)]
@@ -28,14 +28,14 @@ impl ChunkWriter {
     }
 
     /// Sends what was written if it is long enough for a chunk, and waits for a slow reader.
-    pub(in crate::splunk) async fn flush_if_full(&mut self) -> Result<(), Gone> {
+    pub(in crate::splunk) async fn flush_if_full(&mut self) -> Result<(), ReaderGone> {
         if self.text.len() < CHUNK_BYTES { Ok(()) } else { self.flush().await }
     }
 
     /// Sends what was written.
-    pub(in crate::splunk) async fn flush(&mut self) -> Result<(), Gone> {
+    pub(in crate::splunk) async fn flush(&mut self) -> Result<(), ReaderGone> {
         let Some(reader) = &self.reader else { return Ok(()) };
         let chunk = std::mem::take(&mut self.text);
-        reader.send(Ok(chunk.into())).await.map_err(|_closed| Gone)
+        reader.send(Ok(chunk.into())).await.map_err(|_closed| ReaderGone)
     }
 }

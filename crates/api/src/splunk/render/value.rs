@@ -25,12 +25,12 @@ pub(in crate::splunk) enum Value {
 }
 
 impl Value {
-    /// A text value.
+    /// Returns a text value.
     pub(in crate::splunk) fn text(text: impl Into<Name>) -> Value {
         Value::Text(text.into())
     }
 
-    /// A list of names.
+    /// Returns a list of names.
     pub(in crate::splunk) fn list<'a>(names: impl IntoIterator<Item = &'a Name>) -> Value {
         Value::List(names.into_iter().cloned().collect())
     }
@@ -47,7 +47,7 @@ impl Value {
         }
     }
 
-    /// The text that a list is sorted by.
+    /// Returns the text that a list is sorted by.
     pub(in crate::splunk) fn sorted_by(&self) -> String {
         match self {
             Value::Text(text) => text.to_string(),
@@ -59,7 +59,7 @@ impl Value {
     }
 }
 
-/// An entry's content: sorted by key, as in every captured response of the product.
+/// An entry's content: sorted by key, as in every captured response of Splunk.
 pub(in crate::splunk) type Content = BTreeMap<&'static str, Value>;
 
 /// The arguments that an endpoint accepts, for `eai:attributes`.
@@ -122,7 +122,7 @@ pub(in crate::splunk) struct Feed {
 }
 
 impl Feed {
-    /// The path that a relation of the collection links to.
+    /// Returns the path that a relation of the collection links to.
     pub(in crate::splunk) fn link(&self, relation: &str) -> String {
         let word = if relation == "create" { "_new" } else { relation };
         format!("{}/{word}", self.path)
@@ -130,23 +130,26 @@ impl Feed {
 }
 
 impl Entry {
-    /// The path that a relation of the entry links to.
+    /// Returns the path that a relation of the entry links to.
     pub(in crate::splunk) fn link(&self, relation: &str) -> String {
         if relation == "_reload" { format!("{}/_reload", self.path) } else { self.path.clone() }
     }
 }
 
-/// A name as a path segment: everything but letters, digits and `-._~` is percent-encoded; a space is `%20`, never `+`.
+/// Returns a name as a path segment: everything but letters, digits and `-._~` is percent-encoded; a space is `%20`,
+/// never `+`.
 pub(in crate::splunk) fn encoded(name: &str) -> String {
     use std::fmt::Write as _;
-    name.bytes().fold(String::with_capacity(name.len()), |mut out, byte| {
+
+    let mut out = String::with_capacity(name.len());
+    for byte in name.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
             out.push(char::from(byte));
         } else {
             write!(out, "%{byte:02X}").expect("writing to a string cannot fail");
         }
-        out
-    })
+    }
+    out
 }
 
 #[cfg(test)]

@@ -8,15 +8,18 @@ pub(in crate::splunk) fn begin(out: &mut String, feed: &Feed) {
     out.push_str("<?xml-stylesheet type=\"text/xml\" href=\"/static/atom.xsl\"?>\n");
     out.push_str("<feed xmlns=\"http://www.w3.org/2005/Atom\" xmlns:s=\"http://dev.splunk.com/ns/rest\"");
     out.push_str(" xmlns:opensearch=\"http://a9.com/-/spec/opensearch/1.1/\">\n");
+
     element(out, 1, "title", feed.title);
     element(out, 1, "id", &format!("{}{}", feed.base, feed.path));
     element(out, 1, "updated", &feed.updated);
-    let (build, version) = (crate::splunk::BUILD, crate::splunk::VERSION);
+    let build = crate::splunk::BUILD;
+    let version = crate::splunk::VERSION;
     line(out, 1, &format!("<generator build=\"{build}\" version=\"{version}\"/>"));
     author(out, 1, "Splunk");
     for relation in &feed.links {
         link(out, 1, &feed.link(relation), relation);
     }
+
     element(out, 1, "opensearch:totalResults", &feed.total.to_string());
     element(out, 1, "opensearch:itemsPerPage", &feed.per_page.to_string());
     element(out, 1, "opensearch:startIndex", &feed.offset.to_string());
@@ -55,7 +58,7 @@ const KEYS: usize = 4;
 
 /// Writes one key of a content.
 pub(in crate::splunk) fn key(out: &mut String, name: &str, value: &Value) {
-    keyed(out, KEYS, name, value);
+    key_at_depth(out, KEYS, name, value);
 }
 
 /// Writes the beginning of a dict that is written pair by pair.
@@ -66,7 +69,7 @@ pub(in crate::splunk) fn begin_dict(out: &mut String, name: &str) {
 
 /// Writes one pair of such a dict.
 pub(in crate::splunk) fn pair(out: &mut String, name: &str, number: u64) {
-    keyed(out, KEYS + 2, name, &Value::Number(number));
+    key_at_depth(out, KEYS + 2, name, &Value::Number(number));
 }
 
 /// Writes the end of such a dict.
@@ -75,8 +78,8 @@ pub(in crate::splunk) fn end_dict(out: &mut String) {
     line(out, KEYS, "</s:key>");
 }
 
-/// The content with the keys that XML has in it and JSON has next to it.
-pub(in crate::splunk) fn with_own_keys(entry: &Entry) -> Content {
+/// Returns an entry's content with its ACL and its accepted arguments, which XML writes as further keys.
+pub(in crate::splunk) fn content_with_metadata(entry: &Entry) -> Content {
     let mut content = entry.content.clone();
     content.insert("eai:acl", acl(entry));
     if let Some(fields) = &entry.fields {
@@ -109,7 +112,7 @@ fn attributes(fields: &Fields) -> Value {
     ])
 }
 
-/// The whole response to an error.
+/// Returns the whole response to an error.
 pub(in crate::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> String {
     let code = code.map(|code| format!(" code=\"{code}\"")).unwrap_or_default();
     format!(
@@ -119,12 +122,12 @@ pub(in crate::splunk) fn message(kind: &str, code: Option<&str>, text: &str) -> 
     )
 }
 
-/// The whole response to a login.
+/// Returns the whole response to a login.
 pub(in crate::splunk) fn session(key: &str) -> String {
     format!("<response>\n  <sessionKey>{}</sessionKey>\n</response>\n", escaped(key))
 }
 
-fn keyed(out: &mut String, depth: usize, name: &str, value: &Value) {
+fn key_at_depth(out: &mut String, depth: usize, name: &str, value: &Value) {
     let name = escaped(name);
     match value {
         Value::Text(text) => line(out, depth, &format!("<s:key name=\"{name}\">{}</s:key>", escaped(text))),
@@ -148,7 +151,7 @@ fn keyed(out: &mut String, depth: usize, name: &str, value: &Value) {
             line(out, depth, &format!("<s:key name=\"{name}\">"));
             line(out, depth + 1, "<s:dict>");
             for (name, value) in pairs {
-                keyed(out, depth + 2, name, value);
+                key_at_depth(out, depth + 2, name, value);
             }
             line(out, depth + 1, "</s:dict>");
             line(out, depth, "</s:key>");
@@ -180,7 +183,8 @@ fn author(out: &mut String, depth: usize, name: &str) {
 
 /// Escapes text for XML. Characters that XML 1.0 does not allow, such as control characters, become U+FFFD.
 pub(in crate::splunk) fn escaped(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut out, letter| {
+    let mut out = String::with_capacity(text.len());
+    for letter in text.chars() {
         match letter {
             '&' => out.push_str("&amp;"),
             '<' => out.push_str("&lt;"),
@@ -193,8 +197,8 @@ pub(in crate::splunk) fn escaped(text: &str) -> String {
             letter if u32::from(letter) < 0x20 => out.push('\u{FFFD}'),
             letter => out.push(letter),
         }
-        out
-    })
+    }
+    out
 }
 
 #[cfg(test)]
