@@ -49,6 +49,7 @@ impl Problem {
         Problem::new(StatusCode::NOT_FOUND, "page not found")
     }
 
+    /// Converts an error as if the API had responded with it.
     pub(super) fn of(head: &Head, error: impl Into<ApiError>) -> Problem {
         Problem::from_response(&DialectId::Native.error(head, &error.into()))
     }
@@ -65,9 +66,18 @@ impl Problem {
         Refusal::from_parts(&self.error.code, &self.error.numbers)
     }
 
+    /// Returns true if the write may have been applied despite the error, as after a timeout.
     pub(super) fn may_have_been_done(&self) -> bool {
         self.error.done == Done::Unknown
     }
+}
+
+/// A header that makes a request conditional.
+#[derive(Clone)]
+pub(super) struct Precondition {
+    /// Either `if-match` or `if-none-match`.
+    pub(super) header: &'static str,
+    pub(super) value: String,
 }
 
 /// A request to the API.
@@ -80,8 +90,7 @@ pub(super) struct Call {
     pub(super) key: String,
     /// The user's reason for the journal; may be empty.
     pub(super) reason: String,
-    /// `If-Match` or `If-None-Match`, and its value.
-    pub(super) condition: Option<(&'static str, String)>,
+    pub(super) condition: Option<Precondition>,
 }
 
 impl Call {
@@ -119,9 +128,11 @@ impl Api {
     pub(super) async fn write(&self, call: &Call) -> Result<Response> {
         match self.send(call).await {
             Err(first) if first.status.is_server_error() && self.has_majority() => {
-                // Only a journaled outcome reveals what happened to the first attempt.
-                let is_open = |second: &Problem| first.may_have_been_done() && second.record.is_none();
-                self.send(call).await.map_err(|second| if is_open(&second) { first.clone() } else { second })
+                match self.send(call).await {
+                    // Only a journaled outcome reveals what happened to the first attempt.
+                    Err(second) if first.may_have_been_done() && second.record.is_none() => Err(first),
+                    response => response,
+                }
             }
             response => response,
         }
@@ -132,7 +143,8 @@ impl Api {
     }
 
     pub(super) fn send(&self, call: &Call) -> BoxFuture<'static, Result<Response>> {
-        let (cx, request) = (Arc::clone(&self.cx), self.request(call));
+        let cx = Arc::clone(&self.cx);
+        let request = self.request(call);
         Box::pin(async move {
             let response = DialectId::Native.serve(cx, request?).await;
             if response.status.is_success() { Ok(response) } else { Err(Problem::from_response(&response)) }
@@ -142,18 +154,18 @@ impl Api {
     fn request(&self, call: &Call) -> Result<Request> {
         let mut headers = HeaderMap::new();
         headers.insert(USER_AGENT, HeaderValue::from_static("quartermaster-console"));
-        let condition = call.condition.as_ref().map(|(name, text)| (*name, text));
-        for (name, text) in
-            [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)].into_iter().chain(condition)
-        {
-            if !text.is_empty() {
-                let value = HeaderValue::from_bytes(text.as_bytes());
-                headers.insert(
-                    name,
-                    value.map_err(|_invalid| Problem::bad_input("the form contains control characters"))?,
-                );
+
+        let optional_headers = [("idempotency-key", &call.key), ("quartermaster-reason", &call.reason)];
+        let condition = call.condition.as_ref().map(|condition| (condition.header, &condition.value));
+        for (name, text) in optional_headers.into_iter().chain(condition) {
+            if text.is_empty() {
+                continue;
             }
+            let value = HeaderValue::from_bytes(text.as_bytes())
+                .map_err(|_invalid| Problem::bad_input("the form contains control characters"))?;
+            headers.insert(name, value);
         }
+
         let raw = Raw { method: call.method.clone(), path: call.url.path.clone(), query: call.url.query(), headers };
         let (mut head, _always_utf8) = Head::of(raw, self.head.peer, Instant::now() + TIMEOUT);
         head.credentials = self.credential.clone().map(Box::new);
@@ -173,7 +185,8 @@ pub(super) fn body<T: DeserializeOwned>(response: &Response) -> Result<T> {
 }
 
 pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
-    response.headers.iter().find(|(other, _)| other == name)?.1.to_str().ok()
+    let (_, value) = response.headers.iter().find(|(other, _)| other == name)?;
+    value.to_str().ok()
 }
 
 /// Returns the warnings in a response, separated by semicolons.
@@ -182,7 +195,7 @@ pub(super) fn warnings(response: &Response) -> String {
     headers.map(|(_, value)| String::from_utf8_lossy(value.as_bytes())).collect::<Vec<_>>().join("; ")
 }
 
-/// A value as text, without JSON's quotes.
+/// Formats a value as text, without JSON's quotes.
 pub(super) fn plain(value: &Value) -> String {
     match value {
         Value::Null => String::new(),

@@ -23,7 +23,7 @@ const FILTERS: [&str; 16] = [
     "from", "to", "source", "feature",
 ];
 
-/// The last two are the sums of its terms.
+/// The columns of a license. `quota_bytes` and `seats` are sums over its terms.
 const LICENSE_COLUMNS: &[&str] = &[
     name!(License.id),
     name!(License.label),
@@ -133,11 +133,44 @@ const LISTS: [(&str, &[&str]); 17] = [
     ),
 ];
 
+/// The file format of an export.
+#[derive(Clone, Copy)]
+enum Format {
+    Csv,
+    JsonLines,
+}
+
+impl Format {
+    const fn content_type(self) -> &'static str {
+        match self {
+            Format::Csv => "text/csv; charset=utf-8",
+            Format::JsonLines => "application/x-ndjson",
+        }
+    }
+
+    /// Returns the text that precedes the first row.
+    fn header(self, columns: &[&str]) -> String {
+        match self {
+            Format::Csv => csv::BOM.to_owned() + &csv::line(columns),
+            Format::JsonLines => String::new(),
+        }
+    }
+
+    fn line(self, row: &Value, columns: &[&str]) -> String {
+        match self {
+            Format::Csv => csv::line(columns.iter().map(|column| plain(&row[column]))),
+            Format::JsonLines => format!("{row}\n"),
+        }
+    }
+}
+
 /// Reads a list in chunks.
 struct Reader {
     api: Api,
     list: &'static str,
-    /// The request for the next chunk.
+    /// The name of the downloaded file, without its extension.
+    file_stem: String,
+    /// The request for the next chunk, or `None` after the last one.
     next: Option<Url>,
     /// The journal's last record when the export began: it may grow faster than it is read.
     last_record: u64,
@@ -147,53 +180,45 @@ struct Reader {
     unadjusted_days: String,
 }
 
+/// Responds with the export that `file` names, such as `pools.csv` or `journal.jsonl`.
 pub(super) async fn serve(visit: &Visit, file: &str) -> Result<Response> {
+    // The API produces these two files itself.
     match file {
-        "statement.csv" => return period_form::export(visit, statement::load(visit).await?.0).await,
+        "statement.csv" => {
+            let (request, _) = statement::load(visit).await?;
+            return period_form::export(visit, request).await;
+        }
         "renewals.csv" => return period_form::export(visit, renewals::request(visit)).await,
         _list => {}
     }
-    let (name, ending) = file.split_once('.').ok_or_else(Problem::no_page)?;
+
+    let (name, extension) = file.split_once('.').ok_or_else(Problem::no_page)?;
     let (list, columns) = LISTS.into_iter().find(|(list, _)| *list == name).ok_or_else(Problem::no_page)?;
-    let (kind, mut text, line): (_, _, fn(&Value, &[&str]) -> String) = match ending {
-        "csv" => ("text/csv; charset=utf-8", csv::BOM.to_owned() + &csv::line(columns), |row, columns| {
-            csv::line(columns.iter().map(|column| plain(&row[column])))
-        }),
-        "jsonl" => ("application/x-ndjson", String::new(), |row, _| format!("{row}\n")),
+    let format = match extension {
+        "csv" => Format::Csv,
+        "jsonl" => Format::JsonLines,
         _ => return Err(Problem::no_page()),
     };
-    let mut stem = format!("{list}-{}", visit.clock.days_ago(0));
-    let mut unknown_days = String::new();
-    let mut unadjusted_days = String::new();
-    let first = if list == "usage" {
-        let days = Url::api("usage/days").with("from", visit.param("from")).with("to", visit.param("to"));
-        let days = days.with("by", visit.param("by")).with("pool", visit.param("pool"));
-        let period: UsageHistory = visit.api.get(days.clone().with("limit", 1)).await?;
-        unknown_days = DayState::Unknown.days_in(&period.states);
-        unadjusted_days = days_text(&period.unadjusted_days);
-        let by: String = visit.param("by").chars().filter(char::is_ascii_lowercase).take(MAX_NAME_CHARS).collect();
-        stem = format!("usage-by-{}-{}-to-{}", if by.is_empty() { "pool" } else { &by }, period.from, period.to);
-        days.with("from", period.from).with("to", period.to)
-    } else {
-        FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name))).with("limit", CHUNK)
-    };
-    let last_record = visit.api.cx.replica.status().applied_seq;
-    let mut reader =
-        Reader { api: visit.api.clone(), list, next: Some(first), last_record, unknown_days, unadjusted_days };
+
+    let mut reader = if list == "usage" { Reader::for_usage(visit).await? } else { Reader::for_list(visit, list) };
+    let file_name = format!("{}.{extension}", reader.file_stem);
+
     // Fetch the first chunk before the response starts, so that an error can still become an error page.
-    text.extend(reader.chunk().await?.iter().map(|row| line(row, columns)));
+    let mut text = format.header(columns);
+    text.extend(reader.chunk().await?.iter().map(|row| format.line(row, columns)));
+
+    // The channel holds one chunk, so the rest is read only as fast as the browser downloads it.
     let (sender, mut receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut chunk = Ok(text);
         while sender.send(chunk.map(Bytes::from)).await.is_ok() && reader.next.is_some() {
             let rows = reader.chunk().await.map_err(|problem| std::io::Error::other(problem.message));
-            chunk = rows.map(|rows| rows.iter().map(|row| line(row, columns)).collect());
+            chunk = rows.map(|rows| rows.iter().map(|row| format.line(row, columns)).collect());
         }
     });
-    Ok(attachment(
-        Response::stream(kind, Box::pin(stream::poll_fn(move |cx| receiver.poll_recv(cx)))),
-        &format!("{stem}.{ending}"),
-    ))
+
+    let chunks = stream::poll_fn(move |cx| receiver.poll_recv(cx));
+    Ok(attachment(Response::stream(format.content_type(), Box::pin(chunks)), &file_name))
 }
 
 /// Makes the browser save a response under this name, which must not contain user input.
@@ -202,8 +227,10 @@ pub(super) fn attachment(mut response: Response, name: &str) -> Response {
     response.with("content-disposition", &format!("attachment; filename=\"{name}\""))
 }
 
-fn license(license: &License) -> Value {
-    let (mut quota_bytes, mut seats) = (0_u64, 0_u64);
+/// Converts a license to a row, adding the total volume and seats of its terms.
+fn license_row(license: &License) -> Value {
+    let mut quota_bytes = 0_u64;
+    let mut seats = 0_u64;
     for term in &license.terms {
         match term {
             Term::Volume { quota_bytes: bytes, .. } => quota_bytes = quota_bytes.saturating_add(*bytes),
@@ -211,12 +238,56 @@ fn license(license: &License) -> Value {
             _ => {}
         }
     }
+
     let mut row = json!(license);
-    (row["quota_bytes"], row["seats"]) = (quota_bytes.into(), seats.into());
+    row["quota_bytes"] = quota_bytes.into();
+    row["seats"] = seats.into();
     row
 }
 
 impl Reader {
+    fn new(visit: &Visit, list: &'static str, file_stem: String, first_request: Url) -> Reader {
+        Reader {
+            api: visit.api.clone(),
+            list,
+            file_stem,
+            next: Some(first_request),
+            last_record: visit.api.cx.replica.status().applied_seq,
+            unknown_days: String::new(),
+            unadjusted_days: String::new(),
+        }
+    }
+
+    /// Creates a reader that applies the page's filters to a list.
+    fn for_list(visit: &Visit, list: &'static str) -> Reader {
+        let file_stem = format!("{list}-{}", visit.clock.days_ago(0));
+        let url = FILTERS.iter().fold(Url::api(list), |url, name| url.with(name, visit.param(name)));
+        Reader::new(visit, list, file_stem, url.with("limit", CHUNK))
+    }
+
+    /// Creates a reader of daily usage, whose chunks are days.
+    async fn for_usage(visit: &Visit) -> Result<Reader> {
+        // The page may omit the dates, so a small request finds out which period the API chooses.
+        let url = Url::api("usage/days")
+            .with("from", visit.param("from"))
+            .with("to", visit.param("to"))
+            .with("by", visit.param("by"))
+            .with("pool", visit.param("pool"));
+        let period: UsageHistory = visit.api.get(url.clone().with("limit", 1)).await?;
+
+        // The parameter becomes part of a header, so only its letters are kept.
+        let by: String = visit.param("by").chars().filter(char::is_ascii_lowercase).take(MAX_NAME_CHARS).collect();
+        let dimension = if by.is_empty() { "pool" } else { &by };
+        let file_stem = format!("usage-by-{dimension}-{}-to-{}", period.from, period.to);
+
+        Ok(Reader {
+            unknown_days: DayState::Unknown.days_in(&period.states),
+            unadjusted_days: days_text(&period.unadjusted_days),
+            ..Reader::new(visit, "usage", file_stem, url.with("from", period.from).with("to", period.to))
+        })
+    }
+
+    /// Returns the next rows, and prepares the request for those after them.
     async fn chunk(&mut self) -> Result<Vec<Value>> {
         let Some(url) = self.next.take() else { return Ok(Vec::new()) };
         let (mut rows, next): (Vec<Value>, _) = match self.list {
@@ -228,11 +299,16 @@ impl Reader {
             }
             "licenses" => {
                 let page: Page<License> = self.api.get(url.clone()).await?;
-                (page.items.iter().map(license).collect(), page.next)
+                (page.items.iter().map(license_row).collect(), page.next)
             }
             _ => self.api.get(url.clone()).await.map(|page: Page<Value>| (page.items, page.next))?,
         };
-        rows.iter_mut().filter_map(Value::as_object_mut).for_each(|row| drop(row.remove(name!(Pool.etag))));
+
+        for row in rows.iter_mut().filter_map(Value::as_object_mut) {
+            row.remove(name!(Pool.etag));
+        }
+
+        // A cursor that does not advance would make the export endless.
         self.next = next.filter(|next| next != url.param("after")).map(|next| url.with("after", next));
         Ok(rows)
     }
@@ -241,18 +317,22 @@ impl Reader {
     async fn day(&mut self, period: Url) -> Result<Vec<Value>> {
         let date = period.param("from");
         let mut history: UsageHistory = self.api.get(period.clone().with("to", date)).await?;
-        let next = history.from.0.succ_opt().filter(|_| date < period.param("to"));
+        let next = if date < period.param("to") { history.from.0.succ_opt() } else { None };
         self.next = next.map(|next| period.clone().with("from", next));
+
         let Some(mut day) = history.days.pop() else { return Ok(Vec::new()) };
         let rest = day.rows.iter().fold(day.bytes, |rest, row| rest.saturating_sub(row.used_bytes));
-        day.rows.extend((rest > 0).then(|| UsageRow {
-            name: "(rest)".into(),
-            used_bytes: rest,
-            quota_bytes: None,
-            over: None,
-            label: None,
-            reported_bytes: None,
-        }));
+        if rest > 0 {
+            day.rows.push(UsageRow {
+                name: "(rest)".into(),
+                used_bytes: rest,
+                quota_bytes: None,
+                over: None,
+                label: None,
+                reported_bytes: None,
+            });
+        }
+
         let mut rows: Vec<Value> = day.rows.iter().map(|row| json!(row)).collect();
         for row in &mut rows {
             row[name!(UsageDay.day)] = date.into();

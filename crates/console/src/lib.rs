@@ -58,14 +58,18 @@ impl Console {
     /// Handles a request.
     pub async fn serve(&self, request: Request) -> Response {
         let started = Instant::now();
+        // The method is a metric label, so it must have few values.
         let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");
+
         let work = Box::pin(self.clone().respond(request));
         let mut response = match &self.cx.offload {
             Some(offload) => offload.run(work).await,
             None => work.await,
         };
+
         let kind = Kind { dialect: "console", route: "/ui", method, code: response.status.as_u16() };
         self.cx.request_metrics.record_request(kind, started.elapsed());
+
         if !response.headers.iter().any(|(name, _)| name == CACHE_CONTROL) {
             response = response.with("cache-control", "no-store");
         }
@@ -75,6 +79,7 @@ impl Console {
             .with("referrer-policy", "same-origin")
     }
 
+    /// Serves the paths that need no session, and passes the others on. The first segment of a path is `ui`.
     async fn respond(self, mut request: Request) -> Response {
         let response = match (request.head.method.as_str(), request.head.path.as_slice()) {
             (_, []) => Ok(Url::page("").redirect()),
@@ -96,6 +101,7 @@ impl Console {
                 Ok(bare_page(&problem.into()).with("allow", allow))
             }
         };
+
         request.body.drain().await;
         response.unwrap_or_else(|problem| bare_page(&problem.into()))
     }
@@ -113,21 +119,15 @@ impl Console {
         if posted.is_some() && head.path[1..] == ["sign-out"] {
             return Ok(self.sessions.sign_out(&api).await);
         }
+
+        // If the session expired while a form was open, the sign-in form carries that form's input.
         let carried = posted.as_ref().map(|values| forms::carried(head, values)).unwrap_or_default();
-        if let Some(values) = posted.as_ref().filter(|values| session::is_sign_in(values)) {
-            let cookie = match self.sessions.sign_in(&mut api, values).await {
-                Ok(cookie) => cookie,
-                Err(problem) => return Ok(session::refused_page(&self.cx, head, values, carried, problem)),
-            };
-            let response = if carried.is_empty() {
-                Url::of(head).redirect()
-            } else {
-                let mut visit = Visit::begin(api).await?;
-                visit.with_attention().await;
-                visit.show(forms::resume(&visit, carried).await)
-            };
-            return Ok(response.with("set-cookie", &cookie));
+        if let Some(values) = &posted
+            && session::is_sign_in(values)
+        {
+            return self.sign_in(api, values, carried).await;
         }
+
         match Visit::begin(api).await {
             Ok(mut visit) => Ok(route(&mut visit, posted).await.unwrap_or_else(|problem| visit.show(Err(problem)))),
             Err(problem) if problem.status == StatusCode::UNAUTHORIZED => {
@@ -139,13 +139,33 @@ impl Console {
             Err(problem) => Err(problem),
         }
     }
+
+    /// Handles the sign-in form. The user continues to the requested page, or to the form whose input was `carried`.
+    async fn sign_in(&self, mut api: Api, values: &Values, carried: Values) -> Result<Response> {
+        let cookie = match self.sessions.sign_in(&mut api, values).await {
+            Ok(cookie) => cookie,
+            Err(problem) => return Ok(session::refused_page(&self.cx, &api.head, values, carried, problem)),
+        };
+
+        let response = if carried.is_empty() {
+            Url::of(&api.head).redirect()
+        } else {
+            let mut visit = Visit::begin(api).await?;
+            visit.load_attention().await;
+            visit.show(forms::resume(&visit, carried).await)
+        };
+        Ok(response.with("set-cookie", &cookie))
+    }
 }
 
+/// Dispatches the request of a signed-in user to a form, an export or a screen.
 async fn route(visit: &mut Visit, posted: Option<Values>) -> Result<Response> {
     visit.go_to_moment().await?;
+    // An export has no page header in which to show the items that need attention.
     if visit.api.head.path.get(1).is_none_or(|folder| folder != "export") {
-        visit.with_attention().await;
+        visit.load_attention().await;
     }
+
     let path: Vec<&str> = visit.api.head.path[1..].iter().map(String::as_str).collect();
     let page: Result<Page> = match (path.as_slice(), posted) {
         (["do", _], Some(values)) => return forms::submit(visit, values).await,

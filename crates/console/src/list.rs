@@ -1,6 +1,9 @@
 //! Shows an API list as a section of a page, with filters, one page of rows, and an export link.
 //!
 //! A page may have several lists, so their parameters begin with the list's name: `slaves.search`, `slaves.after`.
+//!
+//! In the API's default order, `after` is the API's cursor. In any other order, it is the number of rows to skip. The
+//! API sorts the rows if it offers that order; otherwise, up to [`MAX_SORTED_ROWS`] are fetched and sorted here.
 
 use quartermaster_types::api::Page;
 use serde::de::DeserializeOwned;
@@ -36,8 +39,9 @@ pub(super) struct List<'a> {
     /// The list's path in the API.
     pub(super) name: &'static str,
     /// Parameters that the page sets.
-    pub(super) only: &'a [(&'a str, &'a str)],
+    pub(super) fixed_params: &'a [(&'a str, &'a str)],
     pub(super) filters: &'a [Filter],
+    /// The column headings.
     pub(super) heads: &'a [&'a str],
     /// The text shown if there are no rows.
     pub(super) empty: &'static str,
@@ -50,6 +54,7 @@ pub(super) struct List<'a> {
 }
 
 impl List<'_> {
+    /// Fetches the requested page of the list, and converts each item to cells with `row`.
     pub(super) async fn section<T: DeserializeOwned>(self, visit: &Visit, row: impl Fn(&T) -> Vec<Cell>) -> Section {
         self.section_without(visit, |_: &T| false, row).await
     }
@@ -62,29 +67,27 @@ impl List<'_> {
         row: impl Fn(&T) -> Vec<Cell>,
     ) -> Section {
         let sorting = self.sorting(visit);
-        let page = if self.sorts_by(&sorting.head) {
+        let page = if self.can_sort_by(&sorting.head) {
             self.sorted_page(visit, &sorting, is_hidden, row).await
         } else {
             let url = self.filtered(visit, Url::api(self.name)).with("after", self.param(visit, "after"));
             visit.api.get(url.with("limit", ROWS)).await.map(|page: Page<T>| rows_of(page, is_hidden, row))
         };
-        match page {
-            Ok(page) => {
-                let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
-                section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
-                if self.sorts_by(&sorting.head)
-                    && self.api_order(&sorting).is_none()
-                    && page.total > Some(MAX_SORTED_ROWS)
-                {
-                    section.note += &format!(" (only the first {} are sorted)", grouped(MAX_SORTED_ROWS as u64));
-                }
-                section
-            }
-            Err(problem) => Section::new(self.title).blocks(self.form(visit)).block(problem),
+        let page = match page {
+            Ok(page) => page,
+            Err(problem) => return Section::new(self.title).blocks(self.form(visit)).block(problem),
+        };
+
+        let mut section = self.with_rows(visit, page.items, &page.next.unwrap_or_default());
+        section.note = page.total.map(|total| grouped(total as u64)).unwrap_or_default();
+        let is_sorted_here = self.can_sort_by(&sorting.head) && self.api_order(&sorting).is_none();
+        if is_sorted_here && page.total > Some(MAX_SORTED_ROWS) {
+            section.note += &format!(" (only the first {} are sorted)", grouped(MAX_SORTED_ROWS as u64));
         }
+        section
     }
 
-    /// A page of the list in another order. `after` counts the rows before it.
+    /// Returns a page of the list in the order of a column.
     async fn sorted_page<T: DeserializeOwned>(
         &self,
         visit: &Visit,
@@ -93,13 +96,17 @@ impl List<'_> {
         row: impl Fn(&T) -> Vec<Cell>,
     ) -> Result<Page<Vec<Cell>>> {
         let skipped = self.param(visit, "after").parse().unwrap_or(0).min(MAX_SORTED_ROWS - ROWS);
-        let (end, url) = (skipped + ROWS, self.filtered(visit, Url::api(self.name)));
+        let end = skipped + ROWS;
+
+        // If the API sorts, one row beyond this page is enough to tell whether there is a next page.
+        let url = self.filtered(visit, Url::api(self.name));
         let order = self.api_order(sorting);
         let url = match &order {
             Some(order) => url.with("sort", order).with("limit", MAX_SORTED_ROWS.min(end + 1)),
             None => url.with("limit", MAX_SORTED_ROWS),
         };
         let page: Page<T> = visit.api.get(url).await?;
+
         let Page { items: mut rows, total, .. } = rows_of(page, is_hidden, row);
         if order.is_none() {
             sorting.sort(self.heads, &mut rows);
@@ -119,24 +126,32 @@ impl List<'_> {
         Some(format!("{sign}{name}"))
     }
 
-    /// The section with these rows. `next` is where the next page begins, if there is one.
+    /// Builds the section around these rows. `next` is the start of the next page, or empty on the last page.
     pub(super) fn with_rows(&self, visit: &Visit, rows: Vec<Vec<Cell>>, next: &str) -> Section {
-        let is_first = self.param(visit, "after").is_empty();
-        let is_whole = is_first && next.is_empty() && self.chosen(visit).all(|(_, value)| value.is_empty());
-        if rows.is_empty() && is_whole {
+        let is_first_page = self.param(visit, "after").is_empty();
+        let is_entire_list =
+            is_first_page && next.is_empty() && self.filter_values(visit).all(|(_, value)| value.is_empty());
+        if rows.is_empty() && is_entire_list {
             return Section::new(self.title).block(Block::Empty(self.empty));
         }
-        let form = if is_whole && rows.len() < MIN_FILTERED_ROWS { None } else { self.form(visit) };
-        let page = |after: &str| visit.here().with(&self.key("after"), after);
-        let first = (!is_first).then(|| Link::new("First page", page("")));
+
+        let form = if is_entire_list && rows.len() < MIN_FILTERED_ROWS { None } else { self.form(visit) };
         let empty =
             if next.is_empty() { "No matches." } else { "No matches so far. The search continues on the next page." };
-        let next = (!next.is_empty()).then(|| Link::new("Next page", page(next)));
-        let pages: Vec<Link> = first.into_iter().chain(next).collect();
+
+        let page_url = |after: &str| visit.here().with(&self.key("after"), after);
+        let mut pages = Vec::new();
+        if !is_first_page {
+            pages.push(Link::new("First page", page_url("")));
+        }
+        if !next.is_empty() {
+            pages.push(Link::new("Next page", page_url(next)));
+        }
+
         Section::new(self.title)
             .links([self.export(visit, "CSV", "csv")])
             .blocks(form)
-            .block(Table::new(self.heads, rows).sortable(&self.sorting(visit), |head| self.sorts_by(head)).or(empty))
+            .block(Table::new(self.heads, rows).sortable(&self.sorting(visit), |head| self.can_sort_by(head)).or(empty))
             .blocks((!pages.is_empty()).then_some(Block::Links(pages)))
     }
 
@@ -145,19 +160,19 @@ impl List<'_> {
     }
 
     /// Returns true if a column is sortable. The journal is always chronological.
-    fn sorts_by(&self, head: &str) -> bool {
+    fn can_sort_by(&self, head: &str) -> bool {
         let is_offered = self.orders.is_empty() || self.orders.iter().any(|(known, _)| *known == head);
         self.name != "journal" && self.heads.contains(&head) && is_offered
     }
 
-    pub(super) fn export(&self, visit: &Visit, label: &'static str, ending: &str) -> Link {
-        Link::new(label, self.filtered(visit, visit.page("export").join(&format!("{}.{ending}", self.name))))
+    pub(super) fn export(&self, visit: &Visit, label: &'static str, extension: &str) -> Link {
+        Link::new(label, self.filtered(visit, visit.page("export").join(&format!("{}.{extension}", self.name))))
     }
 
     /// Adds the filters to an address, as the API names them.
     pub(super) fn filtered(&self, visit: &Visit, url: Url) -> Url {
-        let url = self.chosen(visit).fold(url, |url, (name, value)| url.with(name, value.trim()));
-        self.only.iter().fold(url, |url, (name, value)| url.with(name, value))
+        let url = self.filter_values(visit).fold(url, |url, (name, value)| url.with(name, value.trim()));
+        self.fixed_params.iter().fold(url, |url, (name, value)| url.with(name, value))
     }
 
     pub(super) fn param<'v>(&self, visit: &'v Visit, name: &str) -> &'v str {
@@ -168,13 +183,15 @@ impl List<'_> {
         format!("{}.{name}", self.name)
     }
 
-    fn chosen<'v>(&self, visit: &'v Visit) -> impl Iterator<Item = (&'static str, &'v str)> {
+    /// Returns the API name and the entered value of each filter.
+    fn filter_values<'v>(&self, visit: &'v Visit) -> impl Iterator<Item = (&'static str, &'v str)> {
         self.filters.iter().map(move |filter| match *filter {
             Filter::Typed(name, ..) | Filter::Choice(name, ..) => (name, self.param(visit, name)),
             Filter::PageSearch => ("search", visit.param("search")),
         })
     }
 
+    /// Returns the form with the list's own filters, if it has any.
     pub(super) fn form(&self, visit: &Visit) -> Option<Form> {
         let input = |filter: &Filter| {
             let (name, label, control) = match *filter {
@@ -186,6 +203,7 @@ impl List<'_> {
             };
             Some(Input::new(&self.key(name), label, control).value(self.param(visit, name)))
         };
+
         let inputs: Vec<Input> = self.filters.iter().filter_map(input).collect();
         (!inputs.is_empty()).then(|| Form::get(visit.here().with(&self.key("after"), ""), inputs, "Filter"))
     }

@@ -31,7 +31,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// other sites. The links lead to the host of the redirect URI, since the cookie must be set there.
 pub(super) fn links(cx: &Context, head: &Head) -> Vec<Link> {
     let link = |provider: &Arc<Provider>| {
-        let (name, redirect) = (&provider.settings.name, provider.settings.redirect(&cx.own_url()));
+        let name = &provider.settings.name;
+        let redirect = provider.settings.redirect(&cx.own_url());
         let start =
             Url { path: format!("{}/ui/oidc/start", redirect.trim_end_matches(CALLBACK_PATH)), pairs: Vec::new() };
         Link::new(format!("Sign in with {name}"), start.with("provider", name).with("next", Url::of(head)))
@@ -49,7 +50,7 @@ fn cookie_name(state: &str) -> String {
     format!("qm-oidc-{}", state.chars().filter(char::is_ascii_alphanumeric).take(12).collect::<String>())
 }
 
-fn is_plain(attempt: &Attempt<'_>) -> bool {
+fn is_plain_http(attempt: &Attempt<'_>) -> bool {
     attempt.redirect.starts_with("http://")
 }
 
@@ -68,15 +69,19 @@ pub(super) async fn start(cx: &Context, head: &Head) -> Result<Response, Problem
     let (secret, _) = token::fresh().map_err(|error| Problem::of(head, error))?;
     let name = head.param("provider").unwrap_or_default();
     let attempt = attempt(cx, name, &secret).ok_or_else(Problem::no_page)?;
-    let state =
+
+    // The cookie's value is encoded like a query string.
+    let saved =
         Url::page("").with("provider", name).with("secret", &secret).with("next", destination(head.param("next")));
-    let set =
-        |cookie: Cookie<'_>| format!("{}; Max-Age={MAX_ATTEMPT_S}", cookie.set(is_plain(&attempt), &state.query()));
+    let set_cookie = |cookie: Cookie<'_>| {
+        format!("{}; Max-Age={MAX_ATTEMPT_S}", cookie.set(is_plain_http(&attempt), &saved.query()))
+    };
+
     Ok(match attempt.start().await {
         Ok(location) => redirect(&location)
-            .with("set-cookie", &set(LATEST_ATTEMPT))
-            .with("set-cookie", &set(Cookie(&cookie_name(&attempt.state())))),
-        Err(error) => failed(cx, head, error.into()),
+            .with("set-cookie", &set_cookie(LATEST_ATTEMPT))
+            .with("set-cookie", &set_cookie(Cookie(&cookie_name(&attempt.state())))),
+        Err(error) => failure_page(cx, head, error.into()),
     })
 }
 
@@ -84,33 +89,38 @@ pub(super) async fn start(cx: &Context, head: &Head) -> Result<Response, Problem
 pub(super) async fn callback(cx: &Context, head: &Head) -> Response {
     let name = cookie_name(head.param("state").unwrap_or_default());
     let cookies = [Cookie(&name), LATEST_ATTEMPT];
-    let stored = cookies.iter().find_map(|cookie| cookie.get(head));
-    let state = Url { pairs: stored.and_then(split_query).unwrap_or_default(), ..Url::page("") };
-    let Some(attempt) =
-        attempt(cx, state.param("provider"), state.param("secret")).filter(|one| !one.secret.is_empty())
-    else {
+    let cookie_value = cookies.iter().find_map(|cookie| cookie.get(head));
+    let saved = Url { pairs: cookie_value.and_then(split_query).unwrap_or_default(), ..Url::page("") };
+
+    let attempt = attempt(cx, saved.param("provider"), saved.param("secret"));
+    let Some(attempt) = attempt.filter(|attempt| !attempt.secret.is_empty()) else {
         let message = "this sign-in was already finished, has expired, or was started in another browser";
-        return failed(cx, head, OidcError::Rejected(message.to_owned()).into());
+        return failure_page(cx, head, OidcError::Rejected(message.to_owned()).into());
     };
-    let response = match sign_in(cx, head, &attempt).await {
-        Ok(token) => redirect(destination(Some(state.param("next"))))
-            .with("set-cookie", &SESSION.set(is_plain(&attempt), &token)),
-        Err(error) => failed(cx, head, error),
+
+    let mut response = match sign_in(cx, head, &attempt).await {
+        Ok(token) => redirect(destination(Some(saved.param("next"))))
+            .with("set-cookie", &SESSION.set(is_plain_http(&attempt), &token)),
+        Err(error) => failure_page(cx, head, error),
     };
-    if head.param("state") != Some(&attempt.state()) {
-        return response;
+
+    // Clear only the cookies of the attempt that has ended. The others may belong to another tab.
+    if head.param("state") == Some(&attempt.state()) {
+        for cookie in cookies.iter().filter(|cookie| cookie.get(head) == cookie_value) {
+            response = response.with("set-cookie", &cookie.clear(is_plain_http(&attempt)));
+        }
     }
-    let own = cookies.iter().filter(|cookie| cookie.get(head) == stored);
-    own.fold(response, |response, cookie| response.with("set-cookie", &cookie.clear(is_plain(&attempt))))
+    response
 }
 
+/// Verifies the provider's response, and returns a new session token.
 async fn sign_in(cx: &Context, head: &Head, attempt: &Attempt<'_>) -> Result<String, SignInError> {
     let person = attempt.finish(&head.query).await?;
     let head = Head { deadline: Instant::now() + LOGIN_TIMEOUT, ..head.clone() };
     Ok(oidc_login::person(cx, &head, attempt.provider, &person).await?.0)
 }
 
-fn failed(cx: &Context, head: &Head, error: SignInError) -> Response {
+fn failure_page(cx: &Context, head: &Head, error: SignInError) -> Response {
     error.record(cx, head);
     let problem = match error {
         SignInError::Rejected { message, .. } => Problem::new(StatusCode::FORBIDDEN, message),

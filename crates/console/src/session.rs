@@ -54,11 +54,13 @@ impl Sessions {
     pub(super) fn credential(&self, head: &Head) -> Option<Credentials> {
         let token = SESSION.get(head)?;
         let hash = sha256(&[token.as_bytes()]);
-        let local = self.local().iter().find(|session| session.hash == hash).map(|session| session.credential.clone());
+        let local =
+            self.unexpired().iter().find(|session| session.hash == hash).map(|session| session.credential.clone());
         local.or_else(|| Some(Credentials::Token(token.to_owned())))
     }
 
-    fn local(&self) -> MutexGuard<'_, VecDeque<LocalSession>> {
+    /// Locks the sessions, and removes those that have expired.
+    fn unexpired(&self) -> MutexGuard<'_, VecDeque<LocalSession>> {
         let mut sessions = self.0.lock();
         let now = Instant::now();
         sessions.retain(|session| session.ends > now);
@@ -67,74 +69,85 @@ impl Sessions {
 
     /// Checks the sign-in form, and gives `api` the new credential. Returns the `Set-Cookie` header.
     pub(super) async fn sign_in(&self, api: &mut Api, values: &Values) -> Result<String> {
-        if is_plain(&api.head) && !is_loopback(&api.head) {
+        if is_plain_http(&api.head) && !is_loopback(&api.head) {
             return Err(Problem::bad_input(
                 "open the console with https://; plain HTTP works only on loopback addresses",
             ));
         }
-        let (user, mut password) = (values.get(USER), values.get(PASSWORD));
+
+        let user = values.get(USER);
+        let mut password = values.get(PASSWORD);
         if password.starts_with(ONE_TIME) {
             password = replace_one_time(api, values).await?;
         }
+
         if api.has_majority() {
             let body = json!({"username": user, "password": password, "label": "console"});
             match api.write(&Call::new(Method::POST, Url::api("login"), body.to_string())).await {
                 Ok(response) => {
                     let login: LoginAnswer = api::body(&response)?;
                     api.credential = Some(Credentials::Token(login.token.clone()));
-                    return Ok(SESSION.set(is_plain(&api.head), &login.token));
+                    return Ok(SESSION.set(is_plain_http(&api.head), &login.token));
                 }
                 Err(problem) if api.has_majority() => return Err(problem),
                 Err(_majority_lost) => {}
             }
         }
-        self.sign_in_here(api, Credentials::Password { user: user.to_owned(), password: password.to_owned() }).await
+
+        self.sign_in_locally(api, Credentials::Password { user: user.to_owned(), password: password.to_owned() }).await
     }
 
-    async fn sign_in_here(&self, api: &mut Api, password: Credentials) -> Result<String> {
+    /// Checks a password against this node's own state, and starts a read-only session.
+    async fn sign_in_locally(&self, api: &mut Api, password: Credentials) -> Result<String> {
         let head = &api.head;
         let view = api.cx.replica.view(Consistency::Stale, head.deadline).await;
         let state = view.map_err(|error| Problem::of(head, error))?.state;
         let caller = api.cx.access.authenticate(&password, &state, head.peer).await;
         let credential = Credentials::Verified(caller.map_err(|error| Problem::of(head, error))?.actor);
-        let (token, hash) = token::fresh().map_err(|why| Problem::of(head, why))?;
-        let mut sessions = self.local();
+
+        let (token, hash) = token::fresh().map_err(|error| Problem::of(head, error))?;
+        let mut sessions = self.unexpired();
         sessions.truncate(MAX_LOCAL_SESSIONS - 1);
         sessions.push_front(LocalSession { hash, credential: credential.clone(), ends: Instant::now() + LOCAL_TIME });
         api.credential = Some(credential);
-        Ok(SESSION.set(is_plain(head), &token))
+        Ok(SESSION.set(is_plain_http(head), &token))
     }
 
     /// Ends the session. The cookie is cleared even if the cluster cannot revoke the token.
     pub(super) async fn sign_out(&self, api: &Api) -> Response {
         let hash = SESSION.get(&api.head).map(|token| sha256(&[token.as_bytes()]));
-        self.local().retain(|session| Some(session.hash) != hash);
+        self.unexpired().retain(|session| Some(session.hash) != hash);
+
         let logout = Call::new(Method::POST, Url::api("logout"), "");
-        let is_left = matches!(api.credential, Some(Credentials::Token(_)))
+        let token_remains_valid = matches!(api.credential, Some(Credentials::Token(_)))
             && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
-        let response = if is_left {
+
+        let response = if token_remains_valid {
             let text = "You are signed out in this browser. The cluster could not revoke the session's token, but it will expire.";
             let notice = Notice::new(Tone::Warning, text).link("Sign in", Url::page(""));
             bare_page(&Page::new("", "Signed out").notice(notice))
         } else {
             Url::page("").redirect()
         };
-        response.with("set-cookie", &SESSION.clear(is_plain(&api.head)))
+        response.with("set-cookie", &SESSION.clear(is_plain_http(&api.head)))
     }
 }
 
 /// Replaces a one-time password with the new password from the form, and returns the new one.
 async fn replace_one_time<'a>(api: &Api, values: &'a Values) -> Result<&'a str> {
-    let (user, old) = (values.get(USER), values.get(PASSWORD));
+    let user = values.get(USER);
+    let old = values.get(PASSWORD);
     let [new, repeated] = NEW_PASSWORD.map(|name| values.get(name));
     let checked = check_password(&api.cx, &api.head, user.to_owned(), old.to_owned()).await;
     let (caller, _) = checked.map_err(|error| Problem::of(&api.head, error))?;
+
     if new.is_empty() || new.starts_with(ONE_TIME) {
         return Err(Problem::bad_input("this is a one-time password: enter it again and choose a new password"));
     }
     if new != repeated {
         return Err(Problem::bad_input("the new passwords do not match"));
     }
+
     let call =
         Call::new(Method::PUT, Url::api("users").join(user).join("password"), json!({"password": new}).to_string());
     Api { credential: Some(Credentials::Verified(caller.actor)), ..api.clone() }.write(&call).await?;
@@ -152,11 +165,18 @@ pub(super) fn sign_in_page(cx: &Context, head: &Head, carried: Values, problem: 
 
 /// Renders the sign-in form after a failure. For a one-time password, it also asks for a new one.
 pub(super) fn refused_page(cx: &Context, head: &Head, sent: &Values, carried: Values, problem: Problem) -> Response {
-    let newcomer = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
-    form_page(cx, head, carried, Some(problem), newcomer)
+    let one_time_user = sent.get(PASSWORD).starts_with(ONE_TIME).then(|| sent.get(USER));
+    form_page(cx, head, carried, Some(problem), one_time_user)
 }
 
-fn form_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem>, newcomer: Option<&str>) -> Response {
+/// Renders the sign-in form. If `one_time_user` is set, it also asks that user for a new password.
+fn form_page(
+    cx: &Context,
+    head: &Head,
+    carried: Values,
+    problem: Option<Problem>,
+    one_time_user: Option<&str>,
+) -> Response {
     let mut page = Page::new("", "Sign in");
     page.status = problem.as_ref().map_or(StatusCode::UNAUTHORIZED, |problem| problem.status);
     page.notices.extend(problem.map(|problem| match problem.status {
@@ -166,19 +186,21 @@ fn form_page(cx: &Context, head: &Head, carried: Values, problem: Option<Problem
     if !carried.is_empty() {
         page = page.notice(Notice::new(Tone::Info, "Your session has expired. Sign in to return to your form."));
     }
+
     let input = |name, label, kind, autocomplete| Input {
         is_required: true,
         autocomplete,
         ..Input::new(name, label, Control::Line(kind))
     };
     let mut inputs = vec![
-        input(USER, "User name", "text", "username").value(newcomer.unwrap_or_default()),
+        input(USER, "User name", "text", "username").value(one_time_user.unwrap_or_default()),
         input(PASSWORD, "Password", "password", "current-password"),
     ];
-    if newcomer.is_some() {
+    if one_time_user.is_some() {
         let names = NEW_PASSWORD.into_iter().zip(["New password", "Confirm new password"]);
         inputs.extend(names.map(|(name, label)| input(name, label, "password", "new-password")));
     }
+
     let form = Form { hidden: carried.into_pairs(), ..Form::post(&Url::of(head), inputs, "Sign in") };
     let providers = Some(oidc::links(cx, head)).filter(|links| !links.is_empty()).map(Block::Links);
     bare_page(&page.section(Section::new("").blocks(providers).block(form)))
@@ -190,18 +212,22 @@ pub(super) fn check_origin(head: &Head, own_url: &str) -> Result<()> {
     let is_ours = match (head.header("sec-fetch-site"), head.header(ORIGIN)) {
         (Some(site), _) => site == "same-origin",
         (None, Some(origin)) => {
-            let scheme = if is_plain(head) && is_loopback(head) { "http" } else { "https" };
+            let scheme = if is_plain_http(head) && is_loopback(head) { "http" } else { "https" };
             origin == own_url || head.header(HOST).is_some_and(|host| origin == format!("{scheme}://{host}"))
         }
         (None, None) => false,
     };
-    let is_open = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
-    let message = if head.header(HOST).is_some_and(is_open) {
+    if is_ours {
+        return Ok(());
+    }
+
+    let is_http_origin = |host| head.header(ORIGIN).is_some_and(|origin| origin.strip_prefix("http://") == Some(host));
+    let message = if head.header(HOST).is_some_and(is_http_origin) {
         "the console accepts forms from other machines only over HTTPS; enable TLS on the proxy and use https://"
     } else {
         "this form did not come from the console, so nothing was changed"
     };
-    if is_ours { Ok(()) } else { Err(Problem::new(StatusCode::FORBIDDEN, message)) }
+    Err(Problem::new(StatusCode::FORBIDDEN, message))
 }
 
 /// The name of a cookie. Over HTTPS it gets the prefix `__Host-`, which browsers accept only from this exact host. Plain
@@ -212,32 +238,39 @@ pub(super) struct Cookie<'a>(pub(super) &'a str);
 impl Cookie<'_> {
     pub(super) fn get(self, head: &Head) -> Option<&str> {
         // Compare bytes, because other applications on this host may set cookies that are not ASCII.
-        let named = |name: &str| {
-            let mut all =
+        let value_of = |name: &str| {
+            let mut pairs =
                 head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-            all.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+            pairs.find_map(|pair| std::str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
         };
-        named(self.0).filter(|_| is_loopback(head)).or_else(|| named(&format!("__Host-{}", self.0)))
+
+        let Cookie(name) = self;
+        if let Some(value) = value_of(name)
+            && is_loopback(head)
+        {
+            return Some(value);
+        }
+        value_of(&format!("__Host-{name}"))
     }
 
     /// Returns a `Set-Cookie` header. `SameSite=Strict` would send everybody who follows a link in an alert, or returns
     /// from a provider, to the sign-in form.
-    pub(super) fn set(self, is_plain: bool, value: &str) -> String {
+    pub(super) fn set(self, is_plain_http: bool, value: &str) -> String {
         let Cookie(name) = self;
-        if is_plain {
+        if is_plain_http {
             format!("{name}={value}; Path=/ui; HttpOnly; SameSite=Lax")
         } else {
             format!("__Host-{name}={value}; Path=/; Secure; HttpOnly; SameSite=Lax")
         }
     }
 
-    pub(super) fn clear(self, is_plain: bool) -> String {
-        format!("{}; Max-Age=0", self.set(is_plain, ""))
+    pub(super) fn clear(self, is_plain_http: bool) -> String {
+        format!("{}; Max-Age=0", self.set(is_plain_http, ""))
     }
 }
 
 /// Returns true if the browser submitted the form over plain HTTP. With a proxy in between, only the browser can tell.
-fn is_plain(head: &Head) -> bool {
+fn is_plain_http(head: &Head) -> bool {
     head.header(ORIGIN).is_some_and(|origin| origin.starts_with("http://"))
 }
 

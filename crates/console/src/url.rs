@@ -16,17 +16,17 @@ pub(crate) struct Url {
 }
 
 impl Url {
-    /// A page of the console.
+    /// Returns the URL of a page of the console.
     pub(super) fn page(name: &'static str) -> Url {
         Url { path: format!("/ui/{name}"), pairs: Vec::new() }
     }
 
-    /// A path of the API.
+    /// Returns the URL of a path of the API.
     pub(super) fn api(path: &'static str) -> Url {
         Url { path: format!("/api/v1/{path}"), pairs: Vec::new() }
     }
 
-    /// The page that a request asks for.
+    /// Returns the URL of the page that a request asks for.
     pub(super) fn of(head: &Head) -> Url {
         let root = Url { pairs: head.query.clone(), ..Url::page("") };
         head.path.iter().skip(1).fold(root, |url, segment| url.join(segment))
@@ -47,12 +47,12 @@ impl Url {
         self
     }
 
-    /// A parameter; empty if it is absent.
+    /// Returns a parameter, or an empty string if it is absent.
     pub(super) fn param(&self, name: &str) -> &str {
         self.pairs.iter().find(|(other, _)| other == name).map_or("", |(_, value)| value)
     }
 
-    /// The query, encoded.
+    /// Returns the encoded query string.
     pub(super) fn query(&self) -> String {
         let pairs = self.pairs.iter().map(|(name, value)| format!("{}={}", encode(name), encode(value)));
         pairs.collect::<Vec<_>>().join("&")

@@ -30,28 +30,33 @@ pub(super) struct Visit {
     /// The moment that is shown, in the cluster's zone.
     pub(super) clock: Clock,
     /// The age of this node's state, if no leader has confirmed it.
-    pub(super) age: Option<Duration>,
+    age: Option<Duration>,
     /// The record that an as-of page shows.
     record: Option<String>,
     cluster: String,
-    /// The rules in force.
+    /// The rules version in force.
     pub(super) rules: u32,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
 }
 
 impl Visit {
+    /// Authenticates the user, after waiting briefly for this node's state to be current.
     pub(super) async fn begin(api: Api) -> Result<Visit> {
         if api.credential.is_none() {
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in first"));
         }
-        let (replica, deadline) = (&api.cx.replica, Instant::now() + FAILOVER);
+
+        let replica = &api.cx.replica;
+        let deadline = Instant::now() + FAILOVER;
         let is_fresh = api.has_majority() && replica.view(Consistency::Linearizable, deadline).await.is_ok();
-        // A read-only session ends as soon as the cluster has a leader again.
+
+        // A node without a leader issues local, read-only sessions. They end as soon as there is a leader again.
         let is_local = matches!(api.credential, Some(Credentials::Verified(_)));
         if is_local && is_fresh {
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in again"));
         }
+
         let identity = api.get(Url::api("whoami")).await?;
         let view = replica.view(Consistency::Stale, deadline).await.map_err(|error| Problem::of(&api.head, error))?;
         let clock = Clock {
@@ -60,7 +65,8 @@ impl Visit {
             calendar: view.state.calendar,
         };
         let cluster = view.state.cluster_name.to_string();
-        let (age, rules) = ((!is_fresh).then_some(view.age), view.state.rules);
+        let age = if is_fresh { None } else { Some(view.age) };
+        let rules = view.state.rules;
         Ok(Visit { identity, clock, age, record: None, cluster, rules, attention: None, api })
     }
 
@@ -69,6 +75,8 @@ impl Visit {
         if self.param("at").is_empty() {
             return Ok(());
         }
+
+        // Any cheap read will do: only the headers matter, which say to what time and record `at` resolves.
         let past = Api { at: self.param("at").to_owned(), ..self.api.clone() };
         let response = past.read(Url::api("rights")).await?;
         let time = header(&response, "quartermaster-at-time").and_then(|time| time.parse().ok());
@@ -79,7 +87,7 @@ impl Visit {
     }
 
     /// Fetches the attention items for the page header.
-    pub(super) async fn with_attention(&mut self) {
+    pub(super) async fn load_attention(&mut self) {
         if self.may(Right::View) {
             self.attention = self.api.get::<Attention>(Url::api("attention")).await.ok().map(|all| all.items);
         }
@@ -89,6 +97,11 @@ impl Visit {
     pub(super) fn seal(&self, parts: &[&str]) -> String {
         let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
         hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
+    }
+
+    /// Returns true if no leader has confirmed this node's state, so the page may be out of date.
+    pub(super) const fn is_stale(&self) -> bool {
+        self.age.is_some()
     }
 
     pub(super) fn is_historical(&self) -> bool {
@@ -101,7 +114,7 @@ impl Visit {
         let may_wait = self.api.head.method == Method::POST && !is_local && self.api.has_majority();
         if self.is_historical() {
             Some(Problem::bad_input("changes are not possible in a historical view"))
-        } else if self.age.is_some() && !may_wait {
+        } else if self.is_stale() && !may_wait {
             Some(Problem::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "changes are not possible until the cluster has a leader again",
@@ -167,6 +180,7 @@ impl Visit {
         page.localize_times(&self.clock);
         page.notices.splice(0..0, self.banners());
         page.is_live &= !self.is_historical();
+
         let status = self.api.cx.replica.status();
         let own = status.members.iter().find(|member| member.id == status.node);
         let others = status.members.iter().filter(|member| member.id != status.node && member.down_since.is_none());
@@ -175,7 +189,7 @@ impl Visit {
             user: self.named("user", &self.identity.username),
             node: own.map_or("this node", |own| &own.member.name),
             others: others.map(|other| (&*other.member.name, other.member.api.trim_end_matches('/'))).collect(),
-            takes_writes: self.age.is_none(),
+            takes_writes: !self.is_stale(),
             data_time: self.data_time(),
             navigation: screens::navigation(self),
             attention: self.attention.as_ref().map(|items| attention::summary(self, items)),
@@ -187,7 +201,7 @@ impl Visit {
 
     /// Formats the time that the page's data is from.
     fn data_time(&self) -> String {
-        let age = self.age.filter(|_| !self.is_historical()).unwrap_or_default();
+        let age = if self.is_historical() { Duration::ZERO } else { self.age.unwrap_or_default() };
         let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
         format!("{} {}", self.clock.zone.format(at, "%F %T"), self.clock.zone.abbreviation(at))
     }
@@ -204,6 +218,6 @@ impl Visit {
                 .more(format!("It shows the state at {}, after record {record}.", self.data_time()))
                 .link("Back to now", self.here().with("at", ""))
         });
-        stale.into_iter().chain(past).chain(forms::done(self))
+        stale.into_iter().chain(past).chain(forms::success_notice(self))
     }
 }

@@ -34,9 +34,10 @@ pub(super) struct Action {
     pub(super) replays: bool,
     /// Builds the request body from the subject's name and the fields.
     pub(super) body: fn(&str, Value) -> String,
-    pub(super) then: Then,
+    pub(super) then: NextStep,
 }
 
+/// The confirmation that an action requires.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Confirm {
     No,
@@ -48,9 +49,10 @@ pub(super) enum Confirm {
 
 /// What happens after the action succeeds.
 #[derive(Clone, Copy)]
-pub(super) enum Then {
+pub(super) enum NextStep {
+    /// The browser returns to the action's screen.
     Screen,
-    /// The subject's own page.
+    /// The browser goes to the subject's own page, which has this name.
     Page(&'static str),
     /// The token in the response is shown once.
     Token,
@@ -58,7 +60,7 @@ pub(super) enum Then {
     Download(&'static str),
 }
 
-/// An action without subject and fields.
+/// Creates an action without a subject or fields. The table of actions overrides its defaults.
 pub(super) const fn action(
     id: &'static str,
     title: &'static str,
@@ -76,7 +78,7 @@ pub(super) const fn action(
         confirm: Confirm::No,
         replays: false,
         body: |_, fields| fields.to_string(),
-        then: Then::Screen,
+        then: NextStep::Screen,
     }
 }
 
@@ -106,22 +108,28 @@ impl Action {
         let mut fields = Map::new();
         for field in self.fields {
             let value = field.parse(values)?;
-            if route.method != "PATCH" || values.get(&field.before()) != values.get(field.name) {
+            if route.method != "PATCH" || values.get(&field.initial_name()) != values.get(field.name) {
                 fields.insert(field.name.to_owned(), value);
             }
         }
+
+        // Fields that name a parameter of the path or the query move into the URL. The remaining ones form the body.
+        // The three skipped segments are those of `/api/v1`.
         let mut url = Url::api("");
         for segment in route.path.split('/').skip(3) {
-            let variable = segment.strip_prefix('{').map(|variable| fields.remove(variable.trim_end_matches('}')));
-            url = match variable {
-                Some(Some(value)) => url.join(&plain(&value)),
-                Some(None) => url.join(subject),
-                None => url.join(segment),
+            let Some(variable) = segment.strip_prefix('{') else {
+                url = url.join(segment);
+                continue;
+            };
+            url = match fields.remove(variable.trim_end_matches('}')) {
+                Some(value) => url.join(&plain(&value)),
+                None => url.join(subject),
             };
         }
         for name in route.query.iter().map(|parameter| parameter.name) {
             url = url.with(name, plain(&fields.remove(name).unwrap_or_default()));
         }
+
         let method = Method::from_bytes(route.method.as_bytes()).unwrap_or_default();
         Ok(Call::new(method, url, (self.body)(subject, fields.into())))
     }

@@ -1,16 +1,19 @@
 //! The table of all console actions, grouped by screen.
+//!
+//! Each entry ends with `action(id, title, button, operation)`, where `operation` is the id of the API operation that
+//! the form calls. An input is declared as `field(name, label, kind, hint)`, with its name in the API.
 
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::settings;
 use quartermaster_presentation::settings::Unit;
 use serde_json::json;
 
-use super::action::{Action, Confirm, Then, action};
+use super::action::{Action, Confirm, NextStep, action};
 use super::field::{Field, Kind, field};
 use super::subject::Subject;
 use crate::api::plain;
 
-/// An action and its screen.
+/// Returns the name of the screen that offers an action, and the action.
 pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
     let screens = [
         ("licenses", LICENSES),
@@ -94,19 +97,20 @@ pub(crate) const SEAT_RULES: &[Field] = &[
     field(name!(SeatRules.borrow_ms), "Maximum borrow time", Kind::Span, "For example, 12h or 7d."),
 ];
 
+/// A field for each cluster setting. The loop uses `while`, because a constant cannot use iterators.
 pub(crate) const SETTINGS: &[Field] = &{
     let mut fields = [const { field("", "", Kind::Name, "") }; settings::SETTINGS.len()];
-    let mut at = 0;
-    while at < fields.len() {
-        let setting = &settings::SETTINGS[at];
+    let mut index = 0;
+    while index < fields.len() {
+        let setting = &settings::SETTINGS[index];
         let kind = match setting.unit {
             Unit::Zone => Kind::Name,
             Unit::Count => Kind::Number,
             Unit::Bytes => Kind::Bytes,
             Unit::Duration | Unit::Interval => Kind::Span,
         };
-        fields[at] = field(setting.field(), setting.label, kind, setting.help);
-        at += 1;
+        fields[index] = field(setting.field(), setting.label, kind, setting.help);
+        index += 1;
     }
     fields
 };
@@ -159,7 +163,7 @@ const LICENSES: &[Action] = &[
     Action {
         subject: LICENSE,
         effect: "Downloads the license document exactly as it was installed.",
-        then: Then::Download("license"),
+        then: NextStep::Download("license"),
         ..action("license-text", "Download license", "Download", "getLicenseText")
     },
     Action {
@@ -193,7 +197,7 @@ const POOLS: &[Action] = &[
         effect: "You will see a preview before saving. A new quota also applies to today's usage so far.",
         confirm: Confirm::Preview,
         replays: true,
-        then: Then::Page("pool"),
+        then: NextStep::Page("pool"),
         ..action("edit-pool", "Edit pool", "Edit", "editPool")
     },
     Action {
@@ -209,7 +213,7 @@ const POOLS: &[Action] = &[
             field("warn_only", "Warn only", Kind::Flag, "Never close the gate."),
         ],
         effect: "Thresholds in an agent's own file take precedence over these, but not over the warn-only mode.",
-        then: Then::Page("pool"),
+        then: NextStep::Page("pool"),
         ..action("edit-gate", "Edit gate", "Edit gate", "editPool")
     },
     Action {
@@ -221,13 +225,13 @@ const POOLS: &[Action] = &[
             "A duration such as 2h, or a time such as 2026-11-30 18:00. Leave empty for the end of the license day.",
         )],
         effect: "The pool's logs pass even if its budget is spent, and still count against the license.",
-        then: Then::Page("pool"),
+        then: NextStep::Page("pool"),
         ..action("open-gate", "Open gate", "Open gate", "openGate")
     },
     Action {
         subject: Subject::Item("pools", name!(Pool.name)),
         effect: "The gate closes again if the pool's budget is spent.",
-        then: Then::Page("pool"),
+        then: NextStep::Page("pool"),
         ..action("cancel-opening", "End opening", "End opening", "cancelOpening")
     },
     Action {
@@ -243,7 +247,7 @@ const POOLS: &[Action] = &[
         fields: &[TO_POOL],
         effect: MOVING,
         body: |slave, _| json!({"slaves": [slave]}).to_string(),
-        then: Then::Page("slave"),
+        then: NextStep::Page("slave"),
         ..action("move-slave", "Move slave", "Move", "moveSlaves")
     },
     Action {
@@ -251,14 +255,14 @@ const POOLS: &[Action] = &[
         fields: &[field("moved", "Slaves", Kind::PoolSlaves, "Sorted by usage, highest first."), TO_POOL],
         effect: MOVING,
         body: |_, fields| json!({"slaves": fields["moved"]}).to_string(),
-        then: Then::Page("pool"),
+        then: NextStep::Page("pool"),
         ..action("move-slaves", "Move slaves", "Move slaves", "moveSlaves")
     },
     Action {
         subject: SLAVE,
         fields: &[field(name!(Slave.label), "Label", Kind::Name, "")],
         effect: "The label identifies the slave in lists and messages.",
-        then: Then::Page("slave"),
+        then: NextStep::Page("slave"),
         ..action("label-slave", "Label slave", "Label", "editSlave")
     },
     Action {
@@ -292,7 +296,7 @@ const USAGE: &[Action] = &[Action {
     ],
     effect: "A signed file with each day's entitlements and usage. Anyone with the cluster's ca.pem can \
          verify it: quartermaster report verify FILE --ca ca.pem",
-    then: Then::Download("report"),
+    then: NextStep::Download("report"),
     ..action("true-up", "Download true-up report", "True-up report", "trueUpReport")
 }];
 
@@ -337,7 +341,7 @@ const SEATS: &[Action] = &[
             field("seats", "Seats", Kind::Number, "0 removes the reservation."),
         ],
         effect: "Reserved seats are not available to anyone else.",
-        then: Then::Page("seat-type"),
+        then: NextStep::Page("seat-type"),
         ..action("reserve-seats", "Reserve seats", "Reserve", "reserveSeats")
     },
     Action {
@@ -352,7 +356,7 @@ const SEATS: &[Action] = &[
             ),
         ],
         effect: "Jobs beyond the limit wait, and others pass them. Running jobs are not stopped.",
-        then: Then::Page("seat-type"),
+        then: NextStep::Page("seat-type"),
         ..action("limit-tokens", "Limit a user or group", "Limit tokens", "limitSeats")
     },
     Action {
@@ -361,7 +365,7 @@ const SEATS: &[Action] = &[
         effect: "All jobs of this user that wait for this seat type are cancelled. Running jobs continue.",
         confirm: Confirm::Preview,
         body: |seat_type, _| json!({"type": seat_type}).to_string(),
-        then: Then::Page("seat-type"),
+        then: NextStep::Page("seat-type"),
         ..action("cancel-waiting", "Cancel a user's waiting jobs", "Cancel waiting jobs", "cancelWaiting")
     },
     Action {
@@ -369,7 +373,7 @@ const SEATS: &[Action] = &[
         fields: SEAT_RULES,
         effect: "The limits apply to new and waiting jobs, and denying a user cancels their waiting jobs. Seats that \
                  are already held are not affected.",
-        then: Then::Page("seat-type"),
+        then: NextStep::Page("seat-type"),
         ..action("limit-seats", "Set limits", "Set limits", "setSeatRules")
     },
     Action {
@@ -388,7 +392,7 @@ const SEATS: &[Action] = &[
         subject: Subject::SeatBinding,
         fields: &[SOURCE, FEATURE, SPARE, RESERVATIONS],
         effect: "Seats that are already held are not affected.",
-        then: Then::Page("seat-type"),
+        then: NextStep::Page("seat-type"),
         ..action("rebind-seats", "Change binding", "Change binding", "bindSeats")
     },
     Action {
@@ -402,7 +406,7 @@ const SEATS: &[Action] = &[
 const JOURNAL: &[Action] = &[Action {
     effect: "With this file you can later check that the journal was not rewritten: quartermaster journal verify \
          --checkpoint FILE",
-    then: Then::Download("position"),
+    then: NextStep::Download("position"),
     ..action("signed-position", "Download signed position", "Signed position", "signPosition")
 }];
 
@@ -410,7 +414,7 @@ const CLUSTER: &[Action] = &[
     Action {
         effect: "The file contains all of the cluster's data, including password hashes. Verify it after saving: \
              quartermaster backup verify FILE --ca ca.pem",
-        then: Then::Download("backup"),
+        then: NextStep::Download("backup"),
         ..action("back-up", "Download backup", "Back up now", "getBackup")
     },
     Action {
@@ -451,7 +455,7 @@ const PEOPLE: &[Action] = &[
         subject: USER,
         fields: &[ROLES, ONLY_SLAVE, ONLY_SOURCE, field(name!(User.disabled), "Disabled", Kind::Flag, "")],
         effect: "The change takes effect immediately, including for existing tokens.",
-        then: Then::Page("user"),
+        then: NextStep::Page("user"),
         ..action("edit-user", "Edit user", "Edit", "editUser")
     },
     Action {
@@ -459,13 +463,13 @@ const PEOPLE: &[Action] = &[
         fields: &[PASSWORD],
         effect: "This signs the user out everywhere, ends their seats and clears their lockouts. API tokens remain \
             valid. If you set your own password, so do the seats that those tokens have taken.",
-        then: Then::Page("user"),
+        then: NextStep::Page("user"),
         ..action("set-password", "Set password", "Set password", "setPassword")
     },
     Action {
         subject: USER,
         effect: "The user can sign in again immediately, from any address.",
-        then: Then::Page("user"),
+        then: NextStep::Page("user"),
         ..action("unlock-user", "Unlock user", "Unlock", "unlockUser")
     },
     Action {
@@ -482,7 +486,7 @@ const PEOPLE: &[Action] = &[
             field("ttl_ms", "Valid for", Kind::Span, "For example, 12h or 90d. The maximum is 366d."),
         ],
         effect: "A token has the permissions of its user. It is shown only once.",
-        then: Then::Token,
+        then: NextStep::Token,
         ..action(super::token::ACTION, "Create token", "New token", "createToken")
     },
     Action {
@@ -549,7 +553,7 @@ const PEOPLE: &[Action] = &[
         body: |_, fields| {
             serde_json::json!({"rules": fields["trust"], "intended": fields["intended_trust"]}).to_string()
         },
-        then: Then::Page("user"),
+        then: NextStep::Page("user"),
         ..action("edit-trust", "Edit trust rules", "Trust rules", "setTrust")
     },
     Action {
@@ -574,7 +578,7 @@ const PEOPLE: &[Action] = &[
         effect: "This person takes over the account, with its roles and seats. Its password stops working, and its API \
             tokens expire within 30 days.",
         confirm: Confirm::Name,
-        then: Then::Page("user"),
+        then: NextStep::Page("user"),
         ..action("attach-identity", "Attach identity", "Attach identity", "attachIdentity")
     },
     Action {

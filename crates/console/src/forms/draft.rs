@@ -1,4 +1,14 @@
 //! A form with its current input: validation, submission and rendering.
+//!
+//! The server keeps nothing between the steps of a form. Hidden inputs carry its state:
+//!
+//! 1. [`Draft::open`] fills the fields from the *subject*, which is the object that the form changes. The form also
+//!    carries these initial values and the subject's version.
+//! 2. If the action needs a preview, the first submission only shows a dry run. The form now carries a fingerprint of
+//!    the previewed request.
+//! 3. [`Draft::send`] performs the action if the request still has that fingerprint.
+//! 4. If somebody else has changed the subject in the meantime, the API refuses the request. Both changes are then
+//!    merged, and the form is shown again.
 
 use hyper::{Method, StatusCode};
 use quartermaster_api::auth::AuthError;
@@ -11,11 +21,11 @@ use quartermaster_presentation::health::OLD_AGENTS;
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::{Refusal, SignedPosition, TokenAnswer};
 
-use super::action::{Action, Confirm, Then, fingerprint};
+use super::action::{Action, Confirm, NextStep, fingerprint};
 use super::field::{Field, Kind, REPEATED};
-use super::subject::{Current, Subject};
-use super::{Values, asked_for, edits, preview, slaves, token};
-use crate::api::{self, Call, Problem, Result, header};
+use super::subject::{Subject, SubjectState};
+use super::{Values, edits, preview, requested_action, slaves, token};
+use crate::api::{self, Call, Precondition, Problem, Result, header};
 use crate::export::attachment;
 use crate::url::Url;
 use crate::view::{Block, Control, Form, Input, Link, Notice, Page, Section, Tone, readable, sentence};
@@ -37,7 +47,7 @@ pub(super) struct Draft<'a> {
     visit: &'a Visit,
     screen: &'static str,
     action: &'static Action,
-    current: Current,
+    current: SubjectState,
     values: Values,
     /// A warning about entered names that the cluster does not know.
     unknown_names: Option<String>,
@@ -45,7 +55,7 @@ pub(super) struct Draft<'a> {
 
 impl<'a> Draft<'a> {
     pub(super) async fn new(visit: &'a Visit, values: Values) -> Result<Draft<'a>> {
-        let (screen, action) = asked_for(&visit.api.head).ok_or_else(Problem::no_page)?;
+        let (screen, action) = requested_action(&visit.api.head).ok_or_else(Problem::no_page)?;
         if let Some(needs) = action.missing_right(visit) {
             let error = ApiError::from(AuthError::Forbidden { needs });
             // A submitted form ends here, so the API never sees the write.
@@ -54,10 +64,11 @@ impl<'a> Draft<'a> {
             }
             return Err(Problem::of(&visit.api.head, error));
         }
+
         let current = match action.subject.load(visit).await {
             // After a double click on Delete the subject is gone, but the key still returns the first response.
             Err(problem) if problem.status == StatusCode::NOT_FOUND && was_processed(visit, values.get(KEY)).await => {
-                Current { label: values.get(CONFIRMED).to_owned(), ..Current::default() }
+                SubjectState { label: values.get(CONFIRMED).to_owned(), ..SubjectState::default() }
             }
             current => current?,
         };
@@ -87,17 +98,20 @@ impl<'a> Draft<'a> {
         self.values.set(ETAG, &self.current.etag);
     }
 
+    /// Builds the API request for the current input.
     fn call(&self) -> Result<Call> {
         let mut call = self.action.call(self.visit.param("name"), &self.values)?;
         if self.creates_token() {
             call.body = token::body(self.visit, &self.values, &call.body);
         }
+
         let condition = match self.action.subject {
             _ if !self.action.is_conditional() || !self.visit.rules.has_etags() => None,
-            Subject::New(_) => Some(("if-none-match", "*".to_owned())),
-            _ => Some(("if-match", self.values.get(ETAG).to_owned())),
+            Subject::New(_) => Some(Precondition { header: "if-none-match", value: "*".to_owned() }),
+            _ => Some(Precondition { header: "if-match", value: self.values.get(ETAG).to_owned() }),
         };
-        let (key, reason) = (self.values.get(KEY).to_owned(), self.values.get(REASON).trim().to_owned());
+        let key = self.values.get(KEY).to_owned();
+        let reason = self.values.get(REASON).trim().to_owned();
         Ok(Call { key, reason, condition, ..call })
     }
 
@@ -110,21 +124,25 @@ impl<'a> Draft<'a> {
         self.action.confirm == Confirm::Preview || self.unknown_names.is_some()
     }
 
+    /// Replaces labels in a list of slaves with full lines, and prepares a warning about unknown names.
     async fn resolve_slaves(&mut self) -> Result<()> {
         if let Some(field) = self.field(Kind::Slaves) {
-            let (typed, before) = (self.values.get(field.name), self.values.get(&field.before()));
-            let (lines, unknown) = slaves::resolve(self.visit, typed, before).await?;
+            let typed = self.values.get(field.name);
+            let before = self.values.get(&field.initial_name());
+            let slaves::SlaveList { lines, unknown } = slaves::resolve(self.visit, typed, before).await?;
             self.values.set(field.name, lines);
             if !unknown.is_empty() {
-                self.unknown_names = Some(format!("No reports have been received from {} yet.", edits::few(&unknown)));
+                self.unknown_names =
+                    Some(format!("No reports have been received from {} yet.", edits::abbreviated_list(&unknown)));
             }
         }
         Ok(())
     }
 
+    /// Prepares a warning if the entered `user:NAME` or `group:NAME` does not exist.
     async fn check_principal(&mut self) {
         let Some(field) = self.field(Kind::Principal) else { return };
-        let (list, what, name) = match self.values.get(field.name).trim().split_once(':') {
+        let (list, noun, name) = match self.values.get(field.name).trim().split_once(':') {
             Some(("user", name)) => ("users", "user", name),
             Some(("group", name)) => ("user-groups", "user group", name),
             _ => return,
@@ -132,12 +150,13 @@ impl<'a> Draft<'a> {
 
         let found = self.visit.api.read(Url::api(list).join(name)).await;
         if found.is_err_and(|problem| problem.status == StatusCode::NOT_FOUND) {
-            self.unknown_names = Some(format!("There is no {what} {}.", readable(name)));
+            self.unknown_names = Some(format!("There is no {noun} {}.", readable(name)));
         }
     }
 
+    /// Returns the reason why the action is impossible now, if it is a write.
     fn read_only(&self) -> Option<Problem> {
-        self.visit.read_only().filter(|_| self.action.writes())
+        if self.action.writes() { self.visit.read_only() } else { None }
     }
 
     /// Performs the action, or returns `None` if the preview must be shown first.
@@ -145,25 +164,17 @@ impl<'a> Draft<'a> {
         if let Some(problem) = self.read_only() {
             return Err(problem);
         }
+
         self.resolve_slaves().await?;
         self.check_principal().await;
         let one_time = self.one_time_password();
         let call = self.call()?;
+
         if self.needs_preview() && self.values.get(PREVIEWED) != fingerprint(&call.body) {
             return Ok(None);
         }
-        if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
-            return Err(Problem::bad_input("the name does not match, so nothing was changed"));
-        }
-        if self.sets_own_password() {
-            self.check_own_password(OLD_PASSWORD, "the old password is incorrect").await?;
-        }
-        if self.creates_token() && token::needs_password(self.visit, &self.values) {
-            if self.values.get(token::OWN_PASSWORD).is_empty() {
-                return Err(Problem::bad_input("an unrestricted token requires your password"));
-            }
-            self.check_own_password(token::OWN_PASSWORD, "your password is incorrect").await?;
-        }
+        self.check_confirmations().await?;
+
         let api = &self.visit.api;
         // Before rules version 7, only this check keeps a new role or group from replacing an existing one.
         if let (Subject::New(list), None) = (self.action.subject, &call.condition)
@@ -171,29 +182,45 @@ impl<'a> Draft<'a> {
         {
             return Err(Problem::new(StatusCode::CONFLICT, "this name is already in use; choose another name"));
         }
+
         let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
-        Ok(Some(match one_time {
-            Some(password) => {
-                let warning = api::warnings(&response);
-                let consequence = if warning.is_empty() { warning } else { sentence(&warning) + " " };
-                self.secret_page(
-                    "The one-time password",
-                    &format!("{consequence}Give the password to the user."),
-                    password,
-                )
+        let Some(password) = one_time else { return self.success_response(response).map(Some) };
+
+        let warning = api::warnings(&response);
+        let consequence = if warning.is_empty() { warning } else { sentence(&warning) + " " };
+        let lead = format!("{consequence}Give the password to the user.");
+        Ok(Some(self.secret_page("The one-time password", &lead, password)))
+    }
+
+    /// Checks the subject's name and the user's own password, if the form asks for them.
+    async fn check_confirmations(&self) -> Result<()> {
+        if self.action.confirm == Confirm::Name && !is_same_name(self.values.get(CONFIRMED), &self.current.label) {
+            return Err(Problem::bad_input("the name does not match, so nothing was changed"));
+        }
+
+        if self.sets_own_password() {
+            self.check_own_password(OLD_PASSWORD, "the old password is incorrect").await?;
+        }
+
+        if self.creates_token() && token::needs_password(self.visit, &self.values) {
+            if self.values.get(token::OWN_PASSWORD).is_empty() {
+                return Err(Problem::bad_input("an unrestricted token requires your password"));
             }
-            None => self.after(response)?,
-        }))
+            self.check_own_password(token::OWN_PASSWORD, "your password is incorrect").await?;
+        }
+        Ok(())
     }
 
     /// Generates a password for another user if none was entered. Submitting the form twice yields the same one.
     fn one_time_password(&mut self) -> Option<String> {
-        let field = self.field(Kind::Password).filter(|_| !self.sets_own_password())?;
-        if !self.values.get(field.name).is_empty() || self.values.get(KEY).is_empty() {
+        let field = self.field(Kind::Password)?;
+        if self.sets_own_password() || !self.values.get(field.name).is_empty() || self.values.get(KEY).is_empty() {
             return None;
         }
+
         let password = format!("{ONE_TIME}{}", self.visit.seal(&[ONE_TIME, self.values.get(KEY)]));
-        [field.name, REPEATED].into_iter().for_each(|name| self.values.set(name, &password));
+        self.values.set(field.name, &password);
+        self.values.set(REPEATED, &password);
         Some(password)
     }
 
@@ -207,7 +234,8 @@ impl<'a> Draft<'a> {
 
     /// An unattended browser must not be enough to take over the account. A wrong password counts as a failed login.
     async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
-        let (api, user) = (&self.visit.api, self.visit.identity.username.clone());
+        let api = &self.visit.api;
+        let user = self.visit.identity.username.clone();
         match check_password(&api.cx, &api.head, user, self.values.get(field).to_owned()).await {
             Ok(_) => Ok(()),
             Err(ApiError::AuthError(AuthError::Wrong)) => Err(Problem::bad_input(if_wrong)),
@@ -216,113 +244,139 @@ impl<'a> Draft<'a> {
     }
 
     fn secret_page(&self, title: &str, lead: &str, secret: String) -> Response {
-        let section =
-            Section::new("").block(Block::Secret(secret)).block(Block::Links(vec![Link::new("Done", self.back())]));
+        let section = Section::new("")
+            .block(Block::Secret(secret))
+            .block(Block::Links(vec![Link::new("Done", self.return_url())]));
         let page = Page::form(self.screen, title).lead(&format!("{lead} It will not be shown again."));
         self.visit.show(Ok(page.section(section)))
     }
 
-    fn after(&self, response: Response) -> Result<Response> {
+    fn success_response(&self, response: Response) -> Result<Response> {
         Ok(match self.action.then {
-            Then::Screen | Then::Page(_) => {
+            NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
                 let warning = api::warnings(&response);
                 let seal = self.visit.seal(&[self.action.id, record, &warning]);
-                let url = self.back().with("done", self.action.id).with("record", record).with("warning", warning);
+                let url =
+                    self.return_url().with("done", self.action.id).with("record", record).with("warning", warning);
                 url.with("seal", seal).redirect()
             }
-            Then::Token => {
+            NextStep::Token => {
                 self.secret_page("Your new token", "Copy it now.", api::body::<TokenAnswer>(&response)?.token)
             }
-            Then::Download(ending) => {
-                // A signed position comes inside of JSON.
-                let position = (ending == "position").then(|| api::body::<SignedPosition>(&response)).transpose()?;
-                let file = position.map_or(response, |position| {
+            NextStep::Download(extension) => {
+                // The API wraps a signed position in JSON, but the file must contain only its text.
+                let file = if extension == "position" {
+                    let position: SignedPosition = api::body(&response)?;
                     Response::of(StatusCode::OK, "text/plain; charset=utf-8", position.text)
-                });
+                } else {
+                    response
+                };
                 let clock = &self.visit.clock;
-                attachment(file, &format!("quartermaster-{}.{ending}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")))
+                attachment(
+                    file,
+                    &format!("quartermaster-{}.{extension}", clock.zone.format(clock.now, "%Y%m%d-%H%M%S")),
+                )
             }
         })
     }
 
-    fn back(&self) -> Url {
+    fn return_url(&self) -> Url {
         match self.action.then {
-            Then::Page(page) => Url::page(page).with("name", self.visit.param("name")),
-            Then::Screen | Then::Token | Then::Download(_) => Url::page(self.screen),
+            NextStep::Page(page) => Url::page(page).with("name", self.visit.param("name")),
+            NextStep::Screen | NextStep::Token | NextStep::Download(_) => Url::page(self.screen),
         }
     }
 
-    /// Renders the form below its preview or error.
-    pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
-        let (action, label) = (self.action, &self.current.label);
+    /// Returns the top of the page: its title, the action's description, and any general notices.
+    fn page_heading(&self) -> Page {
+        let action = self.action;
+        let label = &self.current.label;
         let title = if label.is_empty() { action.title.to_owned() } else { format!("{}: {label}", action.title) };
         let mut page =
             Page::form(self.screen, &title).lead(format!("{} {}", self.current.details, action.effect).trim());
-        if let Some(notice) = token::notice(self.visit).filter(|_| self.creates_token()) {
-            page = page.notice(notice);
+
+        if self.creates_token() {
+            page = page.notice(token::notice(self.visit));
         }
         if matches!(action.id, "edit-gate" | "open-gate") {
             let old_agents = self.visit.attention.iter().flatten().find(|item| item.kind == OLD_AGENTS);
             page = page.notice(old_agents.map(|item| Notice::new(Tone::Warning, sentence(&item.text))));
         }
+        page
+    }
+
+    /// Renders the form below its preview or error.
+    pub(super) async fn page(mut self, problem: Option<Problem>) -> Page {
+        let mut page = self.page_heading();
         let mut preview = match problem.or_else(|| self.read_only()) {
             Some(problem) => Err(problem),
             None => self.preview().await,
         };
+
         // With its old key, a refused form would get the same response again.
         if preview.as_ref().is_err_and(|problem| problem.record.is_some()) {
             self.values.set(KEY, "");
         }
+
         if preview.as_ref().is_err_and(|problem| matches!(problem.refusal(), Some(Refusal::ChangedMeanwhile { .. }))) {
-            (page, preview) = match self.catch_up().await {
-                Ok((notice, theirs)) => (page.notice(notice).section(theirs), self.preview().await),
-                Err(problem) => (page, Err(problem)),
-            };
+            match self.merge_concurrent_edit().await {
+                Ok((notice, their_changes)) => {
+                    page = page.notice(notice).section(their_changes);
+                    preview = self.preview().await;
+                }
+                Err(problem) => preview = Err(problem),
+            }
             page.status = StatusCode::PRECONDITION_FAILED;
         }
+
         let page = match preview {
             Ok(sections) => sections.into_iter().fold(page, Page::section),
-            Err(problem) if self.was_sent() => page.problem(problem),
+            Err(problem) if self.was_submitted() => page.problem(problem),
             Err(problem) => page.notice(Notice::from(problem)),
         };
         page.section(Section::new("").block(self.form().await))
     }
 
     /// Merges in what another user has changed since the form was opened, and describes that change.
-    async fn catch_up(&mut self) -> Result<(Notice, Option<Section>)> {
+    async fn merge_concurrent_edit(&mut self) -> Result<(Notice, Option<Section>)> {
         self.current = self.action.subject.load(self.visit).await?;
         let fields = self.action.fields;
         let now: Vec<String> = fields.iter().map(|field| field.text(&self.current.values[field.name])).collect();
-        let texts = fields.iter().zip(&now).map(|(field, now)| (field, [self.values.get(&field.before()), now]));
-        let theirs = edits::differences(texts).or("No fields of this form were changed.");
+        let texts = fields.iter().zip(&now).map(|(field, now)| (field, [self.values.get(&field.initial_name()), now]));
+        let their_changes = edits::differences(texts).or("No fields of this form were changed.");
         self.rebase();
-        let last = edits::last(self.visit).await;
-        let who = last.as_ref().map_or("Somebody", |record| &record.actor);
+
+        let last_edit = edits::last_edit(self.visit).await;
+        let editor = last_edit.as_ref().map_or("Somebody", |record| &record.actor);
         let notice = Notice::new(
             Tone::Warning,
-            format!("{who} changed this while you were editing. Your change was not saved."),
+            format!("{editor} changed this while you were editing. Your change was not saved."),
         );
         let notice = match fields {
             [] => notice.more("Review the change before you continue."),
             _ => notice.more("Their change has been merged with yours. Review the form and submit it again."),
         };
-        let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {who}")).block(theirs));
-        Ok(match last {
-            Some(record) => (notice.link("See the record", Url::page("record").with("name", record.seq)), section),
-            None => (notice, section),
-        })
+        let section = (!fields.is_empty()).then(|| Section::new(&format!("Changed by {editor}")).block(their_changes));
+        let notice = match last_edit {
+            Some(record) => notice.link("See the record", Url::page("record").with("name", record.seq)),
+            None => notice,
+        };
+        Ok((notice, section))
     }
 
-    fn was_sent(&self) -> bool {
+    fn was_submitted(&self) -> bool {
         self.visit.api.head.method == Method::POST
     }
 
+    /// Returns the sections of the preview, if one is due, and remembers which request they describe.
     async fn preview(&mut self) -> Result<Vec<Section>> {
-        let is_filled = self.was_sent() || self.action.fields.is_empty();
+        let is_filled = self.was_submitted() || self.action.fields.is_empty();
         if self.action.confirm != Confirm::Name && !(self.needs_preview() && is_filled) {
             return Ok(Vec::new());
         }
+
+        // If the dry run fails, an earlier preview must no longer count.
         self.values.set(PREVIEWED, "");
         let call = self.call()?;
         let mut sections = preview::sections(self.visit, self.action, &call).await?;
@@ -335,20 +389,23 @@ impl<'a> Draft<'a> {
 
     /// Shows how the input differs from the form's initial values.
     fn own_changes(&self, call: &Call) -> Section {
-        let texts = |field: &'static Field| (field, [self.values.get(&field.before()), self.values.get(field.name)]);
+        let texts =
+            |field: &'static Field| (field, [self.values.get(&field.initial_name()), self.values.get(field.name)]);
         let changes = edits::differences(self.action.fields.iter().map(texts)).or("You have not changed anything.");
         let unknown = self.unknown_names.clone().map(|text| {
             Block::Notice(
                 Notice::new(Tone::Warning, text).more("Check the spelling, or continue if you expect them later."),
             )
         });
+
         let is_settings = self.action.subject == Subject::Settings;
         let warnings =
-            if is_settings { preview::of_settings(self.visit, &self.current.values, call) } else { Vec::new() };
+            if is_settings { preview::settings_warnings(self.visit, &self.current.values, call) } else { Vec::new() };
         Section::new("Your changes").block(changes).blocks(unknown).blocks(warnings)
     }
 
-    async fn form(mut self) -> Form {
+    /// Returns the visible inputs: the action's fields, followed by the reason and the confirmation.
+    async fn inputs(&self) -> Vec<Input> {
         let action = self.action;
         let mut inputs = Vec::new();
         if self.sets_own_password() {
@@ -361,6 +418,7 @@ impl<'a> Draft<'a> {
         if self.creates_token() {
             inputs.extend(token::inputs(self.visit, &self.values));
         }
+
         // Membership changes go through Raft directly, and have no record that could hold a reason.
         if action.writes() && action.subject != Subject::Member {
             let reason = Input::new(REASON, "Reason", Control::Line("text")).value(self.values.get(REASON));
@@ -371,18 +429,26 @@ impl<'a> Draft<'a> {
                 Input::new(CONFIRMED, &format!("Type “{}” to confirm", self.current.label), Control::Line("text"));
             inputs.push(Input { hint: "This cannot be undone.", is_required: true, ..name });
         }
+        inputs
+    }
+
+    async fn form(mut self) -> Form {
+        let action = self.action;
+        let inputs = self.inputs().await;
+
         if self.values.get(KEY).is_empty() {
             self.values.set(KEY, uuid::Uuid::new_v4().to_string());
         }
-        let hidden = action.fields.iter().map(Field::before).chain([KEY, ETAG, PREVIEWED].map(str::to_owned));
+        let hidden = action.fields.iter().map(Field::initial_name).chain([KEY, ETAG, PREVIEWED].map(str::to_owned));
+
         let needs_preview = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
         let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
         Form {
             hidden: self.values.only(hidden).into_pairs(),
             is_dangerous: action.confirm == Confirm::Name,
             // A form that was already submitted can be retried once there is a leader.
-            is_disabled: self.read_only().is_some() && !self.was_sent(),
-            cancel: Some(self.back()),
+            is_disabled: self.read_only().is_some() && !self.was_submitted(),
+            cancel: Some(self.return_url()),
             ..Form::post(&self.visit.here(), inputs, if needs_preview { "Preview" } else { button })
         }
     }

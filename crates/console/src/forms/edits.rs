@@ -45,7 +45,7 @@ fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
 }
 
 /// Lists the first few names and counts the rest.
-pub(super) fn few(names: &[impl AsRef<str>]) -> String {
+pub(super) fn abbreviated_list(names: &[impl AsRef<str>]) -> String {
     let first: Vec<&str> = names.iter().take(MAX_NAMES).map(AsRef::as_ref).collect();
     match names.len() - first.len() {
         0 => first.join(", "),
@@ -57,45 +57,60 @@ pub(super) fn few(names: &[impl AsRef<str>]) -> String {
 pub(super) fn differences<'a>(fields: impl Iterator<Item = (&'a Field, [&'a str; 2])>) -> Table {
     let mut rows = Vec::new();
     for (field, [before, after]) in fields {
-        let mut add = |how, what: String| rows.push(vec![Cell::text(field.label), Cell::text(how), Cell::text(what)]);
+        let mut add_row =
+            |verb, details: String| rows.push(vec![Cell::text(field.label), Cell::text(verb), Cell::text(details)]);
         if field.is_list() {
             let lists = [("added", only_in(field, after, before)), ("removed", only_in(field, before, after))];
-            for (how, lines) in lists.into_iter().filter(|(_, lines)| !lines.is_empty()) {
-                let names: Vec<&str> =
-                    lines.iter().map(|line| line.rsplit_once(" / ").map_or(*line, |(label, _)| label)).collect();
-                add(how, few(&names));
+            for (verb, lines) in lists.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+                let names: Vec<&str> = lines.into_iter().map(label_of).collect();
+                add_row(verb, abbreviated_list(&names));
             }
         } else if before.trim() != after.trim() {
-            let [before, after] = [before, after].map(|text| match (field.kind, text.trim()) {
-                (Kind::Flag, "") => "no",
-                (Kind::Flag, _) => "yes",
-                (_, "") => "nothing",
-                (_, text) => text,
-            });
-            add("changed", format!("from {before} to {after}"));
+            add_row("changed", format!("from {} to {}", describe(field, before), describe(field, after)));
         }
     }
     Table::new(&["Field", "How", "What"], rows)
 }
 
-/// Reapplies a field's input to its current text, `now`. If both changed the same value, the input wins.
-pub(super) fn rebase(field: &Field, values: &mut Values, now: String) {
-    let (typed, before) = (values.get(field.name), values.get(&field.before()));
+/// Returns the label of a line of the form `label / GUID`, or else the whole line.
+fn label_of(line: &str) -> &str {
+    line.rsplit_once(" / ").map_or(line, |(label, _)| label)
+}
+
+/// Returns a field's text as it reads in a sentence.
+fn describe<'a>(field: &Field, text: &'a str) -> &'a str {
+    match (field.kind, text.trim()) {
+        (Kind::Flag, "") => "no",
+        (Kind::Flag, _) => "yes",
+        (_, "") => "nothing",
+        (_, text) => text,
+    }
+}
+
+/// Applies the user's change of a field to its `current` text, which somebody else may have changed too.
+///
+/// A list is merged line by line. If the form was opened with `a b`, the user typed `b c`, and the list is now `a b d`,
+/// the result is `b d c`. Any other field keeps the user's input, unless the user left it unchanged.
+pub(super) fn rebase(field: &Field, values: &mut Values, current: String) {
+    let typed = values.get(field.name);
+    let before = values.get(&field.initial_name());
+
     let merged = if field.is_list() {
         let removed = only_in(field, before, typed).join("\n");
         let added = only_in(field, typed, before).join("\n");
-        [only_in(field, &now, &removed), only_in(field, &added, &now)].concat().join("\n")
+        [only_in(field, &current, &removed), only_in(field, &added, &current)].concat().join("\n")
     } else if typed == before {
-        now.clone()
+        current.clone()
     } else {
         typed.to_owned()
     };
+
     values.set(field.name, merged);
-    values.set(&field.before(), now);
+    values.set(&field.initial_name(), current);
 }
 
 /// Returns the record of the subject's last edit, or `None` if the user may not read the journal.
-pub(super) async fn last(visit: &Visit) -> Option<JournalRecord> {
+pub(super) async fn last_edit(visit: &Visit) -> Option<JournalRecord> {
     let url = Url::api("journal").with("audit", true).with("outcome", "done").with("before", u64::MAX);
     // The settings have no name.
     let url = match visit.param("name") {

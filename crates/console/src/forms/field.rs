@@ -27,13 +27,16 @@ pub(crate) struct Field {
     hint: &'static str,
 }
 
+/// The type of a field, which determines its HTML control and how its text is converted to JSON.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// A required line of text.
     Name,
     /// A line; null if it is empty.
     NameOrNull,
+    /// A line of text that may be empty.
     Line,
+    /// Several lines of text.
     Text,
     /// A list with a name on each line.
     Names,
@@ -53,6 +56,7 @@ pub(super) enum Kind {
     Date,
     Flag,
     Password,
+    /// The text of a file, either uploaded or pasted.
     Document,
     /// One of the users; null if it is empty.
     User,
@@ -82,13 +86,14 @@ pub(super) const fn field(name: &'static str, label: &'static str, kind: Kind, h
 
 impl Field {
     /// Returns the name of the hidden field that holds this field's initial text.
-    pub(super) fn before(&self) -> String {
+    pub(super) fn initial_name(&self) -> String {
         format!("_before.{}", self.name)
     }
 
+    /// Converts a value from the API to the text that the user edits.
     pub(super) fn text(&self, value: &Value) -> String {
         match (self.kind, value.as_u64(), value.as_array()) {
-            // A field that only shares its name with one of the subject.
+            // The target pool starts out empty. Its field is called `name`, so `value` is the subject's own name.
             (Kind::Pool, ..) => String::new(),
             (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
             (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),
@@ -101,12 +106,15 @@ impl Field {
         }
     }
 
+    /// Converts the field's input to the value for the API.
     pub(super) fn parse(&self, values: &Values) -> Result<Value> {
         let typed = values.get(self.name);
         let text = typed.trim();
         // A pool's quota is a text field, because it can also be MAX.
         let is_size = self.kind == Kind::Bytes || self.name == "quota";
+
         let parsed = match self.kind {
+            // Empty and unacceptable input is handled first.
             Kind::NameOrNull | Kind::NamesOrNull | Kind::NumberOrNull | Kind::User | Kind::UserGroup
                 if text.is_empty() =>
             {
@@ -122,6 +130,8 @@ impl Field {
                 Err(format!("the unit is missing; write {0}B, {0}MB or {0}GB", truncate(text)))
             }
             Kind::Password if typed != values.get(REPEATED) => Err("the passwords do not match".to_owned()),
+
+            // The remaining arms convert the text. Whitespace is significant in passwords and documents.
             Kind::Password | Kind::Document => Ok(typed.into()),
             Kind::Name
             | Kind::NameOrNull
@@ -153,7 +163,7 @@ impl Field {
             Kind::GroupLinks => grants::links(text),
             Kind::Flag => Ok((text == "true").into()),
         };
-        parsed.map_err(|why| Problem::bad_input(format!("{}: {why}", self.label)))
+        parsed.map_err(|reason| Problem::bad_input(format!("{}: {reason}", self.label)))
     }
 
     const fn is_required(&self) -> bool {
@@ -187,29 +197,13 @@ impl Field {
 
     /// Returns the field's inputs with their current values. Passwords and private keys are never sent back to the browser.
     pub(super) async fn inputs(&self, visit: &Visit, values: &Values) -> Vec<Input> {
-        let input =
-            |name, label, control| Input { is_required: self.is_required(), ..Input::new(name, label, control) };
         let control = match self.kind {
-            Kind::Password => {
-                let is_own = visit.param("name") == visit.identity.username;
-                let secret = |name, label| Input {
-                    autocomplete: "new-password",
-                    is_required: is_own,
-                    ..input(name, label, Control::Line("password"))
-                };
-                return vec![
-                    Input {
-                        hint: if is_own { "At least 8 characters." } else { self.hint },
-                        ..secret(self.name, self.label)
-                    },
-                    secret(REPEATED, "Confirm password"),
-                ];
-            }
+            Kind::Password => return self.password_inputs(visit),
             Kind::Text | Kind::Names | Kind::NamesOrNull | Kind::Slaves | Kind::TrustRules | Kind::GroupLinks => {
                 Control::Lines
             }
             Kind::PoolSlaves => slaves::picker(visit).await,
-            Kind::Pool => pool_control(visit, false).await,
+            Kind::Pool => target_pool_control(visit).await,
             Kind::User => name_control(names(visit, "users").await, "Yourself", values.get(self.name)),
             Kind::UserGroup => name_control(names(visit, "user-groups").await, "No group", values.get(self.name)),
             Kind::Principal => principal_control(visit).await,
@@ -233,8 +227,23 @@ impl Field {
             }
             _ => Control::Line("text"),
         };
-        let text = Some(values.get(self.name)).filter(|text| !is_private_key(text)).unwrap_or_default();
-        vec![Input { hint: self.hint, ..input(self.name, self.label, control).value(text) }]
+
+        let typed = values.get(self.name);
+        let text = if is_private_key(typed) { "" } else { typed };
+        let input = Input::new(self.name, self.label, control).value(text);
+        vec![Input { hint: self.hint, is_required: self.is_required(), ..input }]
+    }
+
+    /// Returns the inputs for a new password and its confirmation. For another user, they may be left empty.
+    fn password_inputs(&self, visit: &Visit) -> Vec<Input> {
+        let is_own = visit.param("name") == visit.identity.username;
+        let hint = if is_own { "At least 8 characters." } else { self.hint };
+        let input = |name, label| Input {
+            autocomplete: "new-password",
+            is_required: is_own,
+            ..Input::new(name, label, Control::Line("password"))
+        };
+        vec![Input { hint, ..input(self.name, self.label) }, input(REPEATED, "Confirm password")]
     }
 }
 
@@ -250,15 +259,15 @@ async fn names(visit: &Visit, list: &'static str) -> Option<Vec<String>> {
     Some(items.iter().map(|item| plain(&item["name"])).collect())
 }
 
-/// Returns a select of names, whose first option is empty and has the label `none`.
-fn name_control(names: Option<Vec<String>>, none: &str, current: &str) -> Control {
+/// Returns a select of names, whose first option is empty and has the label `empty_label`.
+fn name_control(names: Option<Vec<String>>, empty_label: &str, current: &str) -> Control {
     let Some(mut names) = names else { return Control::Line("text") };
     // Otherwise, a name that was deleted in the meantime would silently turn into the first option.
     if !current.is_empty() && !is_private_key(current) && !names.iter().any(|name| name == current) {
         names.push(current.to_owned());
     }
 
-    let mut options = vec![Choice::new("", none, "")];
+    let mut options = vec![Choice::new("", empty_label, "")];
     options.extend(names.iter().map(String::as_str).map(Choice::name));
     Control::Select(options)
 }
@@ -279,20 +288,32 @@ fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {
     choices.map_or(Control::Lines, |choices| Control::Checkboxes(choices.iter().map(choice).collect()))
 }
 
-/// Returns a select of the active pools with their usage. With `any`, it includes an "All" option.
-pub(crate) async fn pool_control(visit: &Visit, any: bool) -> Control {
-    let all = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
-    let pools = if all <= Some(MAX_CHOICES) { choices::<Pool>(visit, "pools").await } else { None };
-    let Some(pools) = pools else { return Control::Line("text") };
-    let choice = |pool: &Pool| {
+/// Like [`choices`] for pools, but counts them first so that a long list is not fetched.
+async fn pool_choices(visit: &Visit) -> Option<Vec<Pool>> {
+    let total = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
+    if total <= Some(MAX_CHOICES) { choices(visit, "pools").await } else { None }
+}
+
+/// Returns a select that limits a page to one pool, with "All" as its first option.
+pub(crate) async fn pool_filter_control(visit: &Visit) -> Control {
+    let Some(pools) = pool_choices(visit).await else { return Control::Line("text") };
+
+    let mut options = vec![Choice::new("", "All", "")];
+    options.extend(pools.iter().map(|pool| Choice::new(&pool.name, &pool.name, "")));
+    Control::Select(options)
+}
+
+/// Returns a select of the pools to which slaves can be moved, with their usage.
+async fn target_pool_control(visit: &Visit) -> Control {
+    let Some(pools) = pool_choices(visit).await else { return Control::Line("text") };
+
+    let mut options = vec![Choice::new("", "Choose one", "")];
+    for pool in pools.iter().filter(|pool| !pool.fixed && pool.name != visit.param("name")) {
         let used = quantity::human(pool.used_bytes);
         let quota = quantity::exact(pool.effective_quota_bytes);
-        Choice::new(&pool.name, &pool.name, &if any { String::new() } else { format!("{used} of {quota} today") })
-    };
-    let offered = pools.iter().filter(|pool| if any { true } else { !pool.fixed && pool.name != visit.param("name") });
-    Control::Select(
-        [Choice::new("", if any { "All" } else { "Choose one" }, "")].into_iter().chain(offered.map(choice)).collect(),
-    )
+        options.push(Choice::new(&pool.name, &pool.name, &format!("{used} of {quota} today")));
+    }
+    Control::Select(options)
 }
 
 pub(super) fn is_private_key(text: &str) -> bool {

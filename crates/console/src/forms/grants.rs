@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use crate::api::plain;
 
 /// Writes text as a JSON string if it could not be read back otherwise.
-fn word(text: &str, separators: &[char]) -> String {
+fn quote_if_needed(text: &str, separators: &[char]) -> String {
     let is_plain = !text.contains(separators) && !text.starts_with('"') && text.trim() == text;
     if is_plain { text.to_owned() } else { json!(text).to_string() }
 }
 
-/// Reads one word, and the separator after it unless the text ends there.
+/// Removes one word from the start of `text`, with the separator after it. The word may be a JSON string.
 fn read_word(text: &mut &str, separator: char) -> Option<String> {
     let rest = text.trim_start();
     if !rest.starts_with('"') {
@@ -31,20 +31,22 @@ fn read_word(text: &mut &str, separator: char) -> Option<String> {
 
 /// Formats a rule or a link.
 pub(super) fn line(grant: &Value) -> String {
-    let mut line = format!("{}:", word(&plain(&grant["provider"]), &[':']));
+    let mut line = format!("{}:", quote_if_needed(&plain(&grant["provider"]), &[':']));
     for (name, value) in grant["claims"].as_object().into_iter().flatten() {
-        line += &format!(" {}={}", word(name, &[' ', '=']), word(&plain(value), &[' ']));
+        line += &format!(" {}={}", quote_if_needed(name, &[' ', '=']), quote_if_needed(&plain(value), &[' ']));
     }
     if let Some(group) = grant["group"].as_str() {
-        line += &format!(" {}", word(group, &[]));
+        line += &format!(" {}", quote_if_needed(group, &[]));
     }
     line
 }
 
-fn rule(mut line: &str) -> Option<Value> {
+/// Parses a trust rule. It needs at least one claim, and no claim may occur twice.
+fn parse_rule(mut line: &str) -> Option<Value> {
     let provider = read_word(&mut line, ':')?;
     let mut claims = BTreeMap::new();
     while claims.is_empty() || !line.is_empty() {
+        // A space in an unquoted name means a stray word, as in `a=1 and b=2`.
         let is_quoted = line.trim_start().starts_with('"');
         let name = read_word(&mut line, '=').filter(|name| is_quoted || !name.contains(' '))?;
         if claims.insert(name, read_word(&mut line, ' ')?).is_some() {
@@ -54,23 +56,23 @@ fn rule(mut line: &str) -> Option<Value> {
     Some(json!({"provider": provider, "claims": claims}))
 }
 
-fn link(mut line: &str) -> Option<Value> {
+fn parse_link(mut line: &str) -> Option<Value> {
     Some(json!({"provider": read_word(&mut line, ':')?, "group": read_word(&mut line, '\n')?}))
 }
 
-fn parse(text: &str, one: fn(&str) -> Option<Value>, expected: &str) -> Result<Value, String> {
+fn parse(text: &str, parse_line: fn(&str) -> Option<Value>, expected: &str) -> Result<Value, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     lines
-        .map(|line| one(line).ok_or_else(|| format!("invalid line `{}`: expected {expected}", truncate(line))))
+        .map(|line| parse_line(line).ok_or_else(|| format!("invalid line `{}`: expected {expected}", truncate(line))))
         .collect()
 }
 
 pub(super) fn rules(text: &str) -> Result<Value, String> {
-    parse(text, rule, "PROVIDER: CLAIM=VALUE CLAIM=VALUE, with each claim only once")
+    parse(text, parse_rule, "PROVIDER: CLAIM=VALUE CLAIM=VALUE, with each claim only once")
 }
 
 pub(super) fn links(text: &str) -> Result<Value, String> {
-    parse(text, link, "PROVIDER: GROUP")
+    parse(text, parse_link, "PROVIDER: GROUP")
 }
 
 #[cfg(test)]

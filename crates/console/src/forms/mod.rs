@@ -15,7 +15,7 @@ mod values;
 use action::{Action, Confirm};
 pub(super) use actions::{SEAT_RULES, SETTINGS};
 use draft::{Draft, ETAG, KEY, REASON};
-pub(super) use field::pool_control;
+pub(super) use field::pool_filter_control;
 use field::{Kind, is_private_key};
 use quartermaster_api::request::Head;
 use quartermaster_api::response::Response;
@@ -29,17 +29,22 @@ use super::visit::Visit;
 
 /// Returns the button for an action, if the user may perform it.
 pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
-    let (_, action) =
-        actions::find(id).filter(|(_, action)| !visit.is_historical() && action.missing_right(visit).is_none())?;
+    let (_, action) = actions::find(id)?;
+    if visit.is_historical() || action.missing_right(visit).is_some() {
+        return None;
+    }
+
     let mut link = Link::new(action.button, Url::page("do").join(id).with("name", name));
-    link.about = readable(name);
+    link.object = readable(name);
     link.is_dangerous = action.confirm == Confirm::Name;
-    link.disabled = visit.read_only().filter(|_| action.writes()).map(|problem| sentence(&problem.message));
+    if action.writes() {
+        link.disabled = visit.read_only().map(|problem| sentence(&problem.message));
+    }
     Some(link)
 }
 
 /// Returns the success notice for the action that led to this page.
-pub(super) fn done(visit: &Visit) -> Option<Notice> {
+pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
     let (_, action) = actions::find(visit.param("done"))?;
     // The seal keeps a crafted link from showing a false success notice.
     let warning = visit.param("warning");
@@ -51,6 +56,7 @@ pub(super) fn done(visit: &Visit) -> Option<Notice> {
     if !warning.is_empty() {
         notice = notice.more(sentence(warning));
     }
+
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };
     let notice = notice.more(format!("The change was saved as record {record}."));
     let url = Url::page("record").with("name", record);
@@ -59,14 +65,15 @@ pub(super) fn done(visit: &Visit) -> Option<Notice> {
 
 /// Returns the values that the sign-in form may carry over: the action's own fields, without secrets.
 pub(super) fn carried(head: &Head, values: &Values) -> Values {
-    let Some((_, action)) = asked_for(head) else { return Values::default() };
+    let Some((_, action)) = requested_action(head) else { return Values::default() };
     let fields =
         action.fields.iter().filter(|field| field.kind != Kind::Password && !is_private_key(values.get(field.name)));
-    let names = fields.flat_map(|field| [field.name.to_owned(), field.before()]);
+    let names = fields.flat_map(|field| [field.name.to_owned(), field.initial_name()]);
     values.only(names.chain([KEY, REASON, ETAG].map(str::to_owned)))
 }
 
-fn asked_for(head: &Head) -> Option<(&'static str, &'static Action)> {
+/// Returns the screen and the action for a path of the form `/ui/do/ID`.
+fn requested_action(head: &Head) -> Option<(&'static str, &'static Action)> {
     match head.path.as_slice() {
         [_, folder, id] if folder == "do" => actions::find(id),
         _ => None,
@@ -84,6 +91,7 @@ pub(super) async fn resume(visit: &Visit, values: Values) -> Result<Page> {
     Ok(Draft::new(visit, values).await?.page(None).await.notice(notice))
 }
 
+/// Performs a form's action, or shows the form again with its preview or error.
 pub(super) async fn submit(visit: &Visit, values: Values) -> Result<Response> {
     let mut draft = Draft::new(visit, values).await?;
     let problem = match draft.send().await {

@@ -23,18 +23,26 @@ const MAX_SEARCHED_POOLS: usize = 10_000;
 /// Maximum number of unaffected pools that a preview names.
 const MAX_NAMED_POOLS: usize = 5;
 
+/// Sends `call` as a dry run, and returns the sections that describe its effects.
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
     let replay = if action.replays { REPLAY } else { "" };
     let url = call.url.clone().with("dry_run", true).with("changes", true).with("replay", replay);
     let url = url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" });
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
-    // The response contains the fields of whichever of these apply.
-    let license =
-        body(&response).ok().map(|license| Section::new("The license").block(licenses::facts(visit, &license)));
-    let all = body::<DryRunChanges>(&response).ok().filter(|all| action.replays || !all.changes.is_empty());
-    let changes = all.map(|all| changes(visit, &all));
+
+    // One JSON object may contain a license, a list of changes and a replay. Each part that is present gets a section.
+    let license = match body(&response) {
+        Ok(license) => Some(Section::new("The license").block(licenses::facts(visit, &license))),
+        Err(_) => None,
+    };
+    let changes = match body::<DryRunChanges>(&response) {
+        Ok(dry_run) if action.replays || !dry_run.changes.is_empty() => Some(changes_section(visit, &dry_run)),
+        _ => None,
+    };
     let replay = match body(&response) {
-        Ok(DryRunReplay { replay }) => Some(replayed(visit, &replay).blocks(unaffected_pools(visit, &replay).await)),
+        Ok(DryRunReplay { replay }) => {
+            Some(replay_section(visit, &replay).blocks(unaffected_pools(visit, &replay).await))
+        }
         Err(_) => None,
     };
     let access = access_warnings(action, visit, &response).await;
@@ -58,47 +66,57 @@ async fn access_warnings(action: &Action, visit: &Visit, response: &Response) ->
         }
         _ => return None,
     };
+
     let notice = Notice::new(Tone::Warning, format!("{effect}: {}", names.join("; ")));
     (!names.is_empty()).then(|| Section::new("Effects on access").block(Block::Notice(notice)))
 }
 
 /// Returns warnings about irreversible effects of a settings change that its values do not reveal.
-pub(super) fn of_settings(visit: &Visit, now: &Value, call: &Call) -> Vec<Block> {
-    let asked: Value = serde_json::from_slice(&call.body).unwrap_or_default();
-    let shrinks = |name: &str| asked[name].as_u64().is_some_and(|asked| Some(asked) < now[name].as_u64());
-    let zone = asked[name!(Settings.zone)].as_str().map(|zone| {
-        if visit.rules.defers_zone_changes() {
+pub(super) fn settings_warnings(visit: &Visit, current: &Value, call: &Call) -> Vec<Block> {
+    let requested: Value = serde_json::from_slice(&call.body).unwrap_or_default();
+    let shrinks =
+        |name: &str| requested[name].as_u64().is_some_and(|requested| Some(requested) < current[name].as_u64());
+
+    let mut warnings = Vec::new();
+    if let Some(zone) = requested[name!(Settings.zone)].as_str() {
+        let warning = if visit.rules.defers_zone_changes() {
             format!(
                 "Today still ends at {}. From then on, license days end at midnight in {zone}.",
                 visit.clock.minute(visit.clock.calendar.ends.into())
             )
         } else {
             format!("If it is already tomorrow in {zone}, the license day closes immediately. This cannot be undone.")
-        }
-    });
-    let records = (shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes))).then(|| {
-        "Usage records beyond the new limit are deleted permanently, along with the historical view of those days."
-            .to_owned()
-    });
-    let backups =
-        shrinks(name!(Settings.backup_keep)).then(|| "Excess backups are deleted after the next backup.".to_owned());
-    [zone, records, backups].into_iter().flatten().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
+        };
+        warnings.push(warning);
+    }
+    if shrinks(name!(Settings.retention_days)) || shrinks(name!(Settings.retention_bytes)) {
+        warnings.push(
+            "Usage records beyond the new limit are deleted permanently, along with the historical view of those days."
+                .to_owned(),
+        );
+    }
+    if shrinks(name!(Settings.backup_keep)) {
+        warnings.push("Excess backups are deleted after the next backup.".to_owned());
+    }
+
+    warnings.into_iter().map(|text| Block::Notice(Notice::new(Tone::Warning, text))).collect()
 }
 
-fn changes(visit: &Visit, response: &DryRunChanges) -> Section {
+fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
     // The form already shows which slaves are added and removed.
-    let rows =
-        response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array()).map(|change| {
-            let value = |value| Cell::field(&visit.clock, &change.field, value);
-            let what = Cell::text(&change.name).note(words(&change.kind));
-            let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
-            vec![
-                what,
-                Cell::text(words(&change.field)).note(from.unwrap_or_default()),
-                value(&change.before),
-                value(&change.after),
-            ]
-        });
+    let shown = response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array());
+    let rows = shown.map(|change| {
+        let value = |value| Cell::field(&visit.clock, &change.field, value);
+        let object = Cell::text(&change.name).note(words(&change.kind));
+        let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
+        vec![
+            object,
+            Cell::text(words(&change.field)).note(from.unwrap_or_default()),
+            value(&change.before),
+            value(&change.after),
+        ]
+    });
+
     let more = response.more_changes;
     Section::new("What changes")
         .block(
@@ -108,7 +126,8 @@ fn changes(visit: &Visit, response: &DryRunChanges) -> Section {
         .blocks((more > 0).then(|| Block::text(format!("And {more} more."))))
 }
 
-fn replayed(visit: &Visit, replay: &Replay) -> Section {
+/// Compares what happened on recent days with what would have happened after the change.
+fn replay_section(visit: &Visit, replay: &Replay) -> Section {
     let over =
         |is_over| if is_over { Cell::badge(Tone::Bad, "over quota") } else { Cell::badge(Tone::Good, "within quota") };
     let rows = replay.days.iter().map(|day| {
@@ -120,6 +139,7 @@ fn replayed(visit: &Visit, replay: &Replay) -> Section {
             over(day.over),
         ]
     });
+
     let seats = &replay.seats;
     Section::new(&format!("If this had been in effect since {}", replay.from))
         .block(
@@ -140,6 +160,7 @@ async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
         let closed_days = pool.warning_days.iter().filter(|day| **day >= replay.from).count() as u64;
         closed_days + u64::from(pool.state == Some(QuotaState::Over))
     };
+
     let mut over: Vec<&Pool> = pools.items.iter().filter(|pool| days_over(pool) > 0 && !is_affected(pool)).collect();
     if over.is_empty() {
         return None;

@@ -27,7 +27,7 @@ fn line(id: &str, label: Option<&String>) -> String {
     }
 }
 
-/// The lines of the slaves that a pool names, by label.
+/// Returns a line for each slave or pattern that a pool lists, sorted by label.
 pub(super) fn lines(pool: &Pool) -> Vec<String> {
     let literals: BTreeSet<&String> = pool.literal_slaves.iter().collect();
     let marker = LITERAL.to_owned();
@@ -37,12 +37,12 @@ pub(super) fn lines(pool: &Pool) -> Vec<String> {
     lines
 }
 
-/// The GUID in a line.
+/// Returns the GUID in a line.
 pub(super) fn id(line: &str) -> &str {
     line.rsplit('/').next().unwrap_or_default().trim()
 }
 
-/// Checkboxes for the largest slaves of the pool that the form is about.
+/// Returns checkboxes for the largest slaves of the pool that the form is about.
 pub(super) async fn picker(visit: &Visit) -> Control {
     let url = Url::api("slaves").with("pool", visit.param("name")).with("sort", "-used").with("limit", MAX_OFFERED);
     let slaves = visit.api.get::<Page<Slave>>(url).await.map(|page| page.items).unwrap_or_default();
@@ -50,42 +50,81 @@ pub(super) async fn picker(visit: &Visit) -> Control {
     Control::Checkboxes(slaves.iter().map(choice).collect())
 }
 
-/// Completes the lines that were added since `before`: splits them on commas, and resolves labels to GUIDs. Also returns
-/// the names that match no slave.
-pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<(String, Vec<String>)> {
-    let old: BTreeSet<&str> = before.lines().chain(["*"]).collect();
-    let all = typed.lines().map(str::trim).filter(|line| !line.is_empty());
-    let (kept, new): (Vec<&str>, Vec<&str>) = all.partition(|line| old.contains(line));
+/// A list of slaves whose labels have been resolved.
+pub(super) struct SlaveList {
+    /// The new text of the field.
+    pub(super) lines: String,
+    /// The entered names that match no slave.
+    pub(super) unknown: Vec<String>,
+}
+
+/// Completes the lines that were added since `before`: splits them on commas, and resolves labels to GUIDs.
+///
+/// For example, if the slave `A1` has the label `web`, the new line `web, db-*, typo` becomes the three lines
+/// `web / A1`, `db-*` and `typo`, and `typo` is reported as unknown.
+pub(super) async fn resolve(visit: &Visit, typed: &str, before: &str) -> Result<SlaveList> {
+    let old_lines: BTreeSet<&str> = before.lines().chain(["*"]).collect();
+    let typed_lines = typed.lines().map(str::trim).filter(|line| !line.is_empty());
+    let (unchanged_lines, new_lines): (Vec<&str>, Vec<&str>) = typed_lines.partition(|line| old_lines.contains(line));
+
+    // One request looks up everything that a new line could mean: its parts, the whole line, and its GUID.
     let mut url = Url::api("slaves").with("limit", MAX_LOOKUPS);
-    let names = new.iter().flat_map(|line| parts(line).chain([*line, id(line)]));
+    let names = new_lines.iter().flat_map(|line| parts(line).chain([*line, id(line)]));
     url.pairs.extend(names.map(|name| ("name".to_owned(), name.to_owned())));
-    let slaves = if new.is_empty() { Vec::new() } else { visit.api.get::<Page<Slave>>(url).await?.items };
-    let (mut by_id, mut by_label) = (BTreeMap::new(), BTreeMap::<&str, Vec<&Slave>>::new());
-    for slave in &slaves {
-        by_id.insert(canonical(&slave.slave), slave);
-        by_label.entry(&slave.label).or_default().push(slave);
-    }
-    let find = |name: &str| match (by_id.get(&canonical(id(name))), by_label.get(name)) {
-        (Some(slave), _) => Ok(Some(*slave)),
-        (None, Some(all)) if all.len() > 1 => {
-            Err(Problem::bad_input(format!("{} slaves have the label {name}; enter the GUID instead", all.len())))
-        }
-        (None, all) => Ok(all.map(|all| all[0])),
-    };
-    let (mut lines, mut unknown) = (kept.into_iter().map(str::to_owned).collect::<Vec<_>>(), Vec::new());
-    for whole in new {
-        let names = if find(whole)?.is_some() || whole.contains('/') { vec![whole] } else { parts(whole).collect() };
+    let slaves = if new_lines.is_empty() { Vec::new() } else { visit.api.get::<Page<Slave>>(url).await?.items };
+    let index = SlaveIndex::new(&slaves);
+
+    let mut lines: Vec<String> = unchanged_lines.into_iter().map(str::to_owned).collect();
+    let mut unknown = Vec::new();
+    for new_line in new_lines {
+        // A label may contain commas, so a line that names a single slave is not split.
+        let is_single = index.find(new_line)?.is_some() || new_line.contains('/');
+        let names = if is_single { vec![new_line] } else { parts(new_line).collect() };
+
         for name in names {
-            if name == "*" || (name.ends_with('*') && visit.rules.has_slave_patterns()) {
+            let is_pattern = name == "*" || (name.ends_with('*') && visit.rules.has_slave_patterns());
+            if is_pattern {
                 lines.push(id(name).to_owned());
-                continue;
+            } else if let Some(slave) = index.find(name)? {
+                lines.push(line(&slave.slave, Some(&slave.label)));
+            } else {
+                unknown.push(id(name).to_owned());
+                lines.push(name.to_owned());
             }
-            let found = find(name)?;
-            unknown.extend(found.is_none().then(|| id(name).to_owned()));
-            lines.push(found.map_or_else(|| name.to_owned(), |slave| line(&slave.slave, Some(&slave.label))));
         }
     }
-    Ok((lines.join("\n"), unknown))
+    Ok(SlaveList { lines: lines.join("\n"), unknown })
+}
+
+/// Slaves by their canonical GUID and by their label, which need not be unique.
+struct SlaveIndex<'a> {
+    by_id: BTreeMap<String, &'a Slave>,
+    by_label: BTreeMap<&'a str, Vec<&'a Slave>>,
+}
+
+impl<'a> SlaveIndex<'a> {
+    fn new(slaves: &'a [Slave]) -> SlaveIndex<'a> {
+        let mut index = SlaveIndex { by_id: BTreeMap::new(), by_label: BTreeMap::new() };
+        for slave in slaves {
+            index.by_id.insert(canonical(&slave.slave), slave);
+            index.by_label.entry(&slave.label).or_default().push(slave);
+        }
+        index
+    }
+
+    /// Finds a slave by its GUID, or else by its label. An ambiguous label is an error.
+    fn find(&self, name: &str) -> Result<Option<&'a Slave>> {
+        if let Some(slave) = self.by_id.get(&canonical(id(name))) {
+            return Ok(Some(*slave));
+        }
+
+        let Some(slaves) = self.by_label.get(name) else { return Ok(None) };
+        if slaves.len() > 1 {
+            let message = format!("{} slaves have the label {name}; enter the GUID instead", slaves.len());
+            return Err(Problem::bad_input(message));
+        }
+        Ok(Some(slaves[0]))
+    }
 }
 
 fn parts(line: &str) -> impl Iterator<Item = &str> {

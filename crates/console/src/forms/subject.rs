@@ -6,6 +6,7 @@ use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::fields::name;
 use quartermaster_types::api::{Cluster, Page, Pool, Seat, SeatType, Settings, Stack, Token};
 use quartermaster_types::quantity;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::slaves;
@@ -39,7 +40,7 @@ pub(super) enum Subject {
 
 /// A subject's current state.
 #[derive(Default)]
-pub(super) struct Current {
+pub(super) struct SubjectState {
     /// The display name.
     pub(super) label: String,
     /// The initial values of the form's fields.
@@ -51,51 +52,96 @@ pub(super) struct Current {
 }
 
 impl Subject {
-    pub(super) async fn load(self, visit: &Visit) -> Result<Current> {
-        let item = |list| Ok::<_, Problem>(Url::api(list).join(visit.name()?));
-        let (api, mut etag, mut details) = (&visit.api, String::new(), String::new());
-        let mut read = async |url| {
-            let response = api.read(url).await?;
-            header(&response, "etag").unwrap_or_default().clone_into(&mut etag);
-            Ok::<_, Problem>(response)
-        };
-        let (values, label) = match self {
-            Subject::None | Subject::New(_) => return Ok(Current::default()),
-            Subject::Item(list, label) => (body(&read(item(list)?).await?)?, label),
-            Subject::Token => return token(visit).await,
-            Subject::Seat => return Ok(seat(visit, &api.get(item("sessions")?).await?)),
-            Subject::Pool => {
-                let pool: Pool = body(&read(item("pools")?).await?)?;
-                details = unallocated(visit, &pool.stack).await.unwrap_or_default();
-                let quota = pool.quota_bytes.map_or_else(|| "MAX".to_owned(), quantity::exact);
-                let slaves = slaves::lines(&pool);
-                (json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description}), "")
+    /// Reads the subject that the page's `name` parameter selects.
+    pub(super) async fn load(self, visit: &Visit) -> Result<SubjectState> {
+        match self {
+            Subject::None | Subject::New(_) => Ok(SubjectState::default()),
+            Subject::Item(list, label_field) => {
+                let (values, etag) = read_versioned::<Value>(visit, item_url(visit, list)?).await?;
+                Ok(SubjectState { etag, ..SubjectState::with_label_from(visit, values, label_field) })
             }
-            Subject::Gate => (json!(body::<Pool>(&read(item("pools")?).await?)?.gate), ""),
-            Subject::SeatRules => (json!(body::<SeatType>(&read(item("seats")?).await?)?.rules), ""),
-            Subject::SeatBinding => (json!(body::<SeatType>(&read(item("seats")?).await?)?.binding), ""),
-            Subject::Member => {
-                let cluster: Cluster = api.get(Url::api("cluster")).await?;
-                let member = cluster.members.iter().find(|member| member.id.to_string() == visit.param("name"));
-                let gone = || Problem::new(StatusCode::NOT_FOUND, "this node is not a member of the cluster");
-                (json!(member.ok_or_else(gone)?), name!(Member.name))
+            Subject::Token => token(visit).await,
+            Subject::Seat => Ok(seat(visit, &visit.api.get(item_url(visit, "sessions")?).await?)),
+            Subject::Pool => pool(visit).await,
+            Subject::Gate => {
+                let (pool, etag) = read_versioned::<Pool>(visit, item_url(visit, "pools")?).await?;
+                Ok(SubjectState { etag, ..SubjectState::new(visit, json!(pool.gate)) })
             }
-            Subject::Cluster => (api.get(Url::api("cluster")).await?, name!(Cluster.name)),
-            Subject::Settings => (body(&read(Url::api("settings")).await?)?, ""),
-            Subject::Policy => {
-                let settings: Settings = body(&read(Url::api("settings")).await?)?;
-                Policy::named(visit.name()?).map_or("", glossary::policy).clone_into(&mut details);
-                (json!({"choice": settings.policies.get(visit.name()?)}), "")
+            Subject::SeatRules => {
+                let (seat_type, etag) = read_versioned::<SeatType>(visit, item_url(visit, "seats")?).await?;
+                Ok(SubjectState { etag, ..SubjectState::new(visit, json!(seat_type.rules)) })
             }
+            Subject::SeatBinding => {
+                let (seat_type, etag) = read_versioned::<SeatType>(visit, item_url(visit, "seats")?).await?;
+                Ok(SubjectState { etag, ..SubjectState::new(visit, json!(seat_type.binding)) })
+            }
+            Subject::Member => member(visit).await,
+            Subject::Cluster => {
+                let values: Value = visit.api.get(Url::api("cluster")).await?;
+                Ok(SubjectState::with_label_from(visit, values, name!(Cluster.name)))
+            }
+            Subject::Settings => {
+                let (values, etag) = read_versioned::<Value>(visit, Url::api("settings")).await?;
+                Ok(SubjectState { etag, ..SubjectState::new(visit, values) })
+            }
+            Subject::Policy => policy(visit).await,
             Subject::Year => {
                 let today = visit.clock.days_ago(0);
-                (json!({"from": format!("{}-01-01", today.0.year()), "to": today}), "")
+                Ok(SubjectState::new(visit, json!({"from": format!("{}-01-01", today.0.year()), "to": today})))
             }
-        };
-        let label =
-            values[label].as_str().map(str::trim).filter(|label| !label.is_empty()).unwrap_or(visit.param("name"));
-        Ok(Current { label: label.to_owned(), values, etag, details })
+        }
     }
+}
+
+impl SubjectState {
+    /// Creates a state whose label is the page's `name` parameter.
+    fn new(visit: &Visit, values: Value) -> SubjectState {
+        SubjectState { label: visit.param("name").to_owned(), values, ..SubjectState::default() }
+    }
+
+    /// Like [`SubjectState::new`], but takes the label from a field of `values` unless that is blank.
+    fn with_label_from(visit: &Visit, values: Value, field: &str) -> SubjectState {
+        let label = values[field].as_str().unwrap_or_default().trim();
+        let label = if label.is_empty() { visit.param("name") } else { label };
+        SubjectState { label: label.to_owned(), values, ..SubjectState::default() }
+    }
+}
+
+fn item_url(visit: &Visit, list: &'static str) -> Result<Url> {
+    Ok(Url::api(list).join(visit.name()?))
+}
+
+/// Reads an object and its `ETag`.
+async fn read_versioned<T: DeserializeOwned>(visit: &Visit, url: Url) -> Result<(T, String)> {
+    let response = visit.api.read(url).await?;
+    let etag = header(&response, "etag").unwrap_or_default().to_owned();
+    Ok((body(&response)?, etag))
+}
+
+async fn pool(visit: &Visit) -> Result<SubjectState> {
+    let (pool, etag) = read_versioned::<Pool>(visit, item_url(visit, "pools")?).await?;
+    let details = unallocated(visit, &pool.stack).await.unwrap_or_default();
+
+    let quota = pool.quota_bytes.map_or_else(|| "MAX".to_owned(), quantity::exact);
+    let slaves = slaves::lines(&pool);
+    let values = json!({"quota": quota, "slaves": slaves, "owner": pool.owner, "description": pool.description});
+    Ok(SubjectState { etag, details, ..SubjectState::new(visit, values) })
+}
+
+async fn member(visit: &Visit) -> Result<SubjectState> {
+    let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
+    let Some(member) = cluster.members.iter().find(|member| member.id.to_string() == visit.param("name")) else {
+        return Err(Problem::new(StatusCode::NOT_FOUND, "this node is not a member of the cluster"));
+    };
+    Ok(SubjectState::with_label_from(visit, json!(member), name!(Member.name)))
+}
+
+async fn policy(visit: &Visit) -> Result<SubjectState> {
+    let (settings, etag) = read_versioned::<Settings>(visit, Url::api("settings")).await?;
+    let name = visit.name()?;
+    let details = Policy::named(name).map_or("", glossary::policy).to_owned();
+    let values = json!({"choice": settings.policies.get(name)});
+    Ok(SubjectState { etag, details, ..SubjectState::new(visit, values) })
 }
 
 /// Says by how much the pools of a stack can grow, if the user may see that.
@@ -104,20 +150,24 @@ async fn unallocated(visit: &Visit, stack: &str) -> Option<String> {
     Some(format!("Stack {stack} has {} unallocated.", quantity::exact(found.unallocated_bytes?)))
 }
 
-async fn token(visit: &Visit) -> Result<Current> {
+async fn token(visit: &Visit) -> Result<SubjectState> {
     let id: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
+
+    // The API only lists tokens, so request the first one after the preceding id.
     let after = id.checked_sub(1).map(|id| id.to_string()).unwrap_or_default();
     let next: Page<Token> = visit.api.get(Url::api("tokens").with("after", after).with("limit", 1)).await?;
     let token = next.items.into_iter().find(|token| token.id == id);
     let token = token.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "this token has expired or was revoked"))?;
+
     let details = format!("Token {id} of {}, created {}.", token.user, visit.clock.minute(token.created));
     let label = if token.label.trim().is_empty() { token.user } else { token.label };
-    Ok(Current { label, details, ..Current::default() })
+    Ok(SubjectState { label, details, ..SubjectState::default() })
 }
 
-fn seat(visit: &Visit, seat: &Seat) -> Current {
+fn seat(visit: &Visit, seat: &Seat) -> SubjectState {
     let place = [&*seat.client, &seat.address].map(str::trim).into_iter().filter(|text| !text.is_empty());
-    let (since, place) = (visit.clock.minute(seat.since), joined(place));
+    let place = joined(place);
+    let since = visit.clock.minute(seat.since);
     let details = format!("Seat {} of {}, {} since {since} from {place}.", seat.seat, seat.product, seat.state);
-    Current { label: seat.user.clone(), details, ..Current::default() }
+    SubjectState { label: seat.user.clone(), details, ..SubjectState::default() }
 }

@@ -1,4 +1,6 @@
 //! The form for a new token. The token is restricted unless the user enters their password.
+//!
+//! A restricted token cannot create other credentials.
 
 use bytes::Bytes;
 use quartermaster_core::domain::rules::Rules;
@@ -24,7 +26,8 @@ pub(super) fn prefill(visit: &Visit, values: &mut Values) {
     }
 }
 
-/// Before rules version 8 there are no restricted tokens, and no password is asked for.
+/// Returns true if the user asks for an unrestricted token, and must therefore confirm with their password. Before
+/// rules version 8 there are no restricted tokens, and no password is needed.
 pub(super) fn needs_password(visit: &Visit, values: &Values) -> bool {
     visit.rules.has_restricted_tokens() && values.get(UNRESTRICTED) == "true"
 }
@@ -36,11 +39,13 @@ pub(super) fn body(visit: &Visit, values: &Values, fields: &[u8]) -> Bytes {
     fields.to_string().into()
 }
 
+/// Returns the extra inputs with which a user asks for an unrestricted token.
 pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
     // A person who signs in through a provider has no password to confirm with.
     if !visit.rules.has_restricted_tokens() || visit.identity.provider.is_some() {
         return Vec::new();
     }
+
     let choice = Input::new(UNRESTRICTED, "Unrestricted", Control::Checkbox).value(values.get(UNRESTRICTED));
     let password = Input::new(OWN_PASSWORD, "Your password", Control::Line("password"));
     vec![
@@ -49,6 +54,7 @@ pub(super) fn inputs(visit: &Visit, values: &Values) -> Vec<Input> {
     ]
 }
 
+/// Explains which kind of token will be created, if the user has no choice.
 pub(super) fn notice(visit: &Visit) -> Option<Notice> {
     if visit.identity.provider.is_some() {
         return Some(
@@ -56,6 +62,7 @@ pub(super) fn notice(visit: &Visit) -> Option<Notice> {
                 .more("To use one on the command line, run quartermaster login --token-file FILE."),
         );
     }
+
     (!visit.rules.has_restricted_tokens()).then(|| {
         Notice::new(Tone::Info, "This token will be unrestricted: it can create tokens and passwords.")
             .more("Restricted tokens are available once every node is upgraded and the upgrade is finalized.")

@@ -19,15 +19,19 @@ const MAX_FIELDS: usize = 10_000;
 pub(crate) struct Values(BTreeMap<String, String>);
 
 impl Values {
+    /// Reads a multipart or URL-encoded body of at most `limit` bytes.
     pub(crate) async fn read(request: &mut Request, limit: usize) -> Result<Values> {
         let Request { head, body } = request;
         let body = body.read(head, limit).await.map_err(|error| Problem::of(head, error))?;
         if let Ok(boundary) = multer::parse_boundary(head.header(CONTENT_TYPE).unwrap_or_default()) {
             return Values::multipart(body, boundary).await;
         }
+
         let text = std::str::from_utf8(&body).ok().filter(|text| text.split('&').count() <= MAX_FIELDS);
+        let pairs = text.and_then(split_query).ok_or_else(|| Problem::bad_input("cannot read the form"))?;
+
         let mut values = Values::default();
-        for (name, value) in text.and_then(split_query).ok_or_else(|| Problem::bad_input("cannot read the form"))? {
+        for (name, value) in pairs {
             values.add(name, &value);
         }
         Ok(values)
@@ -37,13 +41,17 @@ impl Values {
     async fn multipart(body: Bytes, boundary: String) -> Result<Values> {
         let unreadable = |error: multer::Error| Problem::bad_input(format!("cannot read the form: {error}"));
         let mut parts = multer::Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
-        let (mut values, mut files) = (Values::default(), Values::default());
+        let mut values = Values::default();
+        let mut files = Values::default();
+
         for _ in 0..=MAX_FIELDS {
             let Some(part) = parts.next_field().await.map_err(unreadable)? else {
                 values.0.extend(files.0.into_iter().filter(|(_, text)| !text.is_empty()));
                 return Ok(values);
             };
-            let (name, is_file) = (part.name().unwrap_or_default().to_owned(), part.file_name().is_some());
+
+            let name = part.name().unwrap_or_default().to_owned();
+            let is_file = part.file_name().is_some();
             let bytes = part.bytes().await.map_err(unreadable)?;
             let text = text::decode(&bytes)
                 .map_err(|error| Problem::bad_input(format!("expected text, but the file is {error}")))?;
@@ -57,7 +65,7 @@ impl Values {
         text.push_str(&value.replace("\r\n", "\n").replace('\r', "\n"));
     }
 
-    /// A field's text; empty if it is absent.
+    /// Returns a field's text, or an empty string if it is absent.
     pub(crate) fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
@@ -74,7 +82,7 @@ impl Values {
         self.0.insert(name.to_owned(), value.into());
     }
 
-    /// Only the fields with these names.
+    /// Returns a copy that has only the fields with these names.
     pub(super) fn only(&self, names: impl Iterator<Item = String>) -> Values {
         Values(names.filter_map(|name| self.0.get(&name).map(|value| (name.clone(), value.clone()))).collect())
     }

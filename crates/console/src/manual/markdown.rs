@@ -26,14 +26,15 @@ impl Article {
         let visible = Parser::new_ext(markdown, Options::ENABLE_TABLES).filter(|event| !is_comment(event));
         let mut events = with_addresses(manual, path, visible);
 
+        // Split the events before each heading. Each chunk becomes a section, and its heading gets an anchor.
         let mut sections = Vec::new();
         for chunk in events.chunk_by_mut(|_, next| !matches!(next, Event::Start(Tag::Heading { .. }))) {
             let [Event::Start(Tag::Heading { level, id, .. }), rest @ ..] = chunk else { continue };
-            let length = rest.iter().take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_)))).count();
-            let heading = plain_text(&rest[..length]);
+            let heading_end = rest.iter().take_while(|event| !matches!(event, Event::End(TagEnd::Heading(_)))).count();
+            let heading = plain_text(&rest[..heading_end]);
             let anchor = unique_anchor(&heading, &sections);
             *id = Some(anchor.clone().into());
-            sections.push(Section { level: *level, heading, anchor, text: plain_text(&rest[length..]) });
+            sections.push(Section { level: *level, heading, anchor, text: plain_text(&rest[heading_end..]) });
         }
 
         let mut html = String::new();
@@ -69,8 +70,9 @@ fn is_comment(event: &Event<'_>) -> bool {
 /// Points links and images at their addresses. A link to a file that a node does not serve is replaced with its text
 /// and the file's path, so that the reader can still find it.
 fn with_addresses<'a>(manual: &Manual, page: &str, events: impl Iterator<Item = Event<'a>>) -> Vec<Event<'a>> {
-    let mut kept = Vec::new();
-    let mut outside = None;
+    let mut output = Vec::new();
+    // Inside a link to a file that is not served, this holds the start of its text in `output`, and the file's path.
+    let mut unserved_link = None;
     for mut event in events {
         if let Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) = &mut event
             && !dest_url.starts_with('#')
@@ -79,23 +81,23 @@ fn with_addresses<'a>(manual: &Manual, page: &str, events: impl Iterator<Item = 
             let target = resolve(page, dest_url);
             let (path, _) = split_anchor(&target);
             if path != SCREENSHOT && manual.files.iter().all(|(known, _)| *known != path) {
-                outside = Some((kept.len(), path.to_owned()));
+                unserved_link = Some((output.len(), path.to_owned()));
                 continue;
             }
             *dest_url = address(&target).into();
         }
 
         if matches!(event, Event::End(TagEnd::Link | TagEnd::Image))
-            && let Some((start, path)) = outside.take()
+            && let Some((start, path)) = unserved_link.take()
         {
-            if plain_text(&kept[start..]) != path {
-                kept.push(Event::Text(format!(" (in {path})").into()));
+            if plain_text(&output[start..]) != path {
+                output.push(Event::Text(format!(" (in {path})").into()));
             }
             continue;
         }
-        kept.push(event);
+        output.push(event);
     }
-    kept
+    output
 }
 
 /// Returns the target of a relative link on a page.

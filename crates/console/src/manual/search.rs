@@ -31,6 +31,16 @@ pub(super) struct Results {
     pub(super) hits: Vec<Hit>,
 }
 
+/// The quality of a match. Ranks are compared field by field, and the greater one is better.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_outside_changelog: bool,
+    heading_is_phrase: bool,
+    words_in_heading: usize,
+    text_has_phrase: bool,
+    words_in_title: usize,
+}
+
 /// Returns the best matches among the listed pages, or the reason why the query is invalid.
 pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, String> {
     if query.chars().count() > MAX_QUERY_CHARS || query.split_whitespace().count() > MAX_WORDS {
@@ -44,7 +54,7 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
     }
 
     let phrase = query.split_whitespace().collect::<Vec<_>>().join(" ");
-    let mut found = Vec::new();
+    let mut matches = Vec::new();
     for article in articles.iter().filter(|article| article.part.is_some()) {
         let title = article.title.to_ascii_lowercase();
         for section in &article.sections {
@@ -52,22 +62,26 @@ pub(super) fn search(articles: &[Article], query: &str) -> Result<Results, Strin
             let text = section.text.to_ascii_lowercase();
             if words.iter().all(|word| heading.contains(word) || title.contains(word) || text.contains(word)) {
                 let words_in = |place: &str| words.iter().filter(|word| place.contains(**word)).count();
-                let is_current = article.path != CHANGELOG;
-                let rank =
-                    (is_current, heading == phrase, words_in(&heading), text.contains(&phrase), words_in(&title));
-                found.push((rank, article, section));
+                let rank = Rank {
+                    is_outside_changelog: article.path != CHANGELOG,
+                    heading_is_phrase: heading == phrase,
+                    words_in_heading: words_in(&heading),
+                    text_has_phrase: text.contains(&phrase),
+                    words_in_title: words_in(&title),
+                };
+                matches.push((rank, article, section));
             }
         }
     }
     // The sort is stable, so equal matches stay in reading order.
-    found.sort_by_key(|(rank, _, _)| Reverse(*rank));
+    matches.sort_by_key(|(rank, _, _)| Reverse(*rank));
 
-    let hits = found.iter().take(MAX_RESULTS).map(|(_, article, section)| Hit {
+    let hits = matches.iter().take(MAX_RESULTS).map(|(_, article, section)| Hit {
         address: format!("{}#{}", address(article.path), section.anchor),
         title: article.breadcrumbs(&section.anchor),
         excerpt: excerpt(&section.text, &words),
     });
-    Ok(Results { summary: summary(found.len()), hits: hits.collect() })
+    Ok(Results { summary: summary(matches.len()), hits: hits.collect() })
 }
 
 fn significant_words(query: &str) -> Vec<&str> {

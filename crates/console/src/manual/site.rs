@@ -27,7 +27,7 @@ struct Document<'a> {
     article: Option<&'a Article>,
     /// The text below the title, if there is no article.
     lead: &'a str,
-    moved: Vec<Moved>,
+    moved: Vec<Redirect>,
     query: &'a str,
     hits: Vec<Hit>,
 }
@@ -36,7 +36,7 @@ struct Document<'a> {
 ///
 /// Browsers do not send the anchor, so the server cannot redirect to a section. Instead, each link has the old anchor
 /// as its id, and `manual.js` follows the one that the address selects.
-struct Moved {
+struct Redirect {
     old_anchor: &'static str,
     address: String,
     title: String,
@@ -97,7 +97,7 @@ impl Site {
         articles.as_slice()
     }
 
-    fn moved_from(&self, requested: &str) -> Vec<Moved> {
+    fn moved_from(&self, requested: &str) -> Vec<Redirect> {
         let mut moved = Vec::new();
         for &(old, new) in self.manual.redirects {
             let (old_path, old_anchor) = split_anchor(old);
@@ -105,7 +105,7 @@ impl Site {
             if address(old_path) == requested
                 && let Some(article) = self.articles().iter().find(|article| article.path == path)
             {
-                moved.push(Moved { old_anchor, address: address(new), title: article.breadcrumbs(anchor) });
+                moved.push(Redirect { old_anchor, address: address(new), title: article.breadcrumbs(anchor) });
             }
         }
         moved
@@ -136,7 +136,7 @@ impl Document<'_> {
     }
 }
 
-impl Moved {
+impl Redirect {
     fn old_heading(&self) -> String {
         self.old_anchor.replace('-', " ")
     }

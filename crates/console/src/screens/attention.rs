@@ -9,6 +9,7 @@ use crate::url::Url;
 use crate::view::{Cell, Link, Summary, Table, Tone, grouped, readable, sentence};
 use crate::visit::Visit;
 
+/// Returns the badge and the list for the page header. `items` is sorted with the most severe one first.
 pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
     let Some(worst) = items.first() else {
         return Summary { badge: Cell::badge(Tone::Good, "Nothing needs attention"), list: None, more: None };
@@ -40,6 +41,7 @@ pub(super) fn link_to_omitted(visit: &Visit, digest: &Digest<'_>) -> Option<Link
     Some(Link::new(label, visit.page("messages")))
 }
 
+/// Shows a row of related items. The worst one is the headline, and each distinct remedy gets a button.
 fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
     let worst = row.worst;
     let is_urgent = health::is_urgent(worst, visit.clock.now);
@@ -55,7 +57,7 @@ fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
             buttons.push(button);
         }
     }
-    vec![level, issue.link(place(visit, worst)), Cell::links(buttons)]
+    vec![level, issue.link(page_of(visit, worst)), Cell::links(buttons)]
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {
@@ -89,8 +91,8 @@ fn action(visit: &Visit, item: &AttentionItem) -> Link {
         Some(Remedy::ReleaseSeat) if visit.may(Right::ManageSeats) && !visit.is_historical() => "Release a seat",
         _ => "Inspect",
     };
-    let mut link = Link::new(label, place(visit, item));
-    link.about = readable(item.name.as_deref().unwrap_or(item.topic.as_str()));
+    let mut link = Link::new(label, page_of(visit, item));
+    link.object = readable(item.name.as_deref().unwrap_or(item.topic.as_str()));
     link
 }
 
@@ -112,7 +114,7 @@ const fn form_of(remedy: Remedy) -> Option<(&'static str, &'static str)> {
 }
 
 /// Returns the page that shows what an item is about.
-fn place(visit: &Visit, item: &AttentionItem) -> Url {
+fn page_of(visit: &Visit, item: &AttentionItem) -> Url {
     if item.remedy == Some(Remedy::ListMessages) {
         return visit.page("messages").with("category", &item.kind);
     }

@@ -10,6 +10,7 @@ use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, sentence};
 use crate::visit::Visit;
 
+/// The steps that restore a majority, each with its command.
 const WITHOUT_MAJORITY: &[(&str, &str)] = &[
     (
         "Start the nodes that are down. The cluster resumes without data loss once a majority is up.",
@@ -25,6 +26,7 @@ const WITHOUT_MAJORITY: &[(&str, &str)] = &[
     ),
 ];
 
+/// The steps that restore a single node.
 const NODE_DOWN: &[(&str, &str)] = &[
     ("Start the node. It catches up automatically, and no data is lost.", "systemctl start quartermaster"),
     ("If it does not start, check its log.", "journalctl --unit quartermaster --lines 50"),
@@ -42,6 +44,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let mut page = Page::new("cluster", "Cluster")
         .links(visit.actions(if can_finalize { &["finalize"] } else { &[] }, ""))
         .actions(visit.actions(&["back-up"], ""));
+
     if visit.is_historical() {
         let rows = members.iter().map(|member| [&member.name, &member.api, &member.peer].map(Cell::text).into());
         let table = Block::Table(Table::new(&["Node", "API", "Peers"], rows));
@@ -49,15 +52,22 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
             Section::new("Nodes").block(table).block(Block::Empty("The journal does not record which nodes were up.")),
         );
     } else {
-        let own = visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster);
-        let is_one_down = visit.age.is_none() && !members.iter().all(health::is_up);
-        let steps = if visit.age.is_some() { Some(WITHOUT_MAJORITY) } else { is_one_down.then_some(NODE_DOWN) };
+        let steps = if visit.is_stale() {
+            Some(WITHOUT_MAJORITY)
+        } else if members.iter().all(health::is_up) {
+            None
+        } else {
+            Some(NODE_DOWN)
+        };
         page = page
             .section(Section::new("").block(tiles(visit, &cluster)))
             .section(Section::new("Nodes").block(nodes(visit, &cluster)))
             .section(steps.map(|steps| Section::new("What to do").block(Block::steps(steps))));
-        page = own.map(notice).fold(page, Page::notice);
+        for item in visit.attention.iter().flatten().filter(|item| item.topic == Topic::Cluster) {
+            page = page.notice(notice(item));
+        }
     }
+
     let restored = cluster.restored_from.first().map(|old| ("Restored from", Cell::code(&old.cluster_id)));
     let facts = [
         ("Name", Cell::text(&cluster.name)),
@@ -80,10 +90,11 @@ fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
         None => Cell::badge(Tone::Warning, "none"),
         Some(backup) => visit.clock.relative(backup.ended).note(format!("Up to record {}", backup.seq)),
     };
+
     Block::tiles([
         (
             "Accepts writes",
-            if visit.age.is_none() { Cell::badge(Tone::Good, "yes") } else { Cell::badge(Tone::Bad, "no") },
+            if visit.is_stale() { Cell::badge(Tone::Bad, "no") } else { Cell::badge(Tone::Good, "yes") },
         ),
         ("Voters up", Cell::text(format!("{} of {}", voters.up, voters.all))),
         ("Can lose", Cell::number(voters.can_lose() as u64).note(advice)),
@@ -92,37 +103,38 @@ fn tiles(visit: &Visit, cluster: &Cluster) -> Block {
 }
 
 fn nodes(visit: &Visit, cluster: &Cluster) -> Block {
-    let rows = cluster.members.iter().map(|member: &Member| {
-        let (role, actions): (_, &[&str]) = match member.role {
-            _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
-            _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &["remove-node"]),
-            MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
-            // Without a majority, the last known leader no longer leads.
-            _ if visit.age.is_some() => (Cell::badge(Tone::Warning, "voter"), &[]),
-            MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &["remove-node"]),
-            other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
-        };
-        let heard = member.last_contact_ms.map(|ms| format!("{} ago", duration::rough(ms / 1_000)));
-        // Positions are sampled at different times, which can make even the leader seem to lag.
-        let behind = if member.role == MemberRole::Leader && visit.age.is_none() && health::is_up(member) {
-            Some(0)
-        } else {
-            member.behind_records
-        };
-        let disk = member.disk_total_bytes.zip(member.disk_free_bytes);
-        vec![
-            Cell::text(&member.name).note(&member.api),
-            role,
-            Cell::text(heard.unwrap_or_default()),
-            behind.map_or(Cell::figure(""), Cell::number),
-            Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
-            Cell::text(member.version.as_deref().unwrap_or_default()),
-            disk.map_or(Cell::text(""), |(total, free)| Cell::disk(total.saturating_sub(free), total)),
-            Cell::links(visit.actions(actions, &member.id.to_string())),
-        ]
-    });
-    Block::Table(Table::new(
-        &["Node", "Role", "Last contact", "Behind by", "Clock", "Version", "Disk", "Actions"],
-        rows,
-    ))
+    let heads = ["Node", "Role", "Last contact", "Behind by", "Clock", "Version", "Disk", "Actions"];
+    Block::Table(Table::new(&heads, cluster.members.iter().map(|member| node_row(visit, member))))
+}
+
+fn node_row(visit: &Visit, member: &Member) -> Vec<Cell> {
+    let (role, actions): (_, &[&str]) = match member.role {
+        _ if !health::is_up(member) => (Cell::badge(Tone::Bad, "down"), &["remove-node"]),
+        _ if member.disk_hangs_ms.is_some() => (Cell::badge(Tone::Bad, "disk unresponsive"), &["remove-node"]),
+        MemberRole::Learner => (Cell::badge(Tone::Info, "learner"), &["promote-node", "remove-node"]),
+        // Without a majority, the last known leader no longer leads.
+        _ if visit.is_stale() => (Cell::badge(Tone::Warning, "voter"), &[]),
+        MemberRole::Leader => (Cell::badge(Tone::Good, "leader"), &["remove-node"]),
+        other => (Cell::badge(Tone::Good, other.as_str()), &["hand-over", "remove-node"]),
+    };
+
+    let last_contact = member.last_contact_ms.map(|ms| format!("{} ago", duration::rough(ms / 1_000)));
+    // Positions are sampled at different times, which can make even the leader seem to lag.
+    let behind = if member.role == MemberRole::Leader && !visit.is_stale() && health::is_up(member) {
+        Some(0)
+    } else {
+        member.behind_records
+    };
+    let disk = member.disk_total_bytes.zip(member.disk_free_bytes);
+
+    vec![
+        Cell::text(&member.name).note(&member.api),
+        role,
+        Cell::text(last_contact.unwrap_or_default()),
+        behind.map_or(Cell::figure(""), Cell::number),
+        Cell::figure(member.clock_ahead_ms.map(|ms| format!("{ms:+} ms")).unwrap_or_default()),
+        Cell::text(member.version.as_deref().unwrap_or_default()),
+        disk.map_or(Cell::text(""), |(total, free)| Cell::disk(total.saturating_sub(free), total)),
+        Cell::links(visit.actions(actions, &member.id.to_string())),
+    ]
 }

@@ -24,11 +24,12 @@ const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
 const MAX_FILL_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let has_bulk = visit.param("bulk") == "true";
+    // Bulk records are the usage reports and heartbeats, which would crowd out everything else.
+    let shows_bulk = visit.param("bulk") == "true";
     let list = List {
         title: "Newest first",
         name: "journal",
-        only: &[("audit", if has_bulk { "" } else { "true" })],
+        fixed_params: &[("audit", if shows_bulk { "" } else { "true" })],
         filters: &[
             Filter::Typed("search", "User or action", "search"),
             Filter::Typed("object", "Object name", "text"),
@@ -40,22 +41,27 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         empty: "The journal is empty.",
         ..List::default()
     };
-    let toggle = if has_bulk { ("Hide reports and heartbeats", "") } else { ("Show reports and heartbeats", "true") };
-    let mut page = Page::new("journal", "Journal")
-        .links([Link::new(toggle.0, visit.here().with("bulk", toggle.1))])
-        .links(visit.actions(&["signed-position"], ""));
+
+    let toggle = if shows_bulk {
+        Link::new("Hide reports and heartbeats", visit.here().with("bulk", ""))
+    } else {
+        Link::new("Show reports and heartbeats", visit.here().with("bulk", "true"))
+    };
+    let mut page = Page::new("journal", "Journal").links([toggle]).links(visit.actions(&["signed-position"], ""));
+
+    // The list runs backward, so its next page has the records before the cursor.
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
     let url = list.filtered(visit, Url::api("journal").with("brief", true).with("describe", true));
-    let found = match search(visit, &url, before).await {
-        Ok(found) => found,
+    let results = match search(visit, &url, before).await {
+        Ok(results) => results,
         Err(problem) => return Ok(page.problem(problem).section(Section::new("").blocks(list.form(visit)))),
     };
 
     // A live page would repeat a long search every few seconds.
-    page.is_live = !found.is_long;
-    let next = if found.position > 1 { found.position.to_string() } else { String::new() };
-    let extent = if found.is_long { Some(Block::text(extent(visit, found.position).await)) } else { None };
-    let section = list.with_rows(visit, found.rows, &next).links([list.export(visit, "JSON lines", "jsonl")]);
+    page.is_live = !results.is_long;
+    let next = if results.position > 1 { results.position.to_string() } else { String::new() };
+    let extent = if results.is_long { Some(Block::text(extent(visit, results.position).await)) } else { None };
+    let section = list.with_rows(visit, results.rows, &next).links([list.export(visit, "JSON lines", "jsonl")]);
     Ok(page.section(section.blocks(extent)))
 }
 
@@ -72,19 +78,20 @@ struct SearchResult {
 /// which on a busy cluster may hold nothing but jobs.
 async fn search(visit: &Visit, url: &Url, before: u64) -> Result<SearchResult> {
     let started = Instant::now();
-    let mut found = SearchResult { rows: Vec::new(), position: before, is_long: false };
+    let mut results = SearchResult { rows: Vec::new(), position: before, is_long: false };
     loop {
-        let request = url.clone().with("before", found.position).with("limit", ROWS - found.rows.len());
+        let request = url.clone().with("before", results.position).with("limit", ROWS - results.rows.len());
         let page: JournalPage = visit.api.get(request).await?;
-        found.rows.extend(rows(visit, &page));
-        found.position = page.previous.unwrap_or(1);
-        if found.rows.len() >= ROWS || found.position <= 1 {
-            return Ok(found);
+        results.rows.extend(rows(visit, &page));
+        results.position = page.previous.unwrap_or(1);
+        if results.rows.len() >= ROWS || results.position <= 1 {
+            return Ok(results);
         }
 
-        found.is_long = true;
-        if started.elapsed() >= if found.rows.is_empty() { MAX_SEARCH_TIME } else { MAX_FILL_TIME } {
-            return Ok(found);
+        results.is_long = true;
+        let time_limit = if results.rows.is_empty() { MAX_SEARCH_TIME } else { MAX_FILL_TIME };
+        if started.elapsed() >= time_limit {
+            return Ok(results);
         }
     }
 }
@@ -103,29 +110,33 @@ async fn extent(visit: &Visit, position: u64) -> String {
     }
 }
 
-/// The records of a page of the journal, newest first.
+/// Returns a row for each record of a page of the journal, newest first.
 pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
-    let row = |record: &JournalRecord| {
-        let seq = record.seq.to_string();
-        let mut why = Link::new("Why?", visit.page("record").with("name", &seq));
-        why.about = format!("record {seq}");
-        let action = Cell::text(what(record));
-        let (action, details) = if record.refusal.is_some() || record.repeats.is_some() {
-            (action.note(about(record)), outcome(visit, record))
-        } else {
-            let text = page.changes.get(&seq).map_or_else(|| about(record).to_owned(), |lines| lines.join(" · "));
-            (action, Cell::text(visit.clock.localize(&text)).note(origin(record).reason))
-        };
-        vec![
-            visit.named("record", &seq),
-            visit.clock.time(record.time),
-            Cell::text(&record.actor).note(origin(record).address),
-            action,
-            details,
-            Cell::links(record.refusal.is_some().then_some(why).into_iter().collect()),
-        ]
+    page.records.iter().rev().map(|record| row(visit, page, record)).collect()
+}
+
+fn row(visit: &Visit, page: &JournalPage, record: &JournalRecord) -> Vec<Cell> {
+    let seq = record.seq.to_string();
+    let mut explanation_link = Link::new("Why?", visit.page("record").with("name", &seq));
+    explanation_link.object = format!("record {seq}");
+
+    // A refused or repeated request has changed nothing, so its details show the outcome instead.
+    let action = Cell::text(command_label(record));
+    let (action, details) = if record.refusal.is_some() || record.repeats.is_some() {
+        (action.note(object_name(record)), outcome(visit, record))
+    } else {
+        let text = page.changes.get(&seq).map_or_else(|| object_name(record).to_owned(), |lines| lines.join(" · "));
+        (action, Cell::text(visit.clock.localize(&text)).note(origin(record).reason))
     };
-    page.records.iter().rev().map(row).collect()
+
+    vec![
+        visit.named("record", &seq),
+        visit.clock.time(record.time),
+        Cell::text(&record.actor).note(origin(record).address),
+        action,
+        details,
+        Cell::links(record.refusal.is_some().then_some(explanation_link).into_iter().collect()),
+    ]
 }
 
 /// Returns the origin of a record's request, or an empty one if it was not recorded.
@@ -133,12 +144,12 @@ fn origin(record: &JournalRecord) -> Origin {
     record.origin.clone().unwrap_or_default()
 }
 
-fn about(record: &JournalRecord) -> &str {
+fn object_name(record: &JournalRecord) -> &str {
     record.about.as_deref().unwrap_or_default()
 }
 
 /// Returns a readable name for the record's command.
-fn what(record: &JournalRecord) -> String {
+fn command_label(record: &JournalRecord) -> String {
     match record.events.first() {
         Some(Event::TokenPut { token }) if token.kind == TokenKind::Session => "Sign-in".to_owned(),
         _ if record.command == "sign_in" => "Sign-in".to_owned(),
@@ -162,16 +173,19 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
     // Anything but a number could select another route of the journal, such as `digest`.
     let seq: u64 = visit.name()?.parse().map_err(|_no_number| Problem::no_page())?;
     let url = Url::api("journal").join(&seq.to_string());
+
     // A record is retained longer than the state that explains it, so show it even if the explanation fails.
-    let (record, why) =
+    let (record, explanation) =
         match visit.api.get::<JournalRecord>(url.clone().with("explain", true).with("plain", true)).await {
             Ok(mut record) => {
-                let why = explanation(visit, &record.explanation.take().unwrap_or_default());
-                (record, why)
+                let explanation = explanation_sections(visit, &record.explanation.take().unwrap_or_default());
+                (record, explanation)
             }
             Err(problem) => (visit.api.get(url).await?, vec![Section::new("Why").half().block(problem)]),
         };
-    let (seq, origin) = (record.seq, origin(&record));
+
+    let seq = record.seq;
+    let origin = origin(&record);
     let token = record.token_id.map(|id| id.to_string()).unwrap_or_default();
     let facts = [
         ("Outcome", outcome(visit, &record)),
@@ -182,47 +196,68 @@ pub(super) async fn record(visit: &Visit) -> Result<Page> {
         ("Request", Cell::code(&origin.request_id)),
         ("Digest", Cell::code(&record.digest)),
     ];
+
     let neighbor = |label, seq: u64| Link::new(label, Url::page("record").with("name", seq));
-    let mut page = Page::new("journal", &format!("Record {seq}: {}", what(&record).to_lowercase()))
-        .lead(about(&record))
+    let mut page = Page::new("journal", &format!("Record {seq}: {}", command_label(&record).to_lowercase()))
+        .lead(object_name(&record))
         .links((seq > 1).then(|| neighbor("Previous", seq - 1)))
         .links((seq < visit.api.cx.replica.status().applied_seq).then(|| neighbor("Next", seq + 1)))
         .links([Link::new("View the cluster at this point", Url::page("").with("at", seq))])
         .section(Section::new("Request").half().block(Block::facts(facts)));
     page.is_live = false;
-    let events = &record.events;
-    let effects = events
-        .iter()
-        .take(MAX_EVENTS)
-        .map(|event| json!(event))
-        .map(|event| Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
-    let more = (events.len() > MAX_EVENTS)
-        .then(|| Block::text(format!("The export contains {} more events.", events.len() - MAX_EVENTS)));
-    Ok(why.into_iter().chain(effects).chain(more.map(|more| Section::new("").block(more))).fold(page, Page::section))
+    Ok(explanation.into_iter().chain(event_sections(visit, &record.events)).fold(page, Page::section))
 }
 
-fn explanation(visit: &Visit, why: &Explanation) -> Vec<Section> {
-    let rule = Section::new("Why").half().block(Block::text(sentence(&why.rule)));
-    let note = why.note.as_ref().map(|note| Block::text(sentence(note)));
-    let mut sections = vec![rule.block(fields(visit, &json!(why.numbers))).blocks(note)];
-    for (title, lines) in [("It would have succeeded", &why.would_pass_if), ("Since then", &why.since)] {
+/// Returns a section for each of a record's first events.
+fn event_sections(visit: &Visit, events: &[Event]) -> Vec<Section> {
+    let mut sections = Vec::new();
+    for event in events.iter().take(MAX_EVENTS) {
+        let event = json!(event);
+        sections.push(Section::new(&words(&plain(&event[TAG]))).half().block(fields(visit, &event)));
+    }
+
+    if events.len() > MAX_EVENTS {
+        let note = format!("The export contains {} more events.", events.len() - MAX_EVENTS);
+        sections.push(Section::new("").block(Block::text(note)));
+    }
+    sections
+}
+
+fn explanation_sections(visit: &Visit, explanation: &Explanation) -> Vec<Section> {
+    let rule = Section::new("Why").half().block(Block::text(sentence(&explanation.rule)));
+    let note = explanation.note.as_ref().map(|note| Block::text(sentence(note)));
+    let mut sections = vec![rule.block(fields(visit, &json!(explanation.numbers))).blocks(note)];
+
+    for (title, lines) in [("It would have succeeded", &explanation.would_pass_if), ("Since then", &explanation.since)]
+    {
+        if lines.is_empty() {
+            continue;
+        }
         // Each line continues the title, and may begin with a name.
         let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
-        sections.extend((lines.len() > 0).then(|| Section::new(title).half().blocks(lines)));
+        sections.push(Section::new(title).half().blocks(lines));
     }
-    for (name, rows) in &why.then {
+
+    for (name, rows) in &explanation.then {
         let table = Table::of_objects(&visit.clock, rows);
         sections.push(Section::new(&format!("{} at that time", words(name))).block(table.or("None.")));
     }
     sections
 }
 
-/// An object's fields, and those of the objects in it.
+/// Lists an object's fields. A nested object is replaced with its own fields.
 fn fields(visit: &Visit, object: &Value) -> Block {
-    let outer = object.as_object().into_iter().flatten().filter(|(name, _)| *name != TAG);
-    let all = outer
-        .flat_map(|field| field.1.as_object().map_or_else(|| vec![field], |inner| inner.iter().take(ROWS).collect()));
+    let mut flattened: Vec<(&String, &Value)> = Vec::new();
+    for (name, value) in object.as_object().into_iter().flatten().filter(|(name, _)| *name != TAG) {
+        match value.as_object() {
+            Some(inner) => flattened.extend(inner.iter().take(ROWS)),
+            None => flattened.push((name, value)),
+        }
+    }
+
     // The API's `kept` is called "Reserved" on every other screen.
     let label = |name: &str| words(if name == "kept" { "reserved" } else { name });
-    Block::facts(all.map(|(name, value)| (label(name.as_str()), Cell::field(&visit.clock, name, value))))
+    Block::facts(
+        flattened.into_iter().map(|(name, value)| (label(name.as_str()), Cell::field(&visit.clock, name, value))),
+    )
 }

@@ -21,10 +21,11 @@ const MAX_ITEMS: usize = 10_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let groups: api::Page<Group> = visit.api.get(Url::api("groups")).await?;
-    let active = groups.items.iter().find(|group| group.active).map(|group| &group.name);
+    let active_group = groups.items.iter().find(|group| group.active).map(|group| &group.name);
     let lapses = lapses(visit).await?;
     let has_other_groups = groups.items.iter().any(|group| !group.active && vendors::is_group_used(group));
     let shows_groups = has_other_groups || vendors::is_used("splunk", &installed(visit).await?);
+
     let licenses = List {
         title: "Installed",
         name: "licenses",
@@ -34,30 +35,32 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         sorted_by: "Expires",
         ..List::default()
     };
-    let licenses = licenses.section_without(
-        visit,
-        |license: &License| license.unused,
-        |license: &License| {
-            let is_elsewhere = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active);
-            let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_elsewhere);
-            let state = match lapses.contains_key(&license.id) {
-                false if is_idle => Cell::badge(Tone::Info, "valid").note("Its group is not active"),
-                lapses => installed_state(license, lapses),
-            };
-            vec![
-                link(visit, name(license), &license.id).note(&license.owner),
-                state,
-                gives(visit, license),
-                visit.clock.end(license.expires),
-                Cell::text(words(&license.format)),
-            ]
-        },
-    );
+    let row = |license: &License| list_row(visit, license, active_group, lapses.contains_key(&license.id));
+    let licenses = licenses.section_without(visit, |license: &License| license.unused, row);
+
     Ok(Page::new("licenses", "Licenses")
         .actions(visit.actions(&["install-license"], ""))
         .section(licenses.await)
         .section(shows_groups.then(|| group_section(visit, &groups.items).half()))
         .section(keys(visit).await.half()))
+}
+
+fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_lapsing: bool) -> Vec<Cell> {
+    let is_in_inactive_group = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active_group);
+    let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_in_inactive_group);
+    let state = if is_idle && !is_lapsing {
+        Cell::badge(Tone::Info, "valid").note("Its group is not active")
+    } else {
+        installed_state(license, is_lapsing)
+    };
+
+    vec![
+        link(visit, name(license), &license.id).note(&license.owner),
+        state,
+        entitlements(visit, license),
+        visit.clock.end(license.expires),
+        Cell::text(words(&license.format)),
+    ]
 }
 
 pub(super) async fn installed(visit: &Visit) -> Result<Vec<License>> {
@@ -66,18 +69,18 @@ pub(super) async fn installed(visit: &Visit) -> Result<Vec<License>> {
 
 /// Returns the messages about licenses that expire soon, or have expired, without a renewal. The keys are license ids.
 async fn lapses(visit: &Visit) -> Result<BTreeMap<String, Message>> {
-    let mut all = BTreeMap::new();
+    let mut by_license = BTreeMap::new();
     for category in [Category::LicenseExpiring, Category::LicenseExpired] {
         let url = Url::api("messages").with("category", category.name()).with("plain", true);
         let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_ITEMS)).await?;
-        all.extend(messages.items.into_iter().filter_map(|message| Some((message.license.clone()?, message))));
+        by_license.extend(messages.items.into_iter().filter_map(|message| Some((message.license.clone()?, message))));
     }
-    Ok(all)
+    Ok(by_license)
 }
 
-/// Shows an installed license's state. An expiry is an exception only if something is lost by it.
-fn installed_state(license: &License, lapses: bool) -> Cell {
-    match (license.state, lapses) {
+/// Shows an installed license's state. An expiry is highlighted only if the license lapses without a renewal.
+fn installed_state(license: &License, is_lapsing: bool) -> Cell {
+    match (license.state, is_lapsing) {
         (LicenseState::Valid, true) => Cell::badge(Tone::Warning, "expires soon"),
         (LicenseState::Expired, false) => Cell::badge(Tone::Info, "expired"),
         _ => state(license),
@@ -88,6 +91,7 @@ fn installed_state(license: &License, lapses: bool) -> Cell {
 fn group_section(visit: &Visit, groups: &[Group]) -> Section {
     let (used, unused): (Vec<&Group>, Vec<&Group>) = groups.iter().partition(|group| vendors::is_group_used(group));
     let activate = |group: &Group| Cell::links(visit.actions(&["activate-group"], &group.name));
+
     let used = used.into_iter().map(|group| {
         let state = if group.active { Cell::badge(Tone::Good, "active") } else { Cell::badge(Tone::Info, "inactive") };
         let actions = if group.active { Cell::links(Vec::new()) } else { activate(group) };
@@ -98,6 +102,7 @@ fn group_section(visit: &Visit, groups: &[Group]) -> Section {
         let summary = format!("{} without a license", quantity::counted(unused.len() as u64, "group"));
         Block::Collapsed(summary, Table::new(&["Group", "Actions"], rows))
     });
+
     let used = Table::new(&["Group", "Stacks", "State", "Actions"], used).or("No group has a license.");
     Section::new("Groups").block(used).blocks(unused)
 }
@@ -110,6 +115,7 @@ async fn keys(visit: &Visit) -> Section {
         empty: "No key is trusted yet, so no license can be installed.",
         ..List::default()
     };
+
     let section = list.section(visit, |key: &Key| {
         let (state, actions) = match key.distrusted_since {
             None => (Cell::badge(Tone::Good, "trusted"), visit.actions(&["distrust-key"], &key.id)),
@@ -122,14 +128,16 @@ async fn keys(visit: &Visit) -> Section {
 
 pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let license: License = visit.api.get(Url::api("licenses").join(visit.name()?)).await?;
-    let (id, all) = (&license.id, json!(license));
+    let id = &license.id;
+    let fields = json!(license);
     let field = |name: &str, value| (words(name), Cell::field(&visit.clock, name, value));
     // The API's `issue` field identifies the series that all issues of a license share.
     let origin = names!(License: format kind issue key created installed id)
-        .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &all[name]));
+        .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
+
     let lapse = lapses(visit).await?.remove(id);
     let state = installed_state(&license, lapse.is_some());
-    let page = Page::new("licenses", name(&license))
+    let mut page = Page::new("licenses", name(&license))
         .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
         .actions(
@@ -138,12 +146,15 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
         )
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)));
+
     let hides_features = vendors::hides_features(&license.format, &license.terms);
-    let terms = all[name!(License.terms)].as_array().into_iter().flatten();
-    Ok(terms.filter_map(|term| term.as_object()).fold(page, |page, term| {
+    let terms = fields[name!(License.terms)].as_array().into_iter().flatten();
+    for term in terms.filter_map(|term| term.as_object()) {
         let shown = term.iter().filter(|(name, _)| !hides_features || name.as_str() != "features");
-        page.section(Section::new("Term").half().block(Block::facts(shown.map(|(name, value)| field(name, value)))))
-    }))
+        let facts = Block::facts(shown.map(|(name, value)| field(name, value)));
+        page = page.section(Section::new("Term").half().block(facts));
+    }
+    Ok(page)
 }
 
 pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
@@ -155,7 +166,7 @@ fn facts_with(visit: &Visit, license: &License, state: Cell) -> Block {
         ("Label", Cell::text(&license.label)),
         ("Owner", Cell::text(&license.owner)),
         ("State", state),
-        ("Grants", gives(visit, license)),
+        ("Grants", entitlements(visit, license)),
         ("Starts", visit.clock.time(license.starts)),
         ("Expires", visit.clock.end(license.expires)),
     ])
@@ -171,18 +182,18 @@ fn name(license: &License) -> &str {
 
 /// Shows whether a license is valid, and if not, why.
 fn state(license: &License) -> Cell {
-    let (tone, why) = match license.state {
+    let (tone, reason) = match license.state {
         LicenseState::Valid => (Tone::Good, ""),
         LicenseState::Expired => (Tone::Bad, "No longer valid"),
         LicenseState::Untrusted => (Tone::Bad, "Signing key is not trusted"),
         LicenseState::NotYetValid => (Tone::Info, "Start date is in the future"),
         LicenseState::Other => (Tone::Warning, ""),
     };
-    Cell::badge(tone, license.state.as_str()).note(why)
+    Cell::badge(tone, license.state.as_str()).note(reason)
 }
 
-fn gives(visit: &Visit, license: &License) -> Cell {
-    let gift = |term: &Term| match term {
+fn entitlements(visit: &Visit, license: &License) -> Cell {
+    let describe = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
         Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
@@ -193,5 +204,5 @@ fn gives(visit: &Visit, license: &License) -> Cell {
         }
         _ => None,
     };
-    Cell::text(license.terms.iter().filter_map(gift).collect::<Vec<_>>().join("; "))
+    Cell::text(license.terms.iter().filter_map(describe).collect::<Vec<_>>().join("; "))
 }

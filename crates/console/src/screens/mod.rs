@@ -25,7 +25,7 @@ use futures_util::FutureExt as _;
 use quartermaster_core::domain::account::user::Right;
 
 use super::api::{Problem, Result};
-use super::view::{Page, ScreenGroup};
+use super::view::{Page, ScreenGroup, ScreenLink};
 use super::visit::Visit;
 
 /// The groups of the navigation, with the path below `/ui/` and the title of each screen.
@@ -43,7 +43,8 @@ pub(super) fn navigation(visit: &Visit) -> Vec<ScreenGroup> {
     let mut groups = Vec::new();
     for (title, all) in GROUPS {
         let visible = all.iter().filter(|(name, _)| may_see(visit, name));
-        let screens: Vec<_> = visible.map(|&(name, label)| (name, label, visit.page(name))).collect();
+        let screens: Vec<_> =
+            visible.map(|&(name, label)| ScreenLink { name, title: label, url: visit.page(name) }).collect();
         if !screens.is_empty() {
             groups.push(ScreenGroup { title, screens });
         }
@@ -61,9 +62,12 @@ fn may_see(visit: &Visit, screen: &str) -> bool {
     }
 }
 
+/// Builds the page at `/ui/NAME`. An empty name selects the first screen that the user may see.
 pub(super) async fn show(visit: &Visit, name: &str) -> Result<Page> {
-    let first = navigation(visit).first().map_or("", |group| group.screens[0].0);
-    let page = match if name.is_empty() { first } else { name } {
+    let start_screen = navigation(visit).first().map_or("", |group| group.screens[0].name);
+    let name = if name.is_empty() { start_screen } else { name };
+
+    let page = match name {
         "" => today::screen(visit).boxed(),
         "messages" => today::messages(visit).boxed(),
         "licenses" => licenses::screen(visit).boxed(),

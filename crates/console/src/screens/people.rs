@@ -25,6 +25,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 async fn users(visit: &Visit) -> Section {
     let heads = &["User", "State", "Roles", "Groups", "Actions"];
     let list = List { title: "Users", name: "users", filters: &[SEARCH], heads, ..List::default() };
+
     let row = |user: &User| {
         let name = &user.name;
         let actions = visit.actions(if is_locked(user) { &["unlock-user", "edit-user"] } else { &["edit-user"] }, name);
@@ -43,14 +44,12 @@ async fn groups(visit: &Visit) -> Section {
     let heads = &["Group", "Roles", "Members", "Actions"];
     let empty = "No groups yet. A group gives roles and reserved seats to several users at once.";
     let list = List { title: "Groups", name: "user-groups", filters: &[SEARCH], heads, empty, ..List::default() };
+
     let row = |group: &UserGroup| {
         let actions = visit.actions(&["edit-user-group", "edit-links", "delete-user-group"], &group.name);
+        let links = if group.links.is_empty() { String::new() } else { format!("Linked to {}", joined(&group.links)) };
         vec![
-            Cell::text(&group.name).note(if group.links.is_empty() {
-                String::new()
-            } else {
-                format!("Linked to {}", joined(&group.links))
-            }),
+            Cell::text(&group.name).note(links),
             Cell::names(&group.roles),
             Cell::number(group.member_count as u64),
             Cell::links(actions),
@@ -61,7 +60,11 @@ async fn groups(visit: &Visit) -> Section {
 
 /// Lists this node's OpenID Connect providers, if it has any.
 async fn providers(visit: &Visit) -> Option<Section> {
-    let status: OidcStatus = visit.api.get(Url::api("oidc")).await.ok().filter(|_| !visit.is_historical())?;
+    let status: OidcStatus = visit.api.get(Url::api("oidc")).await.ok()?;
+    if visit.is_historical() || (status.providers.is_empty() && status.problems.is_empty()) {
+        return None;
+    }
+
     let row = |provider: &OidcProvider| {
         let state = match &provider.problem {
             Some(problem) => Cell::badge(Tone::Bad, "unavailable").note(sentence(problem)),
@@ -69,14 +72,11 @@ async fn providers(visit: &Visit) -> Option<Section> {
         };
         vec![Cell::text(&provider.name), Cell::text(provider.kind.as_str()), Cell::text(&provider.issuer), state]
     };
+
     let table = Table::new(&["Provider", "For", "Issuer", "State"], status.providers.iter().map(row));
     let problems = status.problems.iter().chain(&status.warnings).map(|problem| Block::text(sentence(problem)));
-    (!status.providers.is_empty() || !status.problems.is_empty()).then(|| {
-        Section::new("OpenID Connect providers")
-            .block(Block::Table(table))
-            .blocks(problems)
-            .links(visit.actions(&["move-people"], ""))
-    })
+    let section = Section::new("OpenID Connect providers").block(Block::Table(table)).blocks(problems);
+    Some(section.links(visit.actions(&["move-people"], "")))
 }
 
 fn provider_note(user: &User) -> String {
@@ -88,7 +88,7 @@ fn provider_note(user: &User) -> String {
 }
 
 /// Shows who can sign in as a user with OpenID Connect.
-fn sign_in(visit: &Visit, user: &User) -> Option<Section> {
+fn sign_in_section(visit: &Visit, user: &User) -> Option<Section> {
     if let Some(person) = &user.person {
         let facts = [
             ("Provider", Cell::text(&person.provider)),
@@ -98,6 +98,7 @@ fn sign_in(visit: &Visit, user: &User) -> Option<Section> {
         ];
         return Some(Section::new("Identity").block(Block::facts(facts)));
     }
+
     let rules = user.trust.iter().map(|rule| {
         let warning = if user.broad_trust.contains(rule) { "May admit strangers" } else { "" };
         vec![
@@ -123,19 +124,17 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
     let list = List {
         title: "Tokens",
         name: "tokens",
-        only: &[("user", user)],
+        fixed_params: &[("user", user)],
         filters: &[SEARCH],
         heads: &["Token", "User", "Label", "Kind", "Created", "Last used", "Expires", "Actions"],
         empty: "No tokens.",
         ..List::default()
     };
+
     let row = |token: &Token| {
+        let is_current = Some(token.id) == visit.identity.token_id;
         vec![
-            Cell::text(token.id.to_string()).amount(token.id).note(if Some(token.id) == visit.identity.token_id {
-                "This session"
-            } else {
-                ""
-            }),
+            Cell::text(token.id.to_string()).amount(token.id).note(if is_current { "This session" } else { "" }),
             visit.named("user", &token.user),
             Cell::text(&token.label),
             Cell::text(if token.kind == TokenKind::Session { "sign-in" } else { token.kind.as_str() })
@@ -152,7 +151,9 @@ async fn tokens(visit: &Visit, user: &str) -> Section {
 pub(super) async fn user(visit: &Visit) -> Result<Page> {
     let name = visit.name()?;
     let url = Url::api("users").join(name);
-    let (user, rights): (User, Rights) = (visit.api.get(url.clone()).await?, visit.api.get(url.join("rights")).await?);
+    let user: User = visit.api.get(url.clone()).await?;
+    let rights: Rights = visit.api.get(url.join("rights")).await?;
+
     let slave = match &user.slave {
         None => Cell::text(""),
         Some(id) => visit
@@ -174,19 +175,22 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
         let table = Block::Table(Table::of_objects(&visit.clock, &user.lock_outs));
         Section::new("Locked out").links(visit.actions(&["unlock-user"], name)).block(table)
     });
+
+    // A person signs in through a provider, and therefore has neither a password nor trust rules.
     let actions: &[&str] = if user.person.is_some() {
         &["edit-user", "attach-identity", "delete-user"]
     } else {
         &["edit-user", "edit-trust", "attach-identity", "delete-user"]
     };
     let set_password = visit.actions(if user.person.is_some() { &[] } else { &["set-password"] }, name);
+
     Ok(Page::new("people", name)
         .links(visit.history(name))
         .actions(visit.actions(actions, name))
         .section(lock_outs)
         .section(Section::new("Account").half().links(set_password).block(Block::facts(facts)))
         .section(vendor_permissions(visit, &rights).await)
-        .section(sign_in(visit, &user))
+        .section(sign_in_section(visit, &user))
         .section(tokens(visit, name).await))
 }
 
@@ -195,7 +199,9 @@ async fn vendor_permissions(visit: &Visit, rights: &Rights) -> Option<Section> {
     let installed = licenses::installed(visit).await.ok()?;
     let used = rights.dialects.iter().filter(|(product, _)| vendors::is_used(product, &installed));
     let rows: Vec<Vec<Cell>> = used
-        .map(|(product, its)| vec![Cell::text(words(product)), Cell::names(&its.roles), Cell::names(&its.privileges)])
+        .map(|(product, equivalent)| {
+            vec![Cell::text(words(product)), Cell::names(&equivalent.roles), Cell::names(&equivalent.privileges)]
+        })
         .collect();
     if rows.is_empty() {
         return None;

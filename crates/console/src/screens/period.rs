@@ -44,7 +44,7 @@ pub(super) fn add_to(url: Url, visit: &Visit, default: PeriodPreset) -> Url {
 /// Returns a link to this page for each preset, and marks the one whose days are shown.
 pub(super) fn presets(visit: &Visit, shown: Option<(Date, Date)>) -> Vec<Preset> {
     let today = visit.clock.days_ago(0);
-    // On the 30th of a month, two presets have the same days.
+    // On the 30th of a month, two presets have the same days. Prefer the one that the address names.
     let matching = PRESETS.into_iter().map(|(preset, _)| preset).filter(|preset| preset.days(today) == shown);
     let current = matching.min_by_key(|preset| preset.as_str() != visit.param("period"));
 
@@ -57,7 +57,7 @@ pub(super) fn presets(visit: &Visit, shown: Option<(Date, Date)>) -> Vec<Preset>
     PRESETS.map(link).into()
 }
 
-/// Like [`presets`], for a page whose default is the observed period.
+/// Like [`presets`], but starts with a link to the days for which there is data, which is the page's default.
 pub(super) fn presets_with_observed(visit: &Visit, shown: (Date, Date)) -> Vec<Preset> {
     let has_dates = [visit.param("from"), visit.param("to")] != ["", ""];
     let is_current = !has_dates && selected(visit, PeriodPreset::Observed) == PeriodPreset::Observed.as_str();

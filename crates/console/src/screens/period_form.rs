@@ -26,17 +26,18 @@ pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, summary: &'stat
 /// Returns the notes of a response, as a warning if the period is not completely covered.
 pub(super) fn notes(notes: &[String], coverage: [&Option<PeriodCoverage>; 2]) -> Option<Notice> {
     let (first, rest) = notes.split_first()?;
-    Some(if coverage.into_iter().flatten().all(|coverage| coverage.complete) {
+    let is_complete = coverage.into_iter().flatten().all(|coverage| coverage.complete);
+    Some(if is_complete {
         rest.iter().fold(Notice::new(Tone::Info, first), Notice::more)
     } else {
         Notice::new(Tone::Warning, "This period is only partly covered.").more(notes.join(" "))
     })
 }
 
-/// Says that only the first `most` of `count` items are shown, if that is the case.
-pub(super) fn truncation(count: usize, most: usize, items: &str) -> Option<Block> {
-    (count > most)
-        .then(|| Block::text(format!("Only {most} of {count} {items} are shown. The CSV file has all of them.")))
+/// Says that only the first `limit` of `count` items are shown, if that is the case.
+pub(super) fn truncation(count: usize, limit: usize, items: &str) -> Option<Block> {
+    (count > limit)
+        .then(|| Block::text(format!("Only {limit} of {count} {items} are shown. The CSV file has all of them.")))
 }
 
 /// Returns the link to a screen's CSV file.

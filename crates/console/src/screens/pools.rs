@@ -22,6 +22,18 @@ const NO_REPORTS: &str =
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
+    let pools = pool_list(visit, &stacks).await;
+    let slaves = slaves(visit, "").await;
+
+    Ok(Page::new("pools", "Pools and slaves")
+        .actions(visit.actions(&["create-pool"], ""))
+        .section(visit.may(Right::View).then(|| active_stacks(visit, &stacks)))
+        .section((pools.has_form() || slaves.has_form()).then(|| search(visit)))
+        .section(pools)
+        .section(slaves))
+}
+
+fn active_stacks(visit: &Visit, stacks: &[Stack]) -> Section {
     let rows = stacks.iter().filter(|stack| stack.active).map(|stack| {
         let pools = visit.page("pools").with("pools.stack", &stack.id);
         vec![
@@ -34,7 +46,11 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     });
     let table = Table::new(&["Stack", "Used today", "Unallocated", "Violation after", "Pools"], rows)
         .or("No active license grants volume.");
-    let pools = List {
+    Section::new("Active stacks").block(table)
+}
+
+async fn pool_list(visit: &Visit, stacks: &[Stack]) -> Section {
+    let list = List {
         title: "Pools",
         name: "pools",
         filters: &[
@@ -48,20 +64,18 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         default_order: "fullest",
         ..List::default()
     };
-    let pools = pools.section(visit, |pool: &Pool| {
-        let name = &pool.name;
-        let slaves = Cell::number(pool.slave_count).link(visit.page("slaves").with("name", name));
-        let (days, owner) = (window(visit, &stacks, pool), Cell::text(pool.owner.as_deref().unwrap_or_default()));
-        vec![visit.named("pool", name).note(&pool.stack), state(pool), used(visit, pool), days, slaves, owner]
-    });
-    let pools = pools.await;
-    let slaves = slaves(visit, "").await;
-    Ok(Page::new("pools", "Pools and slaves")
-        .actions(visit.actions(&["create-pool"], ""))
-        .section(visit.may(Right::View).then(|| Section::new("Active stacks").block(table)))
-        .section((pools.has_form() || slaves.has_form()).then(|| search(visit)))
-        .section(pools)
-        .section(slaves))
+
+    let row = |pool: &Pool| {
+        vec![
+            visit.named("pool", &pool.name).note(&pool.stack),
+            state(pool),
+            used(visit, pool),
+            warning_window(visit, stacks, pool),
+            Cell::number(pool.slave_count).link(visit.page("slaves").with("name", &pool.name)),
+            Cell::text(pool.owner.as_deref().unwrap_or_default()),
+        ]
+    };
+    list.section(visit, row).await
 }
 
 fn search(visit: &Visit) -> Section {
@@ -77,37 +91,43 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
     let pool: Pool = visit.api.get(Url::api("pools").join(visit.name()?)).await?;
     let name = &pool.name;
     let owner = pool.owner.as_ref().map(|owner| format!(", owned by {owner}")).unwrap_or_default();
-    let literals = (!pool.literal_slaves.is_empty()).then(|| {
+    let literals_notice = (!pool.literal_slaves.is_empty()).then(|| {
         Notice::new(Tone::Warning, format!("These names are not patterns: {}.", joined(&pool.literal_slaves)))
             .more("They were entered before the cluster supported patterns. Enter them again after the upgrade.")
     });
+
     let stacks = stacks(visit).await?;
     let stack = stacks.iter().find(|stack| stack.id == pool.stack);
     let spare = stack.map(|stack| ("Unallocated", unallocated(stack).note(format!("In stack {}", stack.id))));
     let tiles = [
         ("State", state(&pool).note(format!("Stack {}{owner}", pool.stack))),
         ("Used today", used(visit, &pool)),
-        ("Days over", window(visit, &stacks, &pool)),
+        ("Days over", warning_window(visit, &stacks, &pool)),
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
-    let is_kept = visit.rules.counts_usage_by_pool();
-    let more = (is_kept && visit.may(Right::View))
+
+    // Older rules versions do not record a pool's usage by slave and source type.
+    let has_breakdown = visit.rules.counts_usage_by_pool();
+    let usage_link = (has_breakdown && visit.may(Right::View))
         .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
-    let largest =
-        async |by| if is_kept { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None };
-    let (of_slaves, of_sourcetypes) = (largest("slave").await, largest("sourcetype").await);
+    let largest = async |by| {
+        if has_breakdown { Some(top::section(visit, by, name, visit.param("day")).await.half()) } else { None }
+    };
+    let top_slaves = largest("slave").await;
+    let top_sourcetypes = largest("sourcetype").await;
+
     Ok(Page::new("pools", name)
         .lead(&pool.description)
-        .notice(literals)
+        .notice(literals_notice)
         .links(visit.history(name))
         .actions(visit.actions(if pool.fixed { &[] } else { &["edit-pool"] }, name))
         .actions(visit.actions(gate_actions(&pool), name))
         .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(spare))))
-        .section(usage::of_pool(visit, name).await.links(more))
-        .section(is_kept.then(|| top::days(visit, &pool.warning_days)))
-        .section(of_slaves)
-        .section(of_sourcetypes)
+        .section(usage::of_pool(visit, name).await.links(usage_link))
+        .section(has_breakdown.then(|| top::days(visit, &pool.warning_days)))
+        .section(top_slaves)
+        .section(top_sourcetypes)
         .section(entries(visit, &pool)))
 }
 
@@ -145,7 +165,8 @@ fn entries(visit: &Visit, pool: &Pool) -> Section {
 pub(super) async fn slave(visit: &Visit) -> Result<Page> {
     let slave: Slave = visit.api.get(Url::api("slaves").join(visit.name()?)).await?;
     let id = &slave.slave;
-    let off = slave.features.iter().filter(|(_, is_on)| !**is_on).map(|(name, _)| name);
+
+    let disabled_features = slave.features.iter().filter(|(_, is_on)| !**is_on).map(|(name, _)| name);
     let facts = [
         ("Id", Cell::code(id)),
         ("State", slave_state(&slave)),
@@ -155,8 +176,9 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
         ("Warnings", Cell::number(slave.warning_count).note(joined(&slave.warning_days))),
         ("First report", visit.clock.time(slave.first_report)),
         ("Last report", visit.clock.relative(slave.last_report)),
-        ("Disabled features", Cell::names(off)),
+        ("Disabled features", Cell::names(disabled_features)),
     ];
+
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
         .actions(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
@@ -169,7 +191,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
     let list = List {
         title: "Slaves",
         name: "slaves",
-        only: &[("pool", pool)],
+        fixed_params: &[("pool", pool)],
         filters: &[
             if pool.is_empty() { Filter::PageSearch } else { SEARCH },
             Filter::Choice("state", "State", SlaveState::WORDS),
@@ -180,6 +202,7 @@ async fn slaves(visit: &Visit, pool: &str) -> Section {
         sorted_by: "-Used today",
         ..List::default()
     };
+
     let row = |slave: &Slave| {
         vec![
             visit.slave(&slave.slave, Some(&slave.label)),
@@ -224,6 +247,7 @@ fn state(pool: &Pool) -> Cell {
     if pool.gate.is_some_and(|gate| gate.state == Some(GateState::Closed)) {
         return Cell::badge(Tone::Bad, if pool.in_violation { "in violation, closed" } else { "closed" });
     }
+
     match (pool.active, pool.in_violation, pool.state) {
         (false, _, Some(QuotaState::Over)) => Cell::badge(Tone::Warning, "inactive, over quota"),
         (false, ..) => Cell::badge(Tone::Info, "inactive"),
@@ -244,12 +268,14 @@ fn slave_state(slave: &Slave) -> Cell {
     }
 }
 
-/// A box for each day of the window in which a pool's warnings count.
-fn window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
+/// Shows a box for each day of the window in which a pool's warnings count, oldest first.
+fn warning_window(visit: &Visit, stacks: &[Stack], pool: &Pool) -> Cell {
     let Some(days) = stacks.iter().find(|stack| stack.id == pool.stack).map(|stack| stack.window_days) else {
         return Cell::number(pool.warning_count);
     };
-    let boxes = (1..=u16::try_from(days).unwrap_or(MAX_BOXES).min(MAX_BOXES)).rev().map(|ago| {
+
+    let box_count = u16::try_from(days).unwrap_or(MAX_BOXES).min(MAX_BOXES);
+    let boxes = (1..=box_count).rev().map(|ago| {
         let day = visit.clock.days_ago(ago);
         (day.to_string(), pool.warning_days.contains(&day))
     });

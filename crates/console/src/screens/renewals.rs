@@ -10,6 +10,7 @@ use quartermaster_types::api::{
 use quartermaster_types::quantity;
 
 use super::period_form::{self, MAX_ROWS, MAX_SEAT_TYPES};
+use super::usage::BarValues;
 use super::{period, usage};
 use crate::api::Result;
 use crate::url::Url;
@@ -31,17 +32,15 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let inputs = |days: &str| vec![Input::new("within", "Expiring within days", Control::Line("number")).value(days)];
     let mut page = Page::new("renewals", "Renewals");
     page.is_live = false;
+
     let renewals: Renewals = match visit.api.get(request(visit)).await {
         Ok(renewals) => renewals,
         Err(problem) => {
-            return Ok(page.problem(problem).section(period_form::picker(
-                visit,
-                None,
-                OPTIONS,
-                inputs(visit.param("within")),
-            )));
+            let picker = period_form::picker(visit, None, OPTIONS, inputs(visit.param("within")));
+            return Ok(page.problem(problem).section(picker));
         }
     };
+
     let Renewals { from, to, within_days, .. } = renewals;
     let separate = renewals.separate_licenses();
     let picker = period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string()));
@@ -55,8 +54,10 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section((!renewals.stacks.is_empty()).then(|| stacks(&renewals.stacks)))
         .section(super::missing_data::section(&renewals.missing_data));
 
+    // The charts cover the part of the period for which daily figures are retained.
     let today = visit.clock.days_ago(0);
-    let charted = (from.max(Date(today.0 - chrono::Days::new((MAX_DAYS - 1).into()))), to.min(today));
+    let oldest_retained = Date(today.0 - chrono::Days::new((MAX_DAYS - 1).into()));
+    let charted = (from.max(oldest_retained), to.min(today));
     for stack in renewals.stacks.iter().filter(|stack| stack.peak_bytes > 0).take(MAX_CHARTS) {
         let section = Section::new(&format!("Volume of {}", stack.stack));
         let facts = Block::facts([("Today's quota", verdict(stack.verdict.as_ref()))]);
@@ -65,6 +66,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     for demand in renewals.seat_types.iter().take(MAX_SEAT_TYPES) {
         page = page.section(seats(demand, seat_chart(visit, charted, &demand.product).await));
     }
+
     let more = period_form::truncation(renewals.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
 }
@@ -79,30 +81,32 @@ fn verdict(verdict: Option<&Verdict>) -> Cell {
     Cell::badge(tone, verdict.result.as_str()).note(verdict.explanation())
 }
 
-fn contracts(visit: &Visit, all: &[ExpiringContract]) -> Section {
-    let row = |one: &ExpiringContract| {
-        let waited = one.waited_ms.map(|ms| quartermaster_types::duration::rough(ms / 1_000));
+fn contracts(visit: &Visit, contracts: &[ExpiringContract]) -> Section {
+    let row = |contract: &ExpiringContract| {
+        let waited = contract.waited_ms.map(|ms| quartermaster_types::duration::rough(ms / 1_000));
         vec![
-            visit.named("source", &one.source),
-            visit.clock.end(Some(one.expires)),
-            Cell::number(one.features),
-            Cell::number(one.reduced),
+            visit.named("source", &contract.source),
+            visit.clock.end(Some(contract.expires)),
+            Cell::number(contract.features),
+            Cell::number(contract.reduced),
             Cell::figure(waited.unwrap_or_default()),
-            Cell::text(one.shortfalls()),
-            verdict(one.verdict.as_ref()),
+            Cell::text(contract.shortfalls()),
+            verdict(contract.verdict.as_ref()),
         ]
     };
+
     let heads =
         ["Source", "Expires", "Features", "Reduced features", "Jobs waited", "Short features", "Without renewal"];
     Section::new("Expiring contracts")
-        .block(Block::Table(Table::new(&heads, all.iter().take(MAX_ROWS).map(row))))
-        .blocks(period_form::truncation(all.len(), MAX_ROWS, "contracts"))
+        .block(Block::Table(Table::new(&heads, contracts.iter().take(MAX_ROWS).map(row))))
+        .blocks(period_form::truncation(contracts.len(), MAX_ROWS, "contracts"))
 }
 
+/// Lists expiring licenses, with a row for each entitlement that is lost.
 fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
     let mut rows: Vec<Vec<Cell>> = Vec::new();
     for license in licenses.iter().take(MAX_ROWS) {
-        let head = || {
+        let license_cells = || {
             let name = match &license.sources[..] {
                 [] => Cell::text(&license.label).link(visit.page("license").with("name", &license.id)),
                 [first, ..] => Cell::text(&license.label)
@@ -111,17 +115,20 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
             };
             [name, visit.clock.end(Some(license.expires))].into_iter()
         };
+
         if license.losses.is_empty() {
-            rows.push(head().chain([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]).collect());
+            rows.push(license_cells().chain([Cell::text("Nothing"), Cell::figure(""), Cell::text("")]).collect());
         }
-        rows.extend(license.losses.iter().map(|loss| head().chain(loss_cells(loss)).collect()));
+        rows.extend(license.losses.iter().map(|loss| license_cells().chain(loss_cells(loss)).collect()));
     }
+
     let table = Table::new(&["License", "Expires", "What is lost", "Peak use", "Without renewal"], rows);
     Section::new("Expiring licenses")
         .block(table.or("No license expires in this time."))
         .blocks(period_form::truncation(licenses.len(), MAX_ROWS, "licenses"))
 }
 
+/// Returns the cells of the columns "What is lost", "Peak use" and "Without renewal".
 fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
     let used = match (loss.peak, loss.current) {
         (Some(peak), _) => {
@@ -132,21 +139,25 @@ fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
         (None, None) => Cell::figure(""),
     };
     // The name of a source's meter must keep its case.
-    let what =
+    let entitlement =
         if loss.source.is_some() { loss.what.clone() } else { sentence(&loss.what).trim_end_matches('.').into() };
-    [Cell::text(what).note(loss.change()), used, verdict(loss.verdict.as_ref())]
+    [Cell::text(entitlement).note(loss.change()), used, verdict(loss.verdict.as_ref())]
 }
 
 fn stacks(stacks: &[VolumeDemand]) -> Section {
     let row = |stack: &VolumeDemand| {
-        let daily = stack.percentiles.as_ref().map(|it| [it.p50, it.p90, it.p95, it.p99, stack.peak_bytes]);
         let mut cells = vec![Cell::text(&stack.stack), Cell::quota(stack.quota_bytes)];
-        cells.extend(
-            daily.map_or_else(|| [""; 5].map(Cell::figure), |daily| daily.map(quantity::at_least).map(Cell::figure)),
-        );
+        match &stack.percentiles {
+            Some(daily) => {
+                let volumes = [daily.p50, daily.p90, daily.p95, daily.p99, stack.peak_bytes];
+                cells.extend(volumes.map(quantity::at_least).map(Cell::figure));
+            }
+            None => cells.extend([""; 5].map(Cell::figure)),
+        }
         cells.extend([stack.idle_days, stack.days_over].map(|days| Cell::number(days.into())));
         cells
     };
+
     let heads = [
         "Stack",
         "Quota today",
@@ -170,7 +181,7 @@ async fn seat_chart(visit: &Visit, (from, to): (Date, Date), seat_type: &str) ->
         return Ok(Block::Empty("No day was recorded."));
     }
 
-    let values = |day: &SeatDay| (vec![super::seats::peak(day)], Some(day.count));
+    let values = |day: &SeatDay| BarValues { parts: vec![super::seats::peak(day)], limit: Some(day.count) };
     let bars = usage::daily_bars(from, to, |date| days.iter().find(|day| day.day == date).map(values));
     Ok(Block::Chart(Chart::new("Peak by day", Unit::Seats, &["Peak"], &bars)))
 }
@@ -186,6 +197,7 @@ fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
         ("True denials", Cell::number(seats.true_denials).note(users.unwrap_or_default())),
         ("Waiting time", Cell::figure(format!("{} hours", hours_text(seats.waited_ms))).note(waiters(seats.served))),
     ];
+
     Section::new(&format!("Seats of {}", seats.product))
         .half()
         .block(Block::facts(facts))
@@ -202,12 +214,20 @@ fn waiters(served: u64) -> String {
     }
 }
 
+/// Shows for how long each number of seats was held. `levels` is sorted by that number.
+///
+/// Neighboring numbers share a row if there are too many. For example, with a peak of 30 seats and at most 12 rows, the
+/// step is 3, and the rows are 0, 1–3, 4–6 and so on.
 fn levels(levels: &[SeatLevel]) -> Table {
     let step = levels.last().map_or(1, |highest| highest.seats.div_ceil(MAX_LEVELS).max(1));
     let mut ranges: BTreeMap<u64, Vec<&SeatLevel>> = BTreeMap::new();
-    levels.iter().for_each(|level| ranges.entry(level.seats.div_ceil(step)).or_default().push(level));
+    for level in levels {
+        ranges.entry(level.seats.div_ceil(step)).or_default().push(level);
+    }
+
     let rows = ranges.values().filter_map(|range| {
-        let (first, last) = (range.first()?, range.last()?);
+        let first = range.first()?;
+        let last = range.last()?;
         let seats =
             if range.len() == 1 { first.seats.to_string() } else { format!("{}–{}", first.seats, last.seats) };
         let ms = range.iter().map(|level| level.ms).fold(0, u64::saturating_add);

@@ -1,4 +1,7 @@
 //! The Seats screen and the page of a seat type: holders, queue, history and limits.
+//!
+//! A seat type may be *bound* to a feature of another license server. Its seats can then also be in use *outside*, by
+//! programs that did not go through this cluster's queue.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::name;
@@ -6,6 +9,7 @@ use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, Seat
 use quartermaster_types::duration;
 use serde_json::json;
 
+use super::usage::BarValues;
 use super::{features, journal, period, usage};
 use crate::api::Result;
 use crate::forms::SEAT_RULES;
@@ -26,7 +30,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let frozen =
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
-        .notice(visit.age.map(|_| frozen))
+        .notice(visit.is_stale().then_some(frozen))
         .links(visit.actions(&["bind-seats"], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
@@ -38,11 +42,12 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     let count = |count, state: SeatState| Cell::number(count).link(page.clone().with("sessions.state", state));
     let binding = seats.binding.as_ref();
     let outside = binding.and_then(|binding| binding.outside);
-    let parts = outside.map(|outside| format!("{} by jobs and {} outside", grouped(seats.used), grouped(outside)));
+    let breakdown = outside.map(|outside| format!("{} by jobs and {} outside", grouped(seats.used), grouped(outside)));
+    let held_outside = outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used));
+
     vec![
         visit.named("seat-type", &seats.product).note(&seats.description),
-        Cell::share(seats.used + outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used)), seats.count)
-            .note(parts.unwrap_or_default()),
+        Cell::share(seats.used + held_outside, seats.count).note(breakdown.unwrap_or_default()),
         count(seats.waiting, SeatState::Waiting),
         seats
             .available
@@ -66,16 +71,15 @@ fn binding_section(visit: &Visit, binding: &SeatBinding) -> Section {
     let seats = |count: Option<u64>| count.map_or_else(|| Cell::text("unknown"), Cell::number);
     let source =
         if visit.may(Right::View) { visit.named("source", &binding.source) } else { Cell::text(&binding.source) };
+    let feature = if visit.may(Right::View) {
+        features::link(visit, &binding.source, &binding.feature)
+    } else {
+        Cell::text(&binding.feature)
+    };
+
     Section::new("Binding").block(Block::facts([
         ("Source", source),
-        (
-            "Feature",
-            if visit.may(Right::View) {
-                features::link(visit, &binding.source, &binding.feature)
-            } else {
-                Cell::text(&binding.feature)
-            },
-        ),
+        ("Feature", feature),
         ("Spare seats", Cell::number(binding.spare)),
         ("In use outside the queue", seats(binding.outside)),
         ("Of those, reserved for others", Cell::number(binding.reserved)),
@@ -90,29 +94,21 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
     let seats: SeatType = visit.api.get(Url::api("seats").join(visit.name()?)).await?;
     let name = &seats.product;
     let (peaks, denials) = history(visit, name).await?;
-    let all = json!(seats.rules);
-    let names_others = |rule: &str| [name!(SeatRules.allow), name!(SeatRules.deny)].contains(&rule);
-    let rules = SEAT_RULES
-        .iter()
-        .filter(|rule| visit.may(Right::View) || !names_others(rule.name))
-        .map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &all[rule.name])));
-    let reservations =
-        seats.reservations.iter().flatten().map(|reservation| {
-            vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]
-        });
-    let reservations = Table::new(&["For", "In use"], reservations).or("No seats are reserved.");
+
     let can_cancel = seats.waiting > 0 && seats.limits.is_some() && visit.may(Right::ManageSeats);
     let queue_actions: &[&str] = if can_cancel { &["cancel-waiting"] } else { &[] };
+
     let binding = seats.binding.as_ref();
     let paused = binding.filter(|binding| binding.stale).map(|binding| {
-        let why = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
-        Notice::new(Tone::Warning, "No seats are granted.").more(why)
+        let reason = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
+        Notice::new(Tone::Warning, "No seats are granted.").more(reason)
     });
     let binding_actions: &[&str] = if binding.is_some() { &["rebind-seats", "unbind-seats"] } else { &[] };
     let holders = match binding.filter(|binding| !binding.stale && visit.may(Right::View)) {
         Some(binding) => Some(features::holders(visit, &binding.source, &binding.feature).await),
         None => None,
     };
+
     Ok(Page::new("seats", name)
         .notice(paused)
         .lead(&seats.description)
@@ -127,13 +123,36 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .section(peaks)
         .section(denials)
         .section(refusals(visit, name).await)
-        .section(Section::new("Limits").half().links(visit.actions(&["limit-seats"], name)).block(Block::facts(rules)))
-        .section(visit.may(Right::View).then(|| Section::new("Reservations").half().block(reservations)))
+        .section(rules_section(visit, &seats))
+        .section(visit.may(Right::View).then(|| reservations(&seats)))
         .section(token_limits(visit, &seats)))
 }
 
+/// Shows the seat rules. Those that name other users require the permission to view.
+fn rules_section(visit: &Visit, seats: &SeatType) -> Section {
+    let values = json!(seats.rules);
+    let names_others = |rule: &str| [name!(SeatRules.allow), name!(SeatRules.deny)].contains(&rule);
+    let rules = SEAT_RULES
+        .iter()
+        .filter(|rule| visit.may(Right::View) || !names_others(rule.name))
+        .map(|rule| (rule.label, Cell::field(&visit.clock, rule.name, &values[rule.name])));
+    Section::new("Limits").half().links(visit.actions(&["limit-seats"], &seats.product)).block(Block::facts(rules))
+}
+
+fn reservations(seats: &SeatType) -> Section {
+    let mut rows = Vec::new();
+    for reservation in seats.reservations.iter().flatten() {
+        rows.push(vec![Cell::text(&reservation.principal), Cell::share(reservation.used, reservation.seats)]);
+    }
+    Section::new("Reservations").half().block(Table::new(&["For", "In use"], rows).or("No seats are reserved."))
+}
+
 fn token_limits(visit: &Visit, seats: &SeatType) -> Option<Section> {
-    let limits = seats.limits.as_ref().filter(|_| visit.may(Right::View))?;
+    if !visit.may(Right::View) {
+        return None;
+    }
+
+    let limits = seats.limits.as_ref()?;
     let rows = limits.iter().map(|limit| vec![Cell::text(&limit.principal), Cell::share(limit.used, limit.tokens)]);
     let table = Table::new(&["For", "In use"], rows).or("No user or group has a limit.");
     Some(Section::new("Limits in tokens").half().links(visit.actions(&["limit-tokens"], &seats.product)).block(table))
@@ -144,11 +163,12 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
     let (from, to) = period::days(visit);
     let url = Url::api("seats").join(seat_type).join("history").with("from", from).with("to", to);
     let days = visit.api.get::<api::Page<SeatDay>>(url).await?.items;
-    let chart = |title, series, values: fn(&SeatDay) -> (Vec<u64>, Option<u64>)| {
+    let chart = |title, series, values: fn(&SeatDay) -> BarValues| {
         let bars = usage::daily_bars(from, to, |date| days.iter().find(|day| day.day == date).map(values));
         Section::new(title).block(Block::Chart(Chart::new(title, Unit::Seats, &[series], &bars)))
     };
-    let mut peaks = chart("Peak by day", "Peak", |day| (vec![peak(day)], Some(day.count)));
+
+    let mut peaks = chart("Peak by day", "Peak", |day| BarValues { parts: vec![peak(day)], limit: Some(day.count) });
     peaks.note = match days.iter().filter(|day| day.peak_used > 0).max_by_key(|day| peak(day)) {
         Some(day) if day.peak_seats.is_some() => {
             format!("jobs held at most {} of {}", grouped(peak(day)), grouped(day.count))
@@ -157,13 +177,16 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
         None if days.iter().any(|day| day.peak_seats.is_some()) => "no job held a seat".to_owned(),
         None => "no seat was used".to_owned(),
     };
+
     let has_denials = days.iter().any(|day| day.true_denials > 0);
-    let denials =
-        has_denials.then(|| chart("True denials by day", "True denials", |day| (vec![day.true_denials], None)));
-    let none = (!has_denials).then_some(Block::Empty("There were no true denials in this period."));
-    Ok((peaks.presets(period::presets(visit, Some((from, to)))).blocks(none), denials))
+    let denials = has_denials.then(|| {
+        chart("True denials by day", "True denials", |day| BarValues { parts: vec![day.true_denials], limit: None })
+    });
+    let no_denials = (!has_denials).then_some(Block::Empty("There were no true denials in this period."));
+    Ok((peaks.presets(period::presets(visit, Some((from, to)))).blocks(no_denials), denials))
 }
 
+/// Returns a day's peak. For a bound type, it counts the other server's seats, of which one job may hold several.
 pub(super) fn peak(day: &SeatDay) -> u64 {
     day.peak_seats.unwrap_or(day.peak_used)
 }
@@ -173,7 +196,7 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
     let list = List {
         title: if visit.may(Right::View) { "Holders and queue" } else { "Your seats" },
         name: "sessions",
-        only: &[("type", seat_type)],
+        fixed_params: &[("type", seat_type)],
         filters: &[SEARCH, Filter::Choice("state", "State", SeatState::WORDS)],
         heads: &["User", "Type", "Workers", "State", "Held for", "Client", "Last heartbeat", "Lease ends", "Actions"],
         empty: if visit.may(Right::View) {
@@ -183,41 +206,45 @@ async fn sessions(visit: &Visit, seat_type: &str) -> Section {
         },
         ..List::default()
     };
-    let row = |seat: &Seat| {
-        let state = match seat.state {
-            SeatState::Waiting => {
-                let waited = duration::rough(visit.clock.now.millis().saturating_sub(seat.since.millis()) / 1_000);
-                let position = seat.position.unwrap_or(0);
-                let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
-                Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {position}{reason}"))
-            }
-            SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
-            other => Cell::badge(Tone::Good, other.as_str()),
-        };
-        let action = match seat.state {
-            _ if seat.user != visit.identity.username => "release-seat",
-            SeatState::Waiting => "leave-queue",
-            _ => "return-seat",
-        };
-        vec![
-            Cell::text(&seat.user),
-            visit.named("seat-type", &seat.product),
-            Cell::number(seat.workers),
-            state,
-            seat.held_ms.map_or(Cell::text(""), |ms| Cell::span(ms, seat.since)),
-            Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),
-            visit.clock.relative(seat.last_beat),
-            visit.clock.relative(seat.ends),
-            Cell::links(visit.actions(&[action], &seat.seat.to_string())),
-        ]
+    list.section(visit, |seat: &Seat| session_row(visit, seat)).await
+}
+
+fn session_row(visit: &Visit, seat: &Seat) -> Vec<Cell> {
+    let state = match seat.state {
+        SeatState::Waiting => {
+            let waited = duration::rough(visit.clock.now.millis().saturating_sub(seat.since.millis()) / 1_000);
+            let position = seat.position.unwrap_or(0);
+            let reason = seat.why_waiting().map(|reason| format!("; {reason}")).unwrap_or_default();
+            Cell::badge(Tone::Warning, "waiting").note(format!("{waited}, position {position}{reason}"))
+        }
+        SeatState::Borrowed => Cell::badge(Tone::Info, "borrowed").note("Valid offline until its proof expires"),
+        other => Cell::badge(Tone::Good, other.as_str()),
     };
-    list.section(visit, row).await
+
+    let action = match seat.state {
+        _ if seat.user != visit.identity.username => "release-seat",
+        SeatState::Waiting => "leave-queue",
+        _ => "return-seat",
+    };
+
+    vec![
+        Cell::text(&seat.user),
+        visit.named("seat-type", &seat.product),
+        Cell::number(seat.workers),
+        state,
+        seat.held_ms.map_or(Cell::text(""), |ms| Cell::span(ms, seat.since)),
+        Cell::text(if seat.client.is_empty() { &seat.address } else { &seat.client }).note(&seat.address),
+        visit.clock.relative(seat.last_beat),
+        visit.clock.relative(seat.ends),
+        Cell::links(visit.actions(&[action], &seat.seat.to_string())),
+    ]
 }
 
 async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
     if !visit.may(Right::ReadJournal) {
         return None;
     }
+
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
     let url = url.with("from", visit.clock.days_ago(REFUSAL_DAYS)).with("before", u64::MAX).with("limit", MAX_REFUSALS);
     let table = |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("No recent refusals.");

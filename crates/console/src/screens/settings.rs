@@ -14,16 +14,17 @@ use crate::view::{Block, Cell, Page, Section, Table, glossary, words};
 use crate::visit::Visit;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let all: Settings = visit.api.get(Url::api("settings")).await?;
+    let current: Settings = visit.api.get(Url::api("settings")).await?;
     let installed = licenses::installed(visit).await?;
     let page = Page::new("settings", "Settings").actions(visit.actions(&["edit-settings"], ""));
-    Ok(page.section(settings(visit, &all)).section(policies(visit, &all, &installed)))
+    Ok(page.section(settings(visit, &current)).section(policies(visit, &current, &installed)))
 }
 
 fn settings(visit: &Visit, settings: &Settings) -> Section {
-    let [settings, defaults] = [settings, &default_settings()].map(|all| json!(all));
+    let settings = json!(settings);
+    let defaults = json!(default_settings());
     let rows = SETTINGS.iter().map(|setting| {
-        let value = |of: &Value| Cell::field(&visit.clock, setting.name, &of[setting.name]);
+        let value = |values: &Value| Cell::field(&visit.clock, setting.name, &values[setting.name]);
         vec![Cell::text(setting.label), value(&settings), value(&defaults)]
     });
     let table = Table::new(&["Setting", "Value", "Default"], rows);

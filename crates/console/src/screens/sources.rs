@@ -23,16 +23,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         sorted_by: "Expires",
         ..List::default()
     };
-    let licenses =
-        licenses.section(visit, |WatchedLicense { license, sources, used, limit, estimated }: &WatchedLicense| {
-            let sources = match &sources[..] {
-                [one] => visit.named("source", one),
-                many => Cell::text(joined(many)),
-            };
-            let note = if *estimated { format!("{} (estimate)", license.meter) } else { license.meter.clone() };
-            let used = usage(*used, *limit, &license.unit).note(note);
-            vec![label(license), sources, gives(license), used, expiry(visit, license)]
-        });
+    let licenses = licenses.section(visit, |license: &WatchedLicense| license_row(visit, license));
+
     let sources = List {
         title: "Servers",
         name: "sources",
@@ -45,6 +37,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         let product = Cell::text(words(source.kind.as_str()));
         vec![visit.named("source", &source.name), product, state(source), visit.clock.relative(source.read_at)]
     });
+
     let lead = "Licenses and usage reported by other license servers. They grant no entitlements in this cluster.";
     let page = Page::new("sources", "Sources").lead(lead);
     Ok(match features::list(visit, "").await {
@@ -54,6 +47,18 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     })
 }
 
+fn license_row(visit: &Visit, watched: &WatchedLicense) -> Vec<Cell> {
+    let license = &watched.license;
+    let sources = match &watched.sources[..] {
+        [only] => visit.named("source", only),
+        several => Cell::text(joined(several)),
+    };
+    let note = if watched.estimated { format!("{} (estimate)", license.meter) } else { license.meter.clone() };
+    let used = usage(watched.used, watched.limit, &license.unit).note(note);
+    vec![label(license), sources, entitlement(license), used, expiry(visit, license)]
+}
+
+/// Shows one source with its features or, if its kind has none, with its meters.
 pub(super) async fn source(visit: &Visit) -> Result<Page> {
     let source: Source = visit.api.get(Url::api("sources").join(visit.name()?)).await?;
     let verdict = source.verdict.clone().unwrap_or_default();
@@ -64,6 +69,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
     ];
     let warnings = verdict.warnings.iter().map(|one| ("Warnings", Cell::text(one.to_string()).note(&one.meter)));
     let facts = Block::facts(facts.into_iter().chain(warnings));
+
     let page = Page::new("sources", &source.name)
         .links(visit.history(&source.name))
         .actions(visit.actions(&["forget-source"], &source.name))
@@ -76,11 +82,13 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
             .section(features));
     }
 
-    let meters = source.meters.iter().map(|one| {
-        let name = Cell::text(&one.name).link(visit.here().with("meter", &one.name));
-        let name = if verdict.estimated.contains(&one.name) { name.note("estimate") } else { name };
-        vec![name, usage(one.used, one.limit, &one.unit), visit.clock.relative(one.read_at)]
+    let meters = source.meters.iter().map(|meter| {
+        let name = Cell::text(&meter.name).link(visit.here().with("meter", &meter.name));
+        let name = if verdict.estimated.contains(&meter.name) { name.note("estimate") } else { name };
+        vec![name, usage(meter.used, meter.limit, &meter.unit), visit.clock.relative(meter.read_at)]
     });
+
+    // Chart the meter that the user chose, or else the first one that has a license.
     let with_license: BTreeSet<&String> = source.licenses.iter().map(|license| &license.meter).collect();
     let licensed = |meter: &&SourceMeter| with_license.contains(&meter.name);
     let chosen = source.meters.iter().find(|meter| meter.name == visit.param("meter"));
@@ -88,6 +96,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
         Some(meter) => Some(history(visit, &source.name, meter).await?),
         None => None,
     };
+
     Ok(page
         .section(licenses(visit, &source.licenses))
         .section(messages(&verdict.messages))
@@ -96,7 +105,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
 }
 
 pub(super) fn licenses<'a>(visit: &Visit, all: impl IntoIterator<Item = &'a SourceLicense>) -> Section {
-    let rows = all.into_iter().map(|one| vec![label(one), gives(one), expiry(visit, one)]);
+    let rows = all.into_iter().map(|one| vec![label(one), entitlement(one), expiry(visit, one)]);
     Section::new("Licenses").half().block(Table::new(&["License", "Grants", "Expires"], rows).or("None."))
 }
 
@@ -104,20 +113,23 @@ pub(super) fn licenses<'a>(visit: &Visit, all: impl IntoIterator<Item = &'a Sour
 fn contracts(visit: &Visit, licenses: &[SourceLicense]) -> Section {
     let mut by_date = BTreeMap::new();
     for license in licenses {
-        by_date.entry((license.expires.is_none(), license.expires, &license.kind)).or_insert((license, 0)).1 += 1;
+        // The first part of the key sorts licenses without an expiry date last.
+        let key = (license.expires.is_none(), license.expires, &license.kind);
+        let (_, count) = by_date.entry(key).or_insert((license, 0_u64));
+        *count += 1;
     }
     let rows = by_date.into_values().map(|(first, count)| vec![expiry(visit, first), Cell::number(count)]);
     Section::new("Contracts").half().block(Table::new(&["Expires", "Features"], rows).or("None."))
 }
 
 fn messages(messages: &[SourceMessage]) -> Option<Section> {
-    let row = |one: &SourceMessage| {
-        let tone = match one.severity {
+    let row = |message: &SourceMessage| {
+        let tone = match message.severity {
             Severity::Error => Tone::Bad,
             Severity::Warn => Tone::Warning,
             _ => Tone::Info,
         };
-        vec![Cell::badge(tone, &one.severity.as_str().to_lowercase()), Cell::text(&one.text)]
+        vec![Cell::badge(tone, &message.severity.as_str().to_lowercase()), Cell::text(&message.text)]
     };
     let table = Table::new(&["Severity", "Message"], messages.iter().map(row));
     (!messages.is_empty()).then(|| Section::new("Messages").block(table.or("None.")))
@@ -128,14 +140,12 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
     let url = Url::api("sources").join(source).join("days").with("meter", &meter.name);
     let (from, to) = period::days(visit);
     let days: api::Page<SourceDay> = visit.api.get(url.with("from", from).with("to", to)).await?;
-    let bar = |one: &SourceDay| Bar {
-        names: (one.day.to_string(), one.day.0.format("%b %-d").to_string()),
-        parts: vec![one.used],
-        limit: one.limit,
-    };
+
+    let bar = |day: &SourceDay| Bar::for_day(day.day, vec![day.used], day.limit);
     let peak = if days.items.iter().any(|day| day.estimated) { "Estimated daily peak" } else { "Daily peak" };
     let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, peak) };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
+
     let section =
         Section::new(&format!("{}: days with readings", meter.name)).presets(period::presets(visit, Some((from, to))));
     Ok(if bars.is_empty() {
@@ -156,7 +166,7 @@ fn expiry(visit: &Visit, license: &SourceLicense) -> Cell {
     visit.clock.end(license.expires)
 }
 
-fn gives(license: &SourceLicense) -> Cell {
+fn entitlement(license: &SourceLicense) -> Cell {
     let Some(amount) = license.amount else { return Cell::text("") };
     let daily = if license.unit == "bytes" { " a day" } else { "" };
     Cell::text(format!("{}{daily}", limit_text(amount, &license.unit))).amount(amount)
@@ -177,8 +187,9 @@ fn state(source: &Source) -> Cell {
         SourceState::Unlicensed | SourceState::Violation => Tone::Bad,
         _ => Tone::Warning,
     };
-    let warned = source.verdict.iter().flat_map(|verdict| &verdict.warnings).filter(|one| one.count > 0);
-    let warned = warned.max_by_key(|one| one.count).map(ToString::to_string);
-    let note = source.problem.map(|one| words(one.as_str())).or(warned);
+
+    let warnings = source.verdict.iter().flat_map(|verdict| &verdict.warnings).filter(|warning| warning.count > 0);
+    let worst_warning = warnings.max_by_key(|warning| warning.count).map(ToString::to_string);
+    let note = source.problem.map(|problem| words(problem.as_str())).or(worst_warning);
     Cell::badge(tone, source.state.as_str()).note(note.unwrap_or_default())
 }

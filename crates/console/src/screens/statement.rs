@@ -61,6 +61,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Ok((_, statement)) => statement,
         Err(problem) => return Ok(page.problem(problem).section(period_form::picker(visit, None, OPTIONS, inputs))),
     };
+
     let Statement { from, to, .. } = statement;
     page = page
         .lead(&format!("Who used how much from {from} to {to}"))
@@ -72,6 +73,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(missing_data::overlaps(&statement.possible_overlaps))
         .section(adjustments("Adjustments", &statement.adjustments))
         .section(adjustments("Not included", &statement.excluded_adjustments));
+
     for seats in statement.seat_types.iter().take(MAX_SEAT_TYPES) {
         let name = &seats.product;
         if seats.held_ms == 0 {
@@ -79,18 +81,21 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
                 .section(Section::new(&format!("Seats of {name}")).block(Block::Empty("No seat time was measured.")));
             continue;
         }
-        let mut groups = holders(&format!("Seats of {name} by group"), ("Group", Statement::NO_GROUP), &seats.groups);
+        let mut groups = holders(&format!("Seats of {name} by group"), "Group", Statement::NO_GROUP, &seats.groups);
         groups.note = seats.summary();
-        let users = holders(&format!("Seats of {name} by user"), ("User", Statement::OTHER_USERS), &seats.users);
+        let users = holders(&format!("Seats of {name} by user"), "User", Statement::OTHER_USERS, &seats.users);
         page = page.section(groups).section(users);
     }
+
     let more = period_form::truncation(statement.seat_types.len(), MAX_SEAT_TYPES, "seat types");
     Ok(page.section(more.map(|more| Section::new("").block(more))))
 }
 
+/// Returns the select for the `for` parameter, which chooses what the statement covers.
 async fn scopes(visit: &Visit) -> Result<Control> {
     let types: api::Page<SeatType> = visit.api.get(Url::api("seats").with("limit", MAX_CHOICES)).await?;
     let choice = |kind, label, name: &str| Choice::new(&format!("{kind}:{name}"), &format!("{label} {name}"), "");
+
     let mut choices = vec![Choice::new("", "Everything", ""), Choice::new("by:index", "Indexes", "")];
     choices.extend(pools::stacks(visit).await?.iter().map(|stack| choice("stack", "Stack", &stack.id)));
     choices.extend(types.items.iter().map(|seats| choice("type", "Seats of", &seats.product)));
@@ -107,9 +112,9 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
     let row = |pool: &StatementPool| {
         let name = match &pool.name {
             Some(name) if pool.deleted => Cell::text(name).note("Deleted"),
-            Some(name) => {
-                visit.named("pool", name).note(pool.owner.as_ref().map(|it| format!("Owner: {it}")).unwrap_or_default())
-            }
+            Some(name) => visit
+                .named("pool", name)
+                .note(pool.owner.as_ref().map(|owner| format!("Owner: {owner}")).unwrap_or_default()),
             None => Cell::text(Statement::NO_POOL),
         };
         let peak = pool.peak_day.map_or(Cell::figure(""), |day| Cell::bytes(pool.peak_bytes).note(day.to_string()));
@@ -118,15 +123,18 @@ fn volume(visit: &Visit, statement: &Statement) -> Section {
             1 => Cell::badge(Tone::Warning, "1 day over"),
             days => Cell::badge(Tone::Warning, &format!("{days} days over")),
         };
+
         let mut cells =
             vec![name, Cell::text(&pool.stack), used(pool.used_bytes, pool.reported_bytes), share(pool.share_ppm)];
         cells.extend(pool.cost_cents.map(cost));
         cells.extend([peak, over]);
         cells
     };
+
     let has_cost = statement.pools.iter().any(|pool| pool.cost_cents.is_some());
     let mut heads = vec!["Pool", "Stack", "Volume", "Share", "Cost", "Peak day", "Over quota"];
     heads.retain(|head| has_cost || *head != "Cost");
+
     let table = Table::new(&heads, statement.pools.iter().take(MAX_ROWS).map(row));
     let mut section = Section::new("Volume by pool").block(table.or("There are no pools."));
     section.note = human(statement.used_bytes);
@@ -152,33 +160,44 @@ fn indexes(statement: &Statement) -> Section {
     section.blocks(period_form::truncation(statement.indexes.len(), MAX_ROWS, "indexes"))
 }
 
-fn adjustments(title: &str, all: &[UsageAdjustment]) -> Option<Section> {
-    if all.is_empty() {
+fn adjustments(title: &str, entries: &[UsageAdjustment]) -> Option<Section> {
+    if entries.is_empty() {
         return None;
     }
 
-    let rows = all.iter().take(MAX_ROWS).map(|one| {
-        let pool = Cell::text(one.pool.as_deref().unwrap_or(Statement::NO_POOL));
-        let index = one.index.as_ref().filter(|index| !index.is_empty());
+    let rows = entries.iter().take(MAX_ROWS).map(|adjustment| {
+        let pool = Cell::text(adjustment.pool.as_deref().unwrap_or(Statement::NO_POOL));
+        let index = adjustment.index.as_ref().filter(|index| !index.is_empty());
         let pool = pool.note(index.map(|index| format!("Index {index}")).unwrap_or_default());
-        vec![Cell::text(one.day.to_string()), pool, Cell::figure(one.change()), Cell::text(&one.reason)]
+        vec![
+            Cell::text(adjustment.day.to_string()),
+            pool,
+            Cell::figure(adjustment.change()),
+            Cell::text(&adjustment.reason),
+        ]
     });
     let section = Section::new(title)
         .block(Block::Table(Table::new(&["Day", "Pool", "Adjustment", "Reason"], rows)))
-        .blocks(period_form::truncation(all.len(), MAX_ROWS, "adjustments"));
+        .blocks(period_form::truncation(entries.len(), MAX_ROWS, "adjustments"));
     Some(section)
 }
 
-fn holders(title: &str, (head, unnamed): (&str, &str), holders: &[StatementHolder]) -> Section {
+/// Lists the seat time of users or groups. `head` is the heading of the first column, and `unnamed` labels the row
+/// without a name.
+fn holders(title: &str, head: &str, unnamed: &str, holders: &[StatementHolder]) -> Section {
     let row = |holder: &StatementHolder| {
         let name = Cell::text(holder.name.as_deref().unwrap_or(unnamed));
         let cells =
             [name, Cell::figure(hours_text(holder.worker_ms.unwrap_or(holder.held_ms))), share(holder.share_ppm)];
         cells.into_iter().chain(holder.cost_cents.map(cost)).collect()
     };
+
     let hours = if holders.iter().any(|holder| holder.worker_ms.is_some()) { "Worker-hours" } else { "Seat-hours" };
     let mut heads = vec![head, hours, "Share"];
-    heads.extend(holders.iter().any(|holder| holder.cost_cents.is_some()).then_some("Cost"));
+    if holders.iter().any(|holder| holder.cost_cents.is_some()) {
+        heads.push("Cost");
+    }
+
     Section::new(title)
         .half()
         .block(Block::Table(Table::new(&heads, holders.iter().take(MAX_ROWS).map(row))))

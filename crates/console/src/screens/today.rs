@@ -22,30 +22,35 @@ const YEAR: u16 = 365;
 const MAX_SEAT_TYPES: usize = 1_000;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    let few = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", SHORT_LIST_ROWS);
+    let short_list = |list, sort: &str| Url::api(list).with("sort", sort).with("limit", SHORT_LIST_ROWS);
     let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
     let stacks = pools::stacks(visit).await?;
-    let slaves = visit.api.get::<api::Page<Slave>>(few("slaves", "")).await?.total.unwrap_or(0) as u64;
+    let slave_count = visit.api.get::<api::Page<Slave>>(short_list("slaves", "")).await?.total.unwrap_or(0) as u64;
+
+    // The scarcest seat types have the longest queues, and then the fewest available seats.
     let mut seats = visit.api.get::<api::Page<SeatType>>(Url::api("seats").with("limit", MAX_SEAT_TYPES)).await?.items;
     seats.sort_by_key(|seats| (Reverse(seats.waiting), seats.available));
     seats.truncate(SHORT_LIST_ROWS);
+
     let active = stacks.iter().filter(|stack| stack.active);
     let tiles = active.take(SHORT_LIST_ROWS).map(|stack| {
         ("Used today", Cell::volume(stack.used_bytes, stack.quota_bytes).note(format!("Stack {}", stack.id)))
     });
     let tiles = tiles.chain([
         ("Day ends", visit.clock.end(Some(cluster.day_ends))),
-        ("Known slaves", Cell::number(slaves).link(visit.page("pools"))),
+        ("Known slaves", Cell::number(slave_count).link(visit.page("pools"))),
     ]);
-    let fullest: api::Page<Pool> = visit.api.get(few("pools", "fullest")).await?;
+
+    let fullest: api::Page<Pool> = visit.api.get(short_list("pools", "fullest")).await?;
     let fullest = fullest.items.iter().filter(|pool| pool.active);
     let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(visit, pool)]);
     let held = Table::new(&seats::TYPE_HEADS[..4], seats.iter().map(|seats| seats::type_row(visit, seats)));
+
     Ok(Page::new("", "Today")
         .lead(&format!("License day {}", cluster.day))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(needs_attention(visit))
-        .section(first_steps(visit, slaves, &seats).await?)
+        .section(first_steps(visit, slave_count, &seats).await?)
         .section(
             Section::new("Fullest pools")
                 .half()
@@ -68,19 +73,21 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
 }
 
 /// Returns a checklist for a new cluster, until a slave has reported or a seat has been taken.
-async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<Option<Section>> {
-    if slaves > 0 {
+async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Result<Option<Section>> {
+    if slave_count > 0 {
         return Ok(None);
     }
-    for kind in seats {
-        let url = Url::api("seats").join(&kind.product).join("history").with("from", visit.clock.days_ago(YEAR));
+    for seat_type in seats {
+        let url = Url::api("seats").join(&seat_type.product).join("history").with("from", visit.clock.days_ago(YEAR));
         if visit.api.get::<api::Page<SeatDay>>(url).await?.items.iter().any(|day| day.peak_used > 0) {
             return Ok(None);
         }
     }
+
     let has_key = !visit.api.get::<api::Page<Key>>(Url::api("keys").with("limit", 1)).await?.items.is_empty();
     let licenses: api::Page<License> = visit.api.get(Url::api("licenses")).await?;
     let has_license = licenses.items.iter().any(|license| license.format != "builtin");
+
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
         step("Issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
@@ -92,16 +99,16 @@ async fn first_steps(visit: &Visit, slaves: u64, seats: &[SeatType]) -> Result<O
         step("Then install the file.", "quartermaster license add acme.lic", has_license),
         step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB", false),
     ];
-    steps.extend(
-        (!seats.is_empty())
-            .then(|| step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60", false)),
-    );
-    let next: &[&str] = match (has_key, has_license) {
+    if !seats.is_empty() {
+        steps.push(step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60", false));
+    }
+
+    let next_actions: &[&str] = match (has_key, has_license) {
         (false, _) => &["trust-key"],
         (true, false) => &["install-license"],
         (true, true) => &[],
     };
-    Ok(Some(Section::new("First steps").links(visit.actions(next, "")).block(Block::Steps(steps))))
+    Ok(Some(Section::new("First steps").links(visit.actions(next_actions, "")).block(Block::Steps(steps))))
 }
 
 fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
@@ -110,38 +117,40 @@ fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
         Severity::Info => attention::level(Severity::Warn),
         other => attention::level(other),
     };
-    let about = match message {
+    let object_link = match message {
         Message { license: Some(id), .. } => licenses::link(visit, "License", id),
         Message { slave: Some(slave), .. } => visit.slave(slave, Some("Slave")),
         Message { pool: Some(pool), .. } => visit.named("pool", pool),
         Message { stack: Some(stack), .. } => Cell::text(stack).link(visit.page("pools")),
         Message { .. } => Cell::text("Licenses").link(visit.page("licenses")),
     };
-    vec![level, Cell::text(sentence(&message.text)), about]
+    vec![level, Cell::text(sentence(&message.text)), object_link]
 }
 
 /// Lists what will run out soon but does not need attention yet. The section is omitted if there is nothing to list.
 async fn forecast(visit: &Visit) -> Option<Section> {
     let section = Section::new("Forecast");
-    if visit.age.is_some() && !visit.is_historical() {
+    if visit.is_stale() && !visit.is_historical() {
         return Some(
             section.block(Block::Empty("The forecast is unavailable while the cluster cannot accept reports.")),
         );
     }
+
     let forecast: Forecast = match visit.api.get(Url::api("forecast")).await {
         Ok(forecast) => forecast,
         Err(problem) => return Some(section.block(problem)),
     };
+
     let upcoming = health::upcoming(&forecast.items, visit.attention.as_deref().unwrap_or_default(), visit.clock.now);
     let rows = upcoming.take(2 * SHORT_LIST_ROWS).map(|item| {
         let name = &item.name;
-        let about = match item.kind {
+        let object_link = match item.kind {
             ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),
             ForecastKind::Seats => visit.named("seat-type", name),
             ForecastKind::Stack => Cell::text(name).link(visit.page("pools")),
             _ => visit.named("pool", name),
         };
-        vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), about]
+        vec![visit.clock.end(Some(item.runs_out_at)), Cell::text(&item.text), object_link]
     });
     let rows: Vec<Vec<Cell>> = rows.collect();
     (!rows.is_empty()).then(|| section.block(Block::Table(Table::new(&["Runs out", "Forecast", "Details"], rows))))
@@ -160,7 +169,7 @@ pub(super) async fn messages(visit: &Visit) -> Result<Page> {
     let list = List {
         title: "All items of this kind",
         name: "messages",
-        only: &[("plain", "true"), ("category", category)],
+        fixed_params: &[("plain", "true"), ("category", category)],
         heads: &["Level", "Issue", "Details"],
         empty: "There are none.",
         sorted_by: "Level",

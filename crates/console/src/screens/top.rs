@@ -20,36 +20,45 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &s
         Ok(top) => top,
         Err(problem) => return Section::new(title).block(problem),
     };
+
+    // The API compares with the whole day a week earlier. Today is incomplete, so it is compared with the same part of
+    // that day instead.
     let is_today = top.day == visit.clock.days_ago(0);
     let can_compare = is_today && top.rows.iter().any(|row| row.before_bytes.is_some());
-    let earlier = if can_compare { WeekEarlier::read(visit, by, pool).await } else { None };
-    let before = |row: &UsageTopRow| if is_today { earlier.as_ref()?.bytes(&row.name) } else { row.before_bytes };
-    let known = |bytes: Option<u64>| bytes.map_or(Cell::figure(""), Cell::bytes);
+    let week_earlier = if can_compare { WeekEarlier::read(visit, by, pool).await } else { None };
+    let bytes_before =
+        |row: &UsageTopRow| if is_today { week_earlier.as_ref()?.bytes(&row.name) } else { row.before_bytes };
+
+    let optional_bytes = |bytes: Option<u64>| bytes.map_or(Cell::figure(""), Cell::bytes);
     let row = |row: &UsageTopRow| {
         vec![
             usage::name(visit, by, &row.name, row.label.as_deref()),
             Cell::part(row.used_bytes, row.share_permille),
-            known(row.average_bytes),
-            known(row.peak_bytes),
-            before(row).map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
+            optional_bytes(row.average_bytes),
+            optional_bytes(row.peak_bytes),
+            bytes_before(row).map_or(Cell::figure(""), |before| Cell::change(before, row.used_bytes)),
         ]
     };
     let heads = [head, "Used", "Average", "Highest", "Change"];
     let table = Table::sorted(&heads, top.rows.iter().map(row), &visit.sorting(by, "-Used"));
+
     let mut section = Section::new(title).block(table.or("No usage was reported on this day."));
     section.note = if is_today { "today so far".to_owned() } else { top.day.to_string() };
     section.blocks(unadjusted_note(&top.unadjusted_days).map(Block::text))
 }
 
 /// Returns the day picker, with shortcuts to the days on which the pool exceeded its quota.
-pub(super) fn days(visit: &Visit, over: &[Date]) -> Section {
+pub(super) fn days(visit: &Visit, days_over: &[Date]) -> Section {
     let today = visit.clock.days_ago(0).to_string();
     let chosen = Some(visit.param("day")).filter(|day| !day.is_empty()).unwrap_or(&today);
     let form = Form::get(visit.here(), vec![Input::new("day", "Day", Control::Line("date")).value(chosen)], "Show");
+
     let link = |day: &Date| Link::new(day.to_string(), visit.here().with("day", day));
-    let links: Vec<Link> = over.iter().rev().take(MAX_DAYS_OVER).map(link).collect();
+    let links: Vec<Link> = days_over.iter().rev().take(MAX_DAYS_OVER).map(link).collect();
+
     let mut section = Section::new("Top consumers");
-    section.note =
-        if links.is_empty() { "" } else { "The pool exceeded its quota on the days listed here." }.to_owned();
+    if !links.is_empty() {
+        section.note = "The pool exceeded its quota on the days listed here.".to_owned();
+    }
     section.links(links).block(Block::Form(form))
 }

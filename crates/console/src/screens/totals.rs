@@ -17,10 +17,12 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, (from, 
         Ok(totals) => totals,
         Err(problem) => return Section::new(title).block(problem),
     };
+
     let row = |row: &UsageTotal| {
         vec![usage::name(visit, by, &row.name, row.label.as_deref()), Cell::part(row.used_bytes, row.share_permille)]
     };
     let table = Table::sorted(&[head, "Total"], totals.rows.iter().map(row), &visit.sorting(by, "-Total"));
+
     let mut section = Section::new(title).block(table.or("No usage was reported in this period."));
     if totals.from <= totals.to {
         section.note = format!("{} to {}", totals.from, totals.to);

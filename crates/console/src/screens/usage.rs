@@ -45,7 +45,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
     let shown = history.as_ref().ok().map(|history| (history.from, history.to));
     let mut inputs = vec![
-        Input::new("pool", "Pool", forms::pool_control(visit, true).await).value(pool),
+        Input::new("pool", "Pool", forms::pool_filter_control(visit).await).value(pool),
         Input::new("by", "Split by", Control::select(offered)).value(by),
     ];
     inputs.extend(period::inputs(visit, shown));
@@ -57,12 +57,12 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Ok(history) => history,
         Err(problem) => return Ok(page.problem(problem).section(days)),
     };
-    let chart = split(&history, &quotas(visit, &history, pool).await?);
-    let open = Notice::new(Tone::Warning, "Today's usage is incomplete.")
+    let chart = stacked_chart(&history, &quotas(visit, &history, pool).await?);
+    let incomplete = Notice::new(Tone::Warning, "Today's usage is incomplete.")
         .more("Slaves hold their reports until the cluster has a leader.");
     let csv = Link::new("CSV", query(visit.page("export/usage.csv")).with("from", history.from).with("to", history.to));
     Ok(page
-        .notice(visit.age.map(|_| open))
+        .notice(visit.is_stale().then_some(incomplete))
         .section(days.links([csv]).block(chart).blocks(remarks(&history)))
         .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
         .section(changes(visit, by, pool, history.to).await.half()))
@@ -86,11 +86,16 @@ pub(super) fn head_and_title(by: &str) -> (&'static str, &'static str) {
 async fn quotas(visit: &Visit, history: &UsageHistory, pool: &str) -> Result<BTreeMap<Date, u64>> {
     let url = Url::api("usage/days").with("from", history.from).with("to", history.to);
     let url = if pool.is_empty() { url.with("by", "stack") } else { url.with("name", pool) };
-    let (wholes, stacks): (UsageHistory, _) = (visit.api.get(url).await?, pools::stacks(visit).await?);
-    let counts =
-        |row: &&UsageRow| row.used_bytes > 0 || stacks.iter().any(|stack| stack.id == row.name && stack.active);
-    let days = wholes.days.iter().filter(|day| !day.rows.is_empty());
-    Ok(days.map(|day| (day.day, sum(day.rows.iter().filter(counts).filter_map(|row| row.quota_bytes)))).collect())
+    let totals: UsageHistory = visit.api.get(url).await?;
+    let stacks = pools::stacks(visit).await?;
+
+    let is_active = |row: &UsageRow| stacks.iter().any(|stack| stack.id == row.name && stack.active);
+    let mut quotas = BTreeMap::new();
+    for day in totals.days.iter().filter(|day| !day.rows.is_empty()) {
+        let relevant = day.rows.iter().filter(|row| row.used_bytes > 0 || is_active(row));
+        quotas.insert(day.day, sum(relevant.filter_map(|row| row.quota_bytes)));
+    }
+    Ok(quotas)
 }
 
 /// Says which days are unknown or adjusted, because a missing bar looks the same as a day without usage.
@@ -113,28 +118,49 @@ fn remarks(history: &UsageHistory) -> Vec<Block> {
     remarks.into_iter().map(Block::text).collect()
 }
 
-/// Charts daily usage against the quota, split by the largest names of the period.
-fn split(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
-    let mut sums: BTreeMap<&str, (u128, &str)> = BTreeMap::new();
+/// A name that has its own color in a chart.
+struct Series<'a> {
+    name: &'a str,
+    label: &'a str,
+    total_bytes: u128,
+}
+
+/// Returns the names with the most usage in the period, largest first.
+fn largest_series(history: &UsageHistory) -> Vec<Series<'_>> {
+    let mut by_name = BTreeMap::new();
     for row in history.days.iter().flat_map(|day| &day.rows).filter(|row| row.used_bytes > 0 && row.name != OTHER) {
-        let shown = row.label.as_deref().unwrap_or(if row.name.is_empty() { NO_NAME } else { &row.name });
-        sums.entry(&row.name).or_insert((0, shown)).0 += u128::from(row.used_bytes);
+        let name = row.name.as_str();
+        let label = row.label.as_deref().unwrap_or(if name.is_empty() { NO_NAME } else { name });
+        let series = by_name.entry(name).or_insert(Series { name, label, total_bytes: 0 });
+        series.total_bytes += u128::from(row.used_bytes);
     }
-    let mut names: Vec<&str> = sums.keys().copied().collect();
-    names.sort_by_key(|name| Reverse(sums[name].0));
-    names.truncate(MAX_SERIES);
+
+    let mut largest: Vec<Series<'_>> = by_name.into_values().collect();
+    largest.sort_by_key(|series| Reverse(series.total_bytes));
+    largest.truncate(MAX_SERIES);
+    largest
+}
+
+/// Charts daily usage against the quota. Each bar has a part for each of the largest names, and one for the rest.
+fn stacked_chart(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block {
+    let largest = largest_series(history);
     let mut bars = daily_bars(history.from, history.to, |date| {
         let day = history.days.iter().find(|day| day.day == date)?;
-        let used = |name: &&str| sum(day.rows.iter().filter(|row| row.name == *name).map(|row| row.used_bytes));
-        let mut parts: Vec<u64> = names.iter().map(used).collect();
-        parts.push(parts.iter().copied().fold(day.bytes, u64::saturating_sub));
-        Some((parts, quotas.get(&date).copied()))
+        let used_by = |name: &str| sum(day.rows.iter().filter(|row| row.name == name).map(|row| row.used_bytes));
+        let mut parts: Vec<u64> = largest.iter().map(|series| used_by(series.name)).collect();
+        let rest = day.bytes.saturating_sub(sum(parts.iter().copied()));
+        parts.push(rest);
+        Some(BarValues { parts, limit: quotas.get(&date).copied() })
     });
-    let mut series: Vec<&str> = names.iter().map(|name| sums[name].1).collect();
+
+    // The part for the rest is dropped if it is empty on every day.
+    let mut series: Vec<&str> = largest.iter().map(|series| series.label).collect();
     if bars.iter().any(|bar| bar.parts.last() > Some(&0)) {
         series.push("All others");
     }
-    bars.iter_mut().for_each(|bar| bar.parts.truncate(series.len()));
+    for bar in &mut bars {
+        bar.parts.truncate(series.len());
+    }
     volume_chart("Volume by day", &series, &bars)
 }
 
@@ -145,16 +171,19 @@ fn sum(bytes: impl Iterator<Item = u64>) -> u64 {
 /// Charts a pool's usage, split by sourcetype if the cluster keeps that for the selected period.
 pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
     let period = period::days(visit);
-    let age = (visit.clock.days_ago(0).0 - period.0.0).num_days();
+    let (first_day, _) = period;
+    let age = (visit.clock.days_ago(0).0 - first_day.0).num_days();
     let is_split = visit.rules.counts_usage_by_pool() && usize::try_from(age).is_ok_and(|age| age <= MAX_CLOSED_DAYS);
+
     let chart = async {
         if !is_split {
-            return Ok((of_one(&days(visit, period, "pool", ("name", name)).await?), None));
+            return Ok((single_series_chart(&days(visit, period, "pool", Selection::Name(name)).await?), None));
         }
-        let history = days(visit, period, "sourcetype", ("pool", name)).await?;
-        let chart = split(&history, &quotas(visit, &history, name).await?);
+        let history = days(visit, period, "sourcetype", Selection::Pool(name)).await?;
+        let chart = stacked_chart(&history, &quotas(visit, &history, name).await?);
         Ok::<_, Problem>((chart, unadjusted_note(&history.unadjusted_days)))
     };
+
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
     match chart.await {
         Ok((chart, note)) => section.block(chart).blocks(note.map(Block::text)),
@@ -166,49 +195,71 @@ pub(super) async fn of_pool(visit: &Visit, name: &str) -> Section {
 pub(super) async fn of_slave(visit: &Visit, id: &str) -> Section {
     let period = period::days(visit);
     let section = Section::new("By day").presets(period::presets(visit, Some(period)));
-    match days(visit, period, "slave", ("name", id)).await {
-        Ok(history) => section.block(of_one(&history)).blocks(remarks(&history)),
+    match days(visit, period, "slave", Selection::Name(id)).await {
+        Ok(history) => section.block(single_series_chart(&history)).blocks(remarks(&history)),
         Err(problem) => section.block(problem),
     }
 }
 
 /// Charts a stack's usage against its quota.
 pub(super) async fn of_stack(visit: &Visit, period: (Date, Date), stack: &str) -> Result<Block> {
-    Ok(of_one(&days(visit, period, "stack", ("name", stack)).await?))
+    Ok(single_series_chart(&days(visit, period, "stack", Selection::Name(stack)).await?))
 }
 
-/// Fetches daily usage. `only` is the parameter that selects a name or a pool, with its value.
-async fn days(visit: &Visit, (from, to): (Date, Date), by: &str, only: (&str, &str)) -> Result<UsageHistory> {
-    let url = Url::api("usage/days").with("by", by).with(only.0, only.1).with("limit", MAX_NAMES);
-    visit.api.get(url.with("from", from).with("to", to)).await
+/// The rows of daily usage that a chart needs.
+enum Selection<'a> {
+    /// The rows with this name.
+    Name(&'a str),
+    /// All rows within this pool.
+    Pool(&'a str),
 }
 
-fn of_one(history: &UsageHistory) -> Block {
+/// Fetches daily usage in the dimension `by`.
+async fn days(visit: &Visit, (from, to): (Date, Date), by: &str, selection: Selection<'_>) -> Result<UsageHistory> {
+    let url = Url::api("usage/days").with("by", by);
+    let url = match selection {
+        Selection::Name(name) => url.with("name", name),
+        Selection::Pool(pool) => url.with("pool", pool),
+    };
+    visit.api.get(url.with("limit", MAX_NAMES).with("from", from).with("to", to)).await
+}
+
+fn single_series_chart(history: &UsageHistory) -> Block {
     let bars = daily_bars(history.from, history.to, |date| {
         let rows = &history.days.iter().find(|day| day.day == date)?.rows;
-        Some((vec![sum(rows.iter().map(|row| row.used_bytes))], rows.first()?.quota_bytes))
+        Some(BarValues { parts: vec![sum(rows.iter().map(|row| row.used_bytes))], limit: rows.first()?.quota_bytes })
     });
     volume_chart("Volume by day", &["Used"], &bars)
 }
 
-/// A bar for each day of a period. `values` gives parts and limit of a day that the API knows.
-pub(super) fn daily_bars(from: Date, to: Date, values: impl Fn(Date) -> Option<(Vec<u64>, Option<u64>)>) -> Vec<Bar> {
+/// The figures of one day in a chart.
+#[derive(Default)]
+pub(super) struct BarValues {
+    /// A value for each series.
+    pub(super) parts: Vec<u64>,
+    pub(super) limit: Option<u64>,
+}
+
+/// Returns a bar for each day of a period. A day for which `values` returns `None` gets an empty bar.
+pub(super) fn daily_bars(from: Date, to: Date, values: impl Fn(Date) -> Option<BarValues>) -> Vec<Bar> {
     let bar = |date: Date| {
-        let (parts, limit) = values(date).unwrap_or_default();
-        Bar { names: (date.to_string(), date.0.format("%b %-d").to_string()), parts, limit }
+        let BarValues { parts, limit } = values(date).unwrap_or_default();
+        Bar::for_day(date, parts, limit)
     };
     from.0.iter_days().map(Date).take_while(|date| *date <= to).map(bar).collect()
 }
 
+/// Charts the volume of recent hours. The axis is labeled at midnight and at noon.
 pub(super) async fn hours(visit: &Visit) -> Result<Block> {
     let response: UsageHours = visit.api.get(Url::api("usage/hours")).await?;
     let last = response.hours.last().map_or(visit.clock.now, |hour| hour.start);
+
     let bars = (0..HOURS).rev().map(|ago| {
         let start = Timestamp::from_millis(last.millis().saturating_sub(ago * 3_600_000));
         let parts = response.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
         let name = |format| visit.clock.zone.format(start, format);
         let tick = if matches!(name("%H").as_str(), "00" | "12") { name("%a %H:%M") } else { String::new() };
-        Bar { names: (name("%Y-%m-%d %H:%M"), tick), parts, limit: None }
+        Bar { name: name("%Y-%m-%d %H:%M"), axis_label: tick, parts, limit: None }
     });
     Ok(volume_chart("Volume by hour", &["Reported in that hour"], &bars.collect::<Vec<_>>()))
 }
@@ -226,12 +277,15 @@ async fn changes(visit: &Visit, by: &'static str, pool: &str, to: Date) -> Secti
         Ok(changes) => changes,
         Err(problem) => return section.block(Block::text(sentence(&problem.message))),
     };
+
     section.note = format!("{} compared with {}", changes.day, &changes.against);
     let rows = changes.rows.iter().map(|row| {
-        let (before, used) = (row.before_bytes, row.used_bytes);
+        let before = row.before_bytes;
+        let used = row.used_bytes;
         let name = name(visit, by, &row.name, row.label.as_deref());
         vec![name, Cell::bytes(before), Cell::bytes(used), Cell::change(before, used)]
     });
+
     let heads = [head_and_title(by).0, "A week earlier", "That day", "Change"];
     section
         .block(Table::sorted(&heads, rows, &visit.sorting("changes", "")).or("There is nothing to compare yet."))

@@ -35,14 +35,17 @@ impl WeekEarlier {
         if slaves.total > Some(MAX_SLAVES) {
             return None;
         }
+
         // Local time keeps the time of day the same across a change to or from daylight saving time.
         let then = visit.clock.zone.local(visit.clock.now).checked_sub_days(Days::new(WEEK.into()))?;
         let past = Api { at: then.format("%FT%T").to_string(), ..visit.api.clone() };
         let day = visit.clock.days_ago(WEEK);
         let url = Url::api("usage/days").with("by", by).with("pool", pool).with("from", day).with("to", day);
         let history: UsageHistory = timeout(MAX_WAIT, past.get(url.with("limit", MAX_NAMES))).await.ok()?.ok()?;
+
         let rows: Vec<_> = history.days.into_iter().flat_map(|day| day.rows).collect();
         let is_complete = rows.len() < MAX_NAMES && rows.iter().all(|row| row.name != OTHER);
+
         let mut bytes = BTreeMap::<String, u64>::new();
         // A pool that was deleted and created again on that day has two rows.
         for row in rows {
@@ -52,6 +55,7 @@ impl WeekEarlier {
         Some(WeekEarlier { bytes, is_complete })
     }
 
+    /// Returns a name's usage, or `None` if it is unknown.
     pub(super) fn bytes(&self, name: &str) -> Option<u64> {
         self.bytes.get(name).copied().or(self.is_complete.then_some(0))
     }

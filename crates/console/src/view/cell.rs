@@ -45,7 +45,7 @@ pub(crate) struct Link {
     pub(crate) label: String,
     pub(crate) url: Url,
     /// The object that the button acts on, for screen readers.
-    pub(crate) about: String,
+    pub(crate) object: String,
     pub(super) is_primary: bool,
     pub(crate) is_dangerous: bool,
     /// The reason why the button is disabled.
@@ -54,7 +54,7 @@ pub(crate) struct Link {
 
 impl Link {
     pub(crate) fn new(label: impl Into<String>, url: Url) -> Link {
-        Link { label: label.into(), url, about: String::new(), is_primary: false, is_dangerous: false, disabled: None }
+        Link { label: label.into(), url, object: String::new(), is_primary: false, is_dangerous: false, disabled: None }
     }
 }
 
@@ -101,7 +101,7 @@ impl Cell {
         Cell { look: Look::Code, ..Cell::text(text) }
     }
 
-    /// A text that is aligned like a number.
+    /// Shows a text that is aligned like a number.
     pub(crate) fn figure(text: impl AsRef<str>) -> Cell {
         Cell { look: Look::Number, ..Cell::text(text) }
     }
@@ -138,6 +138,7 @@ impl Cell {
         Cell { look: Look::Meter(((ppm + 5_000) / 10_000).into(), Tone::Info), ..Cell::text(text) }.amount(ppm)
     }
 
+    /// Sets the number by which the cell is sorted.
     pub(crate) fn amount(self, amount: impl Into<i128>) -> Cell {
         Cell { amount: Some(amount.into()), ..self }
     }
@@ -150,7 +151,7 @@ impl Cell {
         self.amount.is_some()
     }
 
-    /// A moment in some words, and in RFC 3339.
+    /// Shows a time as `text`, and in RFC 3339 on hover.
     pub(super) fn time(text: &str, exact: Timestamp) -> Cell {
         Cell { look: Look::Time, exact: exact.to_string(), ..Cell::text(text) }.amount(exact.millis())
     }
@@ -177,23 +178,28 @@ impl Cell {
     }
 
     /// Shows a count against a total.
-    pub(crate) fn share(used: u64, all: u64) -> Cell {
-        Cell::meter(used, all, &format!("{} of {}", grouped(used), grouped(all)))
+    pub(crate) fn share(used: u64, total: u64) -> Cell {
+        Cell::meter(used, total, &format!("{} of {}", grouped(used), grouped(total)))
     }
 
-    fn meter(used: u64, all: u64, text: &str) -> Cell {
-        let percent = (u128::from(used) * 100).checked_div(all.into());
+    /// Shows a text above a bar. The percentage is appended to the text, unless it is undefined or has four digits.
+    fn meter(used: u64, total: u64, text: &str) -> Cell {
+        let percent = (u128::from(used) * 100).checked_div(total.into());
         let (filled, tone) = match percent.unwrap_or(0) {
-            _ if used > all => (100, Tone::Bad),
+            _ if used > total => (100, Tone::Bad),
             filled @ NEARLY_FULL.. => (filled, Tone::Warning),
             filled => (filled, Tone::Info),
         };
-        let percent =
-            percent.filter(|percent| *percent < 1_000).map(|percent| format!(" · {percent}%")).unwrap_or_default();
-        let fullness = i128::from(used) * 1_000_000 / i128::from(all.max(1));
-        Cell { look: Look::Meter(filled, tone), ..Cell::text(format!("{text}{percent}")) }.amount(fullness)
+
+        let text = match percent {
+            Some(percent) if percent < 1_000 => format!("{text} · {percent}%"),
+            _ => text.to_owned(),
+        };
+        let fullness_ppm = i128::from(used) * 1_000_000 / i128::from(total.max(1));
+        Cell { look: Look::Meter(filled, tone), ..Cell::text(text) }.amount(fullness_ppm)
     }
 
+    /// Shows a box for each day. A day is given as its date and whether it was over quota.
     pub(crate) fn days(text: &str, days: Vec<(String, bool)>) -> Cell {
         let over = days.iter().filter(|(_, is_over)| *is_over).count() as u64;
         Cell { look: Look::Days(days), ..Cell::text(text) }.amount(over)
@@ -228,7 +234,7 @@ impl Cell {
         if note == self.text { self } else { Cell { note, ..self } }
     }
 
-    /// The class of its column.
+    /// Returns the CSS class of the cell's column.
     pub(super) const fn class(&self) -> &'static str {
         match self.look {
             Look::Number => "number",
@@ -253,16 +259,18 @@ pub(crate) fn readable(text: &str) -> String {
     };
     let mut letters = text.chars().map(|c| if is_control(c) { char::REPLACEMENT_CHARACTER } else { c });
     let mut shown: String = letters.by_ref().take(MAX_TEXT_CHARS).collect();
-    shown.extend(letters.next().map(|_| '…'));
+    if letters.next().is_some() {
+        shown.push('…');
+    }
     shown
 }
 
-/// Names with commas between them.
+/// Joins names with commas.
 pub(crate) fn joined(names: impl IntoIterator<Item = impl ToString>) -> String {
     names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// A number with commas between its thousands.
+/// Formats a number with commas between its thousands.
 pub(crate) fn grouped(number: u64) -> String {
     if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
 }

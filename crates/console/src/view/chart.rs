@@ -1,7 +1,10 @@
 //! Stacked bar charts in SVG. Positions are percentages, so a chart fits any width while its text keeps its size. Colors
 //! come from the style sheet, and the data is repeated as a table.
+//!
+//! As usual in SVG, `y` is 0 at the top and 100 at the bottom. Each bar is centered in a *slot* of equal width.
 
 use askama::Template;
+use quartermaster_types::api::Date;
 use quartermaster_types::quantity;
 
 use super::cell::readable;
@@ -26,8 +29,10 @@ pub(crate) enum Unit {
 }
 
 pub(crate) struct Bar {
-    /// The full name, and a short one for the axis. If only some bars have a short name, exactly those are labeled.
-    pub(crate) names: (String, String),
+    /// The name in the tooltip and the table.
+    pub(crate) name: String,
+    /// A short name for the axis. If only some bars have one, exactly those are labeled.
+    pub(crate) axis_label: String,
     /// A value for each series.
     pub(crate) parts: Vec<u64>,
     pub(crate) limit: Option<u64>,
@@ -41,12 +46,10 @@ pub(crate) struct Chart {
     /// The label of the limit line, or empty if there is none.
     limit: &'static str,
     rectangles: Vec<Rectangle>,
-    /// The area around each bar that shows its values on hover: left, width and text.
-    tooltips: Vec<(f64, f64, String)>,
-    /// The segments of the limit line: left, right and height.
-    lines: Vec<(f64, f64, f64)>,
-    x_labels: Vec<(f64, String)>,
-    y_labels: Vec<(f64, String)>,
+    tooltips: Vec<Tooltip>,
+    limit_segments: Vec<LimitSegment>,
+    x_labels: Vec<AxisLabel>,
+    y_labels: Vec<AxisLabel>,
     table: Table,
 }
 
@@ -56,6 +59,65 @@ struct Rectangle {
     width: f64,
     height: f64,
     series: usize,
+}
+
+/// The area around a bar that shows its values on hover.
+struct Tooltip {
+    left: f64,
+    width: f64,
+    text: String,
+}
+
+/// A horizontal part of the limit line. It spans neighboring bars that have the same limit.
+struct LimitSegment {
+    left: f64,
+    right: f64,
+    y: f64,
+}
+
+struct AxisLabel {
+    position: f64,
+    text: String,
+}
+
+/// The vertical axis, which goes from 0 to `step * steps`.
+struct Scale {
+    step: u64,
+    steps: u64,
+}
+
+impl Bar {
+    pub(crate) fn for_day(day: Date, parts: Vec<u64>, limit: Option<u64>) -> Bar {
+        Bar { name: day.to_string(), axis_label: day.0.format("%b %-d").to_string(), parts, limit }
+    }
+
+    fn total(&self) -> u64 {
+        self.parts.iter().copied().fold(0, u64::saturating_add)
+    }
+}
+
+impl Scale {
+    /// Chooses the smallest round step that reaches `highest` within [`MAX_STEPS`]. For example, 130 seats get three
+    /// steps of 50, because four steps of 20 are too short.
+    fn new(highest: u64, unit: Unit) -> Scale {
+        let base = unit.base();
+        let powers = std::iter::successors(Some(1_u64), |power| power.checked_mul(base));
+        let factors = [1, 2, 5, 10, 20, 50, 100, 200, base / 2];
+        let mut round_numbers = powers.flat_map(|power| factors.map(|factor| power.saturating_mul(factor)));
+
+        let step = round_numbers.find(|step| step.saturating_mul(MAX_STEPS) >= highest).unwrap_or(highest);
+        Scale { step, steps: highest.div_ceil(step) }
+    }
+
+    /// Converts a value to a percentage of the chart's height.
+    fn height(&self, value: u64) -> f64 {
+        100.0 * value as f64 / (self.step as f64 * self.steps as f64)
+    }
+
+    fn labels(&self, unit: Unit) -> Vec<AxisLabel> {
+        let values = (0..=self.steps).map(|index| self.step.saturating_mul(index));
+        values.map(|value| AxisLabel { position: 100.0 - self.height(value), text: unit.text(value) }).collect()
+    }
 }
 
 impl Unit {
@@ -80,99 +142,111 @@ impl Unit {
         }
     }
 
-    /// Returns the label of the limit line and the factor between successive units.
-    const fn limit_and_base(self) -> (&'static str, u64) {
+    const fn limit_label(self) -> &'static str {
         match self {
-            Unit::Bytes => ("Quota", 1_024),
-            Unit::Seats => ("Licensed", 1_000),
+            Unit::Bytes => "Quota",
+            Unit::Seats => "Licensed",
+        }
+    }
+
+    /// Returns the factor between successive units, such as MB and GB.
+    const fn base(self) -> u64 {
+        match self {
+            Unit::Bytes => 1_024,
+            Unit::Seats => 1_000,
         }
     }
 }
 
 impl Chart {
     pub(crate) fn new(title: &'static str, unit: Unit, series: &[&str], bars: &[Bar]) -> Chart {
-        let (limit, base) = unit.limit_and_base();
-        let highest = bars.iter().map(|bar| bar.parts.iter().copied().fold(0, u64::saturating_add)).max().unwrap_or(0);
-        let near = |bar: &Bar| {
-            bar.limit.filter(|limit| matches!(unit, Unit::Seats) || bars.len() >= TREND_BARS || limit / FAR <= highest)
-        };
-        let highest = bars.iter().filter_map(near).fold(highest.max(1), u64::max);
-        let step = round_step(highest, base);
-        let steps = highest.div_ceil(step);
-        let percent = |value: u64| 100.0 * value as f64 / (step as f64 * steps as f64);
-        let marks = (0..=steps).map(|nth| step.saturating_mul(nth));
+        // The axis must reach the highest bar and every limit that is drawn.
+        let highest_bar = bars.iter().map(Bar::total).max().unwrap_or(0);
+        let draws_all_limits = matches!(unit, Unit::Seats) || bars.len() >= TREND_BARS;
+        let drawn_limit = |bar: &Bar| bar.limit.filter(|limit| draws_all_limits || limit / FAR <= highest_bar);
+        let highest = bars.iter().filter_map(drawn_limit).fold(highest_bar.max(1), u64::max);
+        let scale = Scale::new(highest, unit);
+
         let series: Vec<String> = series.iter().map(|name| readable(name)).collect();
         let mut chart = Chart {
             title,
-            limit: if bars.iter().any(|bar| near(bar).is_some()) { limit } else { "" },
+            limit: if bars.iter().any(|bar| drawn_limit(bar).is_some()) { unit.limit_label() } else { "" },
             rectangles: Vec::new(),
             tooltips: Vec::new(),
-            lines: Vec::new(),
+            limit_segments: Vec::new(),
             x_labels: Vec::new(),
-            y_labels: marks.map(|value| (100.0 - percent(value), unit.text(value))).collect(),
-            table: numbers(unit, &series, bars),
+            y_labels: scale.labels(unit),
+            table: data_table(unit, &series, bars),
             series,
         };
-        let label_every = if bars.iter().any(|bar| bar.names.1.is_empty()) { 1 } else { bars.len().div_ceil(LABELS) };
-        let place = 100.0 / bars.len() as f64;
-        for (nth, bar) in bars.iter().enumerate() {
-            let (left, mut y) = (place * nth as f64, 100.0);
-            for (series, value) in bar.parts.iter().copied().enumerate().filter(|(_, value)| *value > 0) {
-                let (x, width, height) = (left + place * (1.0 - FILL) / 2.0, place * FILL, percent(value));
-                y -= height;
-                chart.rectangles.push(Rectangle { x, y, width, height, series });
-            }
+
+        let label_every =
+            if bars.iter().any(|bar| bar.axis_label.is_empty()) { 1 } else { bars.len().div_ceil(LABELS) };
+        let slot_width = 100.0 / bars.len() as f64;
+        for (index, bar) in bars.iter().enumerate() {
+            let left = slot_width * index as f64;
+            chart.add_rectangles(bar, left, slot_width, &scale);
             if !bar.parts.is_empty() {
-                chart.tooltips.push((left, place, tooltip(unit, &chart.series, bar)));
+                chart.tooltips.push(Tooltip { left, width: slot_width, text: tooltip(unit, &chart.series, bar) });
             }
-            let continues = nth > 0 && bars[nth - 1].limit == bar.limit;
-            match (near(bar), chart.lines.last_mut()) {
-                (Some(_), Some((_, right, _))) if continues => *right = left + place,
-                (Some(limit), _) => chart.lines.push((left, left + place, 100.0 - percent(limit))),
-                (None, _) => {}
+
+            if let Some(limit) = drawn_limit(bar) {
+                let right = left + slot_width;
+                let is_unchanged = index > 0 && bars[index - 1].limit == bar.limit;
+                match chart.limit_segments.last_mut() {
+                    Some(segment) if is_unchanged => segment.right = right,
+                    _ => chart.limit_segments.push(LimitSegment { left, right, y: 100.0 - scale.height(limit) }),
+                }
             }
-            if !bar.names.1.is_empty() && (bars.len() - 1 - nth).is_multiple_of(label_every) {
-                chart.x_labels.push((left + place / 2.0, bar.names.1.clone()));
+
+            // Count from the end, so that the latest bar is labeled.
+            if !bar.axis_label.is_empty() && (bars.len() - 1 - index).is_multiple_of(label_every) {
+                chart.x_labels.push(AxisLabel { position: left + slot_width / 2.0, text: bar.axis_label.clone() });
             }
         }
         chart
+    }
+
+    /// Stacks the parts of a bar from the bottom up, in the slot that starts at `left`.
+    fn add_rectangles(&mut self, bar: &Bar, left: f64, slot_width: f64, scale: &Scale) {
+        let x = left + slot_width * (1.0 - FILL) / 2.0;
+        let width = slot_width * FILL;
+        let mut y = 100.0;
+        for (series, value) in bar.parts.iter().copied().enumerate().filter(|(_, value)| *value > 0) {
+            let height = scale.height(value);
+            y -= height;
+            self.rectangles.push(Rectangle { x, y, width, height, series });
+        }
     }
 }
 
 /// Lists all values of a bar, one on each line.
 fn tooltip(unit: Unit, series: &[String], bar: &Bar) -> String {
-    let mut lines = vec![bar.names.0.clone()];
+    let mut lines = vec![bar.name.clone()];
     for (name, value) in series.iter().zip(&bar.parts) {
         lines.push(format!("{name}: {}", unit.text(*value)));
     }
     if series.len() > 1 {
-        lines.push(format!("Total: {}", unit.text(bar.parts.iter().copied().fold(0, u64::saturating_add))));
+        lines.push(format!("Total: {}", unit.text(bar.total())));
     }
     if let Some(limit) = bar.limit {
         let exact = match unit {
             Unit::Bytes => quantity::exact(limit),
             Unit::Seats => grouped(limit),
         };
-        lines.push(format!("{}: {exact}", unit.limit_and_base().0));
+        lines.push(format!("{}: {exact}", unit.limit_label()));
     }
     lines.join("\n")
 }
 
-/// The smallest round number of which [`MAX_STEPS`] reach `highest`.
-fn round_step(highest: u64, base: u64) -> u64 {
-    let units = std::iter::successors(Some(1_u64), |unit| unit.checked_mul(base));
-    let mut round =
-        units.flat_map(|unit| [1, 2, 5, 10, 20, 50, 100, 200, base / 2].map(|times| unit.saturating_mul(times)));
-    round.find(|step| step.saturating_mul(MAX_STEPS) >= highest).unwrap_or(highest)
-}
-
-fn numbers(unit: Unit, series: &[String], bars: &[Bar]) -> Table {
-    let limit = bars.iter().any(|bar| bar.limit.is_some()).then_some(unit.limit_and_base().0);
+/// Returns the chart's data as a table, with the latest bar first.
+fn data_table(unit: Unit, series: &[String], bars: &[Bar]) -> Table {
+    let limit = bars.iter().any(|bar| bar.limit.is_some()).then_some(unit.limit_label());
     let heads: Vec<&str> = ["When"].into_iter().chain(series.iter().map(String::as_str)).chain(limit).collect();
     let row = |bar: &Bar| {
         let limit = bar.limit.map_or_else(|| Cell::figure(""), |limit| unit.limit_cell(limit));
         let values = bar.parts.iter().map(|value| unit.cell(*value));
-        [Cell::text(&bar.names.0)].into_iter().chain(values).chain([limit]).collect()
+        [Cell::text(&bar.name)].into_iter().chain(values).chain([limit]).collect()
     };
     Table::new(&heads, bars.iter().rev().filter(|bar| !bar.parts.is_empty()).map(row))
 }

@@ -19,11 +19,14 @@ pub(crate) struct Clock {
 impl Clock {
     /// Returns the license day this many days before the one being shown.
     pub(crate) fn days_ago(&self, days: u16) -> Date {
-        let day = self.calendar.day_of(Moment(self.now.millis())).map(|day| Date::from(day).0);
-        Date(day.unwrap_or_else(|| self.zone.local(self.now).date()) - Days::new(days.into()))
+        let today = match self.calendar.day_of(Moment(self.now.millis())) {
+            Some(day) => Date::from(day).0,
+            None => self.zone.local(self.now).date(),
+        };
+        Date(today - Days::new(days.into()))
     }
 
-    /// A time in a sentence.
+    /// Formats a time to the minute, for use in a sentence.
     pub(crate) fn minute(&self, time: Timestamp) -> String {
         self.zone.format(time, "%F %R")
     }
@@ -37,12 +40,12 @@ impl Clock {
         message.split(' ').map(localize_word).collect::<Vec<_>>().join(" ")
     }
 
-    /// A time with its date.
+    /// Shows a time with its date.
     pub(crate) fn time(&self, time: Timestamp) -> Cell {
         Cell::time(&self.zone.format(time, "%F %T"), time)
     }
 
-    /// A time as "in 3d" or "5m ago".
+    /// Shows a time as "in 3d" or "5m ago".
     pub(crate) fn relative(&self, time: impl Into<Option<Timestamp>>) -> Cell {
         let Some(time) = time.into() else { return Cell::text("") };
         let seconds = (time.0 - self.now.0).num_seconds();

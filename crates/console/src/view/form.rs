@@ -23,7 +23,7 @@ pub(crate) struct Input {
     pub(crate) name: String,
     pub(crate) label: String,
     pub(crate) hint: &'static str,
-    /// Of checkboxes: a line for each one that is checked.
+    /// The current text. For checkboxes, it has a line for each one that is checked.
     pub(crate) value: String,
     pub(crate) control: Control,
     pub(crate) is_required: bool,
@@ -67,7 +67,7 @@ impl Form {
         Form { is_post: true, address: url.to_string(), inputs, button, ..Form::default() }
     }
 
-    /// A form that sets some parameters of an address, and keeps the others.
+    /// Creates a form that sets some parameters of an address, and keeps the others.
     pub(crate) fn get(url: Url, inputs: Vec<Input>, button: &'static str) -> Form {
         let Url { path, pairs } = inputs.iter().fold(url, |url, input| url.with(&input.name, ""));
         Form { address: path, hidden: pairs, inputs, button, ..Form::default() }
@@ -76,7 +76,8 @@ impl Form {
 
 impl Input {
     pub(crate) fn new(name: &str, label: &str, control: Control) -> Input {
-        let (name, label) = (name.to_owned(), readable(label));
+        let name = name.to_owned();
+        let label = readable(label);
         Input { name, label, hint: "", value: String::new(), control, is_required: false, autocomplete: "off" }
     }
 

@@ -16,7 +16,9 @@ pub(super) use chart::{Bar, Chart, Unit};
 pub(super) use clock::Clock;
 pub(super) use form::{Choice, Control, Form, Input};
 pub(super) use notice::Notice;
-pub(super) use page::{Block, Frame, Page, Preset, ScreenGroup, Section, Step, Summary, bare_page, framed_page};
+pub(super) use page::{
+    Block, Frame, Page, Preset, ScreenGroup, ScreenLink, Section, Step, Summary, bare_page, framed_page,
+};
 pub(super) use sorting::Sorting;
 pub(super) use table::Table;
 

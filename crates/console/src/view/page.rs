@@ -89,8 +89,15 @@ pub(crate) struct Summary {
 /// A part of the navigation. A screen that stands alone has no group title.
 pub(crate) struct ScreenGroup {
     pub(crate) title: &'static str,
-    /// The name, title and URL of each screen.
-    pub(crate) screens: Vec<(&'static str, &'static str, Url)>,
+    pub(crate) screens: Vec<ScreenLink>,
+}
+
+/// An entry of the navigation.
+pub(crate) struct ScreenLink {
+    /// The screen's path below `/ui/`.
+    pub(crate) name: &'static str,
+    pub(crate) title: &'static str,
+    pub(crate) url: Url,
 }
 
 /// The navigation and header that a signed-in user sees.
@@ -106,6 +113,7 @@ pub(crate) struct Frame<'a> {
     pub(crate) navigation: Vec<ScreenGroup>,
     /// The target of the "Look back" form.
     pub(crate) here: Url,
+    /// The time of a historical view, or empty for the present.
     pub(crate) at: String,
 }
 
@@ -178,12 +186,17 @@ impl Page {
         self
     }
 
-    /// Converts the times in all notices to the cluster's zone. Errors become notices where no clock is available.
+    /// Converts the times in all notices to the cluster's zone. This is a separate step, because the code that turns an
+    /// error into a notice has no clock.
     pub(crate) fn localize_times(&mut self, clock: &Clock) {
-        let blocks = self.sections.iter_mut().flat_map(|section| &mut section.blocks);
-        let in_sections =
-            blocks.filter_map(|block| if let Block::Notice(notice) = block { Some(notice) } else { None });
-        self.notices.iter_mut().chain(in_sections).for_each(|notice| notice.localize_times(clock));
+        for notice in &mut self.notices {
+            notice.localize_times(clock);
+        }
+        for block in self.sections.iter_mut().flat_map(|section| &mut section.blocks) {
+            if let Block::Notice(notice) = block {
+                notice.localize_times(clock);
+            }
+        }
     }
 
     fn belongs_to(&self, screen: &str) -> bool {
@@ -195,7 +208,7 @@ impl Page {
         self.screen.map(manual::page_about)
     }
 
-    /// The definitions of the numbers on this page.
+    /// Returns the definitions of the numbers on this page.
     fn definitions(&self) -> BTreeMap<&str, &'static str> {
         let terms = self.sections.iter().flat_map(|section| &section.blocks).flat_map(|block| match block {
             Block::Tiles(facts) | Block::Facts(facts) => facts.iter().map(|(term, _)| term).collect(),
@@ -223,7 +236,7 @@ impl Section {
         Section { title: readable(title), ..Section::default() }
     }
 
-    /// Lets it share a row with another one, where there is room.
+    /// Lets the section share a row with another one, where there is room.
     pub(crate) fn half(self) -> Section {
         Section { is_half: true, ..self }
     }
@@ -256,7 +269,7 @@ impl Block {
         Block::Text(readable(text.as_ref()))
     }
 
-    /// Steps of which none is known to be done.
+    /// Creates a checklist from the text and the command of each step. No step is marked as done.
     pub(crate) fn steps(steps: &[(&'static str, &'static str)]) -> Block {
         Block::Steps(steps.iter().map(|&(text, command)| Step { text, command, is_done: false }).collect())
     }
