@@ -11,18 +11,19 @@ pub(super) fn check(config: &NodeConfig) -> Result<(), ConfigError> {
             return Err(invalid(format!("{name} {} is not an absolute path", folder.display())));
         }
     }
+
     let Some(folder) = &config.backup_folder else { return Ok(()) };
     // The folder need not exist yet: if a share is mounted late, backups should fail, but the node should still start.
-    if real(folder).starts_with(real(&config.data_dir)) {
+    if resolve_links(folder).starts_with(resolve_links(&config.data_dir)) {
         let folder = folder.display();
         return Err(invalid(format!("backup_folder {folder} is inside the data directory, and would be lost with it")));
     }
     Ok(())
 }
 
-/// Canonicalizes the longest prefix of `path` that exists.
-fn real(path: &Path) -> PathBuf {
-    let resolved = |part: &Path| Some(part.canonicalize().ok()?.join(path.strip_prefix(part).ok()?));
+/// Canonicalizes the longest prefix of `path` that exists, and appends the rest unchanged.
+fn resolve_links(path: &Path) -> PathBuf {
+    let resolved = |prefix: &Path| Some(prefix.canonicalize().ok()?.join(path.strip_prefix(prefix).ok()?));
     path.ancestors().find_map(resolved).unwrap_or_else(|| path.to_owned())
 }
 

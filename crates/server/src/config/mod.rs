@@ -165,6 +165,13 @@ pub struct Settings {
     pub oidc: Option<Vec<ProviderSettings>>,
 }
 
+/// The PEM files with a certificate chain and its private key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TlsFiles {
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
 /// A node's complete configuration, with defaults filled in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeConfig {
@@ -185,7 +192,7 @@ pub struct NodeConfig {
     /// Whether TLS is disabled for connections between nodes.
     pub plain_peers: bool,
     /// The API's certificate chain and key, instead of those in the data directory.
-    pub tls: Option<(PathBuf, PathBuf)>,
+    pub tls: Option<TlsFiles>,
     /// This node's file from `cluster prepare`; it need not exist.
     pub prepared: Option<PathBuf>,
     /// The only directory from which license files can be installed by name.
@@ -210,8 +217,10 @@ pub struct NodeConfig {
     pub request_timeout: Duration,
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Minimum and maximum time without a heartbeat before an election.
-    pub election: (Duration, Duration),
+    /// Minimum time without a heartbeat before an election.
+    pub election_min: Duration,
+    /// Maximum time without a heartbeat before an election.
+    pub election_max: Duration,
     /// How long a stopping node reports that it is not ready before it closes its listeners.
     pub shutdown_delay: Duration,
     /// How long to wait for in-flight requests when the node stops.
@@ -236,9 +245,11 @@ impl Settings {
     }
 
     fn parse(path: &Path, text: &str) -> Result<Settings, ConfigError> {
-        let wrong = |error| not_toml(path, text, &error);
+        let parse_error = |error| not_toml(path, text, &error);
+
+        // Look for unknown keys first, because serde's own error would not suggest the nearest name.
         let known = Settings::names();
-        let table = toml::de::DeTable::parse(text).map_err(wrong)?;
+        let table = toml::de::DeTable::parse(text).map_err(parse_error)?;
         if let Some(key) = table.get_ref().keys().find(|key| !known.iter().any(|name| name == key.get_ref())) {
             let line = text[..key.span().start].matches('\n').count() + 1;
             let nearest =
@@ -250,7 +261,8 @@ impl Settings {
                 nearest,
             });
         }
-        toml::from_str(text).map_err(wrong)
+
+        toml::from_str(text).map_err(parse_error)
     }
 
     /// Returns the names of all settings, as used in the file.
@@ -260,38 +272,38 @@ impl Settings {
         command.get_arguments().map(|argument| argument.get_id().to_string()).chain(["oidc".to_owned()]).collect()
     }
 
-    /// Merges two sources: these settings take precedence over those in `under`.
+    /// Merges two sources: these settings take precedence over those in `fallback`.
     #[must_use]
-    pub fn over(self, under: Settings) -> Settings {
+    pub fn over(self, fallback: Settings) -> Settings {
         Settings {
-            listen: self.listen.or(under.listen),
-            extra_listen: self.extra_listen.or(under.extra_listen),
-            peer_listen: self.peer_listen.or(under.peer_listen),
-            peer_address: self.peer_address.or(under.peer_address),
-            metrics_listen: self.metrics_listen.or(under.metrics_listen),
-            plain_http: self.plain_http.or(under.plain_http),
-            plain_peers: self.plain_peers.or(under.plain_peers),
-            tls_cert: self.tls_cert.or(under.tls_cert),
-            tls_key: self.tls_key.or(under.tls_key),
-            prepared: self.prepared.or(under.prepared),
-            license_folder: self.license_folder.or(under.license_folder),
-            backup_folder: self.backup_folder.or(under.backup_folder),
-            drop_when_full: self.drop_when_full.or(under.drop_when_full),
-            machine: self.machine.or(under.machine),
-            initial_retention_bytes: self.initial_retention_bytes.or(under.initial_retention_bytes),
-            connections: self.connections.or(under.connections),
-            connections_per_address: self.connections_per_address.or(under.connections_per_address),
-            trusted_proxy: self.trusted_proxy.or(under.trusted_proxy),
-            request_threads: self.request_threads.or(under.request_threads),
-            request_timeout_ms: self.request_timeout_ms.or(under.request_timeout_ms),
-            heartbeat_ms: self.heartbeat_ms.or(under.heartbeat_ms),
-            election_min_ms: self.election_min_ms.or(under.election_min_ms),
-            election_max_ms: self.election_max_ms.or(under.election_max_ms),
-            shutdown_delay_ms: self.shutdown_delay_ms.or(under.shutdown_delay_ms),
-            drain_timeout_ms: self.drain_timeout_ms.or(under.drain_timeout_ms),
-            log: self.log.or(under.log),
-            log_format: self.log_format.or(under.log_format),
-            oidc: self.oidc.or(under.oidc),
+            listen: self.listen.or(fallback.listen),
+            extra_listen: self.extra_listen.or(fallback.extra_listen),
+            peer_listen: self.peer_listen.or(fallback.peer_listen),
+            peer_address: self.peer_address.or(fallback.peer_address),
+            metrics_listen: self.metrics_listen.or(fallback.metrics_listen),
+            plain_http: self.plain_http.or(fallback.plain_http),
+            plain_peers: self.plain_peers.or(fallback.plain_peers),
+            tls_cert: self.tls_cert.or(fallback.tls_cert),
+            tls_key: self.tls_key.or(fallback.tls_key),
+            prepared: self.prepared.or(fallback.prepared),
+            license_folder: self.license_folder.or(fallback.license_folder),
+            backup_folder: self.backup_folder.or(fallback.backup_folder),
+            drop_when_full: self.drop_when_full.or(fallback.drop_when_full),
+            machine: self.machine.or(fallback.machine),
+            initial_retention_bytes: self.initial_retention_bytes.or(fallback.initial_retention_bytes),
+            connections: self.connections.or(fallback.connections),
+            connections_per_address: self.connections_per_address.or(fallback.connections_per_address),
+            trusted_proxy: self.trusted_proxy.or(fallback.trusted_proxy),
+            request_threads: self.request_threads.or(fallback.request_threads),
+            request_timeout_ms: self.request_timeout_ms.or(fallback.request_timeout_ms),
+            heartbeat_ms: self.heartbeat_ms.or(fallback.heartbeat_ms),
+            election_min_ms: self.election_min_ms.or(fallback.election_min_ms),
+            election_max_ms: self.election_max_ms.or(fallback.election_max_ms),
+            shutdown_delay_ms: self.shutdown_delay_ms.or(fallback.shutdown_delay_ms),
+            drain_timeout_ms: self.drain_timeout_ms.or(fallback.drain_timeout_ms),
+            log: self.log.or(fallback.log),
+            log_format: self.log_format.or(fallback.log_format),
+            oidc: self.oidc.or(fallback.oidc),
         }
     }
 
@@ -311,7 +323,7 @@ impl Settings {
             plain_http: self.plain_http.unwrap_or(false),
             plain_peers: self.plain_peers.unwrap_or(false),
             tls: match (self.tls_cert, self.tls_key) {
-                (Some(cert), Some(key)) => Some((cert, key)),
+                (Some(certificate), Some(key)) => Some(TlsFiles { certificate, key }),
                 (None, None) => None,
                 _ => return Err(invalid("tls_cert and tls_key must be set together")),
             },
@@ -327,7 +339,8 @@ impl Settings {
             request_threads: self.request_threads,
             request_timeout: ms(self.request_timeout_ms, 5_000),
             heartbeat: ms(self.heartbeat_ms, 50),
-            election: (ms(self.election_min_ms, 150), ms(self.election_max_ms, 300)),
+            election_min: ms(self.election_min_ms, 150),
+            election_max: ms(self.election_max_ms, 300),
             shutdown_delay: ms(self.shutdown_delay_ms, 0),
             drain_timeout: ms(self.drain_timeout_ms, 10_000),
             log: self.log.unwrap_or_else(|| DEFAULT_LOG.to_owned()),
@@ -342,34 +355,41 @@ impl Settings {
 
 /// Parses `ID=HOST:PORT`.
 fn peer_addresses(given: &[String]) -> Result<BTreeMap<u64, String>, ConfigError> {
-    let parse = |text: &String| {
-        let (node, address) = text.split_once('=')?;
-        Some((node.parse().ok()?, address.to_owned())).filter(|_| is_host_and_port(address))
-    };
-    let wrong = |text: &String| {
-        invalid(format!("invalid peer_address {text}: expected ID=HOST:PORT, such as 2=10.0.0.12:8090"))
-    };
-    given.iter().map(|text| parse(text).ok_or_else(|| wrong(text))).collect()
+    let mut addresses = BTreeMap::new();
+    for text in given {
+        if let Some((node, address)) = text.split_once('=')
+            && let Ok(node) = node.parse::<u64>()
+            && is_host_and_port(address)
+        {
+            addresses.insert(node, address.to_owned());
+        } else {
+            let message = format!("invalid peer_address {text}: expected ID=HOST:PORT, such as 2=10.0.0.12:8090");
+            return Err(invalid(message));
+        }
+    }
+    Ok(addresses)
 }
 
 impl NodeConfig {
     fn check(&self) -> Result<(), ConfigError> {
-        let open = |address: &&SocketAddr| !address.ip().is_loopback();
+        let is_exposed = |address: &&SocketAddr| !address.ip().is_loopback();
         if self.plain_http
-            && let Some(address) = std::iter::once(&self.listen).chain(&self.extra_listen).find(open)
+            && let Some(address) = std::iter::once(&self.listen).chain(&self.extra_listen).find(is_exposed)
         {
             return Err(invalid(format!(
                 "cannot serve the API on {address} without TLS: plain_http is for loopback only; remove it, and give \
                  clients the cluster's ca.pem"
             )));
         }
-        if self.plain_peers && open(&&self.peer_listen) {
+        if self.plain_peers && !self.peer_listen.ip().is_loopback() {
             let address = self.peer_listen;
             return Err(invalid(format!(
                 "cannot accept peer connections on {address} without TLS: plain_peers is for loopback only"
             )));
         }
-        let (min, max) = self.election;
+
+        let min = self.election_min;
+        let max = self.election_max;
         if self.heartbeat < Duration::from_millis(MIN_HEARTBEAT_MS) || self.heartbeat * 2 > min || min >= max {
             return Err(invalid(format!(
                 "invalid timers: heartbeat_ms ({}) must be at least {MIN_HEARTBEAT_MS}, election_min_ms ({}) at least \
@@ -379,6 +399,7 @@ impl NodeConfig {
                 max.as_millis()
             )));
         }
+
         if self.initial_retention_bytes.is_some_and(|bytes| !RETENTION_BYTES.contains(&bytes)) {
             let (min, max) = RETENTION_BYTES.into_inner();
             return Err(invalid(format!("initial_retention_bytes must be between {min} and {max}")));
@@ -386,6 +407,7 @@ impl NodeConfig {
         if self.machine.as_ref().is_some_and(|name| name.len() > MAX_MACHINE_BYTES || name.contains(char::is_control)) {
             return Err(invalid(format!("machine must be a single line of at most {MAX_MACHINE_BYTES} bytes")));
         }
+
         folders::check(self)?;
         oidc::check(&self.oidc).map_err(invalid)?;
         if self.connections == 0 || self.connections_per_address == Some(0) || self.request_timeout.is_zero() {
@@ -410,8 +432,8 @@ const fn loopback(port: u16) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)
 }
 
-fn invalid(why: impl Into<String>) -> ConfigError {
-    ConfigError::Invalid(why.into())
+fn invalid(message: impl Into<String>) -> ConfigError {
+    ConfigError::Invalid(message.into())
 }
 
 #[cfg(test)]
@@ -473,11 +495,11 @@ mod tests {
 
     #[test]
     fn inconsistent_election_timers_are_rejected() {
-        for (heartbeat, least, most) in [(50, 60, 300), (50, 300, 300), (1, 150, 300)] {
+        for (heartbeat, min, max) in [(50, 60, 300), (50, 300, 300), (1, 150, 300)] {
             let settings = Settings {
                 heartbeat_ms: Some(heartbeat),
-                election_min_ms: Some(least),
-                election_max_ms: Some(most),
+                election_min_ms: Some(min),
+                election_max_ms: Some(max),
                 ..Settings::default()
             };
             assert!(settings.decide("/d".into()).is_err());

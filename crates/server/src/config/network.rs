@@ -28,9 +28,10 @@ impl FromStr for Network {
     type Err = NetworkError;
 
     fn from_str(text: &str) -> Result<Network, NetworkError> {
-        let written = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
-        let network = written.and_then(|network| match network.addr().to_canonical() {
+        let parsed = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));
+        let network = parsed.and_then(|network| match network.addr().to_canonical() {
             address if address == network.addr() => Some(network),
+            // An IPv4-mapped address has 96 leading bits, so `::ffff:10.0.0.0/104` becomes `10.0.0.0/8`.
             address => IpNet::new(address, network.prefix_len().checked_sub(96)?).ok(),
         });
         network.map(Network).ok_or_else(|| NetworkError(text.to_owned()))

@@ -54,11 +54,12 @@ impl NodeFile {
             if error.kind() != std::io::ErrorKind::NotFound {
                 return Err(invalid(format!("cannot read {dir} as this user: {error}")));
             }
-            if let Some((_, what)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
-                return Err(invalid(format!("{what} into {dir} was interrupted: run the command again")));
+            if let Some((_, operation)) = NodeFile::BEGUN.iter().find(|(marker, _)| data_dir.join(marker).exists()) {
+                return Err(invalid(format!("{operation} into {dir} was interrupted: run the command again")));
             }
             return Err(ConfigError::NotDataDir(data_dir.to_owned()));
         }
+
         let text = read_bounded(&path)?;
         toml::from_str(&text).map_err(|error| super::not_toml(&path, &text, &error))
     }

@@ -29,6 +29,7 @@ pub(super) struct Backlog {
     listener: TcpListener,
     /// The time since which connections have been waiting without a gap.
     waiting_since: Option<Instant>,
+    /// The number of connections that were accepted since other tasks last had their turn.
     burst: u64,
     /// The connections that were taken from the kernel in order to close those behind them.
     queued: VecDeque<(TcpStream, SocketAddr)>,
@@ -46,20 +47,22 @@ impl Backlog {
         self.listener.local_addr()
     }
 
-    /// Returns the next connection, and keeps at most `room` others open. This method is cancel safe.
-    pub(super) async fn accept(&mut self, room: usize) -> io::Result<(TcpStream, SocketAddr)> {
+    /// Returns the next connection, and keeps at most `free_slots` others open. This method is cancel safe.
+    pub(super) async fn accept(&mut self, free_slots: usize) -> io::Result<(TcpStream, SocketAddr)> {
         if self.burst >= MAX_BURST {
             tokio::task::yield_now().await;
             self.burst = 0;
             if self.is_persistent() {
-                self.close_excess(room.min(MAX_QUEUED));
+                self.close_excess(free_slots.min(MAX_QUEUED));
             }
         }
+
         if let Some(connection) = self.queued.pop_front() {
             self.burst += 1;
             return Ok(connection);
         }
 
+        // If the listener has to wait, the kernel's queue is empty, and the backlog has ended.
         let accepted = poll_fn(|cx| {
             let accepted = self.listener.poll_accept(cx);
             if accepted.is_pending() {
@@ -74,8 +77,11 @@ impl Backlog {
         accepted
     }
 
+    /// Empties the kernel's queue. The oldest connections move to `queued`, and the others are dropped, which closes
+    /// them.
     fn close_excess(&mut self, max_queued: usize) {
         for _ in 0..MAX_BACKLOG {
+            // Without `unconstrained`, tokio's task budget would make the queue seem empty too early.
             let Some(Ok(connection)) = tokio::task::unconstrained(self.listener.accept()).now_or_never() else {
                 return;
             };

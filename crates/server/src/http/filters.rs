@@ -25,7 +25,7 @@ use warp::path::FullPath;
 use warp::{Filter, Rejection, Reply as _};
 
 use super::client_address::client_address;
-use super::{ServerState, Serves, health, metrics_endpoint};
+use super::{ListenerKind, ServerState, health, metrics_endpoint};
 
 /// Maximum fraction of the request timeout that may be spent reading the body. A slow sender then gets a clear error
 /// that says nothing was changed, instead of a timeout with an unknown outcome.
@@ -33,31 +33,34 @@ const MAX_BODY_SHARE: f32 = 0.9;
 
 /// Connection details that the listener adds to each request's extensions.
 #[derive(Clone)]
-pub(super) struct Arrival {
+pub(super) struct ConnectionInfo {
     pub(super) state: Arc<ServerState>,
     /// The address at the other end of the connection.
     pub(super) peer: IpAddr,
     /// True if the request has a body. warp's body stream does not expose this.
     pub(super) has_body: bool,
     pub(super) body_timeout: Duration,
+    /// How close the node is to its connection limits.
     pub(super) load: Load,
+    /// True if connections have recently arrived faster than they were served.
     pub(super) is_backlogged: bool,
 }
 
 /// Returns the filter that handles all requests of a listener.
-pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
+pub(super) fn routes(kind: ListenerKind) -> BoxedFilter<(warp::reply::Response,)> {
     // The futures for infrequent requests are boxed, because the combined future is as large as its largest branch.
     let health = path(|first, _| matches!(first, "livez" | "readyz" | "healthz"))
         .and(respond(|state, request| async move { health::handle(&state, &request.head).await }.boxed()));
     let is_metrics = path(|first, is_last| first == "metrics" && is_last);
-    match serves {
-        Serves::Metrics => {
+
+    match kind {
+        ListenerKind::Metrics => {
             let metrics = is_metrics
                 .and(respond(|state, request| async move { metrics_endpoint::serve(&state, &request.head).await }));
             let other = respond(|_, request| future::ready(not_on_metrics_port(&request.head)));
             health.or(metrics).unify().or(other).unify().boxed()
         }
-        Serves::Api => {
+        ListenerKind::Api => {
             let metrics = is_metrics.and(respond(|state, request| {
                 async move { metrics_endpoint::serve_authorized(&state, &request.head).await }.boxed()
             }));
@@ -67,6 +70,7 @@ pub(super) fn routes(serves: Serves) -> BoxedFilter<(warp::reply::Response,)> {
             let dialect = respond(|state, request| {
                 DialectId::of_path(&request.head.path).serve(Arc::clone(&state.context), request)
             });
+
             // Nearly all requests are for the native API, so it is tried first.
             let native = warp::path("api").and(dialect);
             native.or(health).unify().or(metrics).unify().or(console).unify().or(dialect).unify().boxed()
@@ -99,44 +103,53 @@ fn pass_if(is_match: bool) -> future::Ready<Result<(), Rejection>> {
 fn respond<F: Future<Output = Response> + Send>(
     handler: impl Fn(Arc<ServerState>, Request) -> F + Copy + Send + Sync,
 ) -> impl Filter<Extract = (warp::reply::Response,), Error = Rejection> + Copy {
+    // warp rejects a request without a query string, so fall back to an empty one.
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
     let raw = warp::method().and(warp::path::full()).and(query).and(warp::header::headers_cloned());
     let raw =
         raw.map(|method, path: FullPath, query, headers| Raw { method, path: path.as_str().into(), query, headers });
-    raw.and(warp::ext::get::<Arrival>()).and(warp::body::stream()).then(move |raw, arrival: Arrival, body| {
-        let request = parse(raw, &arrival, body);
-        async move {
-            let _inside = InFlight::enter(&arrival.state);
-            to_warp(match request {
-                Ok(request) => handler(Arc::clone(&arrival.state), request).await,
-                Err(refusal) => refusal,
-            })
-        }
-    })
+
+    raw.and(warp::ext::get::<ConnectionInfo>()).and(warp::body::stream()).then(
+        move |raw, connection: ConnectionInfo, body| {
+            let request = parse(raw, &connection, body);
+            async move {
+                let _in_flight = InFlightGuard::enter(&connection.state);
+                to_warp(match request {
+                    Ok(request) => handler(Arc::clone(&connection.state), request).await,
+                    Err(rejection) => rejection,
+                })
+            }
+        },
+    )
 }
 
+/// Converts the parts that warp has extracted to a request of the API, or returns the response that rejects it.
 fn parse<B: Buf>(
     raw: Raw,
-    arrival: &Arrival,
+    connection: &ConnectionInfo,
     body: impl Stream<Item = Result<B, warp::Error>> + Send + Sync + 'static,
 ) -> Result<Request, Response> {
     let now = Instant::now();
-    let limits = &arrival.state.limits;
-    let peer = client_address(&raw.headers, arrival.peer, &arrival.state.trusted_proxies);
+    let limits = &connection.state.limits;
+    let peer = client_address(&raw.headers, connection.peer, &connection.state.trusted_proxies);
     let (mut head, malformed) = Head::of(raw, peer, now + limits.request);
-    head.load = arrival.load;
-    head.is_backlogged = arrival.is_backlogged;
+    head.load = connection.load;
+    head.is_backlogged = connection.is_backlogged;
     if let Some(malformed) = malformed {
-        return Err(refusal(&head, malformed));
+        return Err(rejection(&head, malformed));
     }
+
     let body =
         body.map_ok(|mut chunk| -> Bytes { chunk.copy_to_bytes(chunk.remaining()) }).map_err(std::io::Error::other);
-    let deadline = now + arrival.body_timeout.min(limits.request.mul_f32(MAX_BODY_SHARE));
-    Ok(Request { head: Arc::new(head), body: if arrival.has_body { Body::new(body, deadline) } else { Body::empty() } })
+    let deadline = now + connection.body_timeout.min(limits.request.mul_f32(MAX_BODY_SHARE));
+    Ok(Request {
+        head: Arc::new(head),
+        body: if connection.has_body { Body::new(body, deadline) } else { Body::empty() },
+    })
 }
 
-fn refusal(head: &Head, why: BadRequest) -> Response {
-    DialectId::of_path(&head.path).error(head, &ApiError::BadRequest(why))
+fn rejection(head: &Head, error: BadRequest) -> Response {
+    DialectId::of_path(&head.path).error(head, &ApiError::BadRequest(error))
 }
 
 /// Returns the response to a request without a path, such as CONNECT. warp would panic on such a request.
@@ -163,16 +176,16 @@ fn to_warp(reply: Response) -> warp::reply::Response {
 }
 
 /// A guard that counts a request as in flight until the guard is dropped.
-struct InFlight<'a>(&'a ServerState);
+struct InFlightGuard<'a>(&'a ServerState);
 
-impl InFlight<'_> {
-    fn enter(state: &ServerState) -> InFlight<'_> {
+impl InFlightGuard<'_> {
+    fn enter(state: &ServerState) -> InFlightGuard<'_> {
         state.in_flight.increment(1.0);
-        InFlight(state)
+        InFlightGuard(state)
     }
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.in_flight.decrement(1.0);
     }

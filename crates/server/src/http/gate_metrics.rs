@@ -1,4 +1,7 @@
 //! The metrics about gates and their agents.
+//!
+//! A pool's gate tells agents whether to let its logs pass. A gate that is not open is exported with the end of the
+//! license day as its value. Each series is a list of label values and a number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +15,10 @@ const MAX_HOSTS: usize = 100;
 
 pub(super) fn write(text: &mut Exposition, state: &State) {
     let gates = state.pools.by_name.values().filter_map(|pool| {
-        let gate = Some(state_of(state, pool)).filter(|gate| *gate != GateState::Open)?;
+        let gate = state_of(state, pool);
+        if gate == GateState::Open {
+            return None;
+        }
         let owner = state.pools.owners.get(&pool.name).map_or("", Name::as_str);
         Some((vec![pool.stack.as_str(), pool.name.as_str(), owner, gate.name()], value(state.calendar.ends.seconds())))
     });

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::header::ACCEPT;
 use hyper::{Method, StatusCode};
 use quartermaster_api::request::Head;
@@ -64,15 +65,16 @@ impl Health {
     pub async fn checks(&self, probe: Probe, local: bool, stopping: bool) -> Vec<Check> {
         let status = self.replica.status();
         // A failed liveness check causes a restart, so it must not report problems that a restart cannot solve.
-        let failed = if probe == Probe::Live { status.failure.clone() } else { status.problem.clone() };
+        let failure = if probe == Probe::Live { status.failure.clone() } else { status.problem.clone() };
         let mut checks = vec![Check {
             name: "replica",
-            ok: failed.is_none(),
-            detail: failed.unwrap_or_else(|| format!("applied {}", status.applied_seq)),
+            ok: failure.is_none(),
+            detail: failure.unwrap_or_else(|| format!("applied {}", status.applied_seq)),
         }];
         if probe == Probe::Live {
             return checks;
         }
+
         checks.push(Check {
             name: "not_stopping",
             ok: !stopping,
@@ -81,6 +83,7 @@ impl Health {
         if !local {
             checks.push(leader(&status));
         }
+
         let view = self.replica.view(Consistency::Stale, Instant::now() + TIMEOUT).await;
         let (ok, detail) = match &view {
             Ok(view) => (!view.state.cluster_id.is_empty(), format!("license day {}", view.state.calendar.today)),
@@ -112,49 +115,50 @@ struct HealthReport<'a> {
 /// Handles all health paths.
 pub(super) async fn handle(state: &ServerState, head: &Head) -> Response {
     if head.method != Method::GET && head.method != Method::HEAD {
-        return Response::of(
-            StatusCode::METHOD_NOT_ALLOWED,
-            "text/plain; charset=utf-8",
-            "only GET and HEAD are allowed\n",
-        )
-        .with("allow", "GET, HEAD");
+        return plain_text(StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are allowed\n")
+            .with("allow", "GET, HEAD");
     }
+
     let segments: Vec<&str> = head.path.iter().map(String::as_str).collect();
-    let (probe, one) = match segments.as_slice() {
+    let (probe, only_check) = match segments.as_slice() {
         ["livez"] => (Probe::Live, None),
         ["livez", name] => (Probe::Live, Some(*name)),
         ["readyz" | "healthz"] => (Probe::Ready, None),
         ["readyz" | "healthz", name] => (Probe::Ready, Some(*name)),
-        _ => return Response::of(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "no such check\n"),
+        _ => return plain_text(StatusCode::NOT_FOUND, "no such check\n"),
     };
     let local = head.param("local").is_some_and(|value| matches!(value, "" | "true" | "1"));
     let excluded: Vec<&str> =
         head.query.iter().filter(|(name, _)| name == "exclude").map(|(_, value)| value.as_str()).collect();
+
     let mut checks = state.health.checks(probe, local, state.is_stopping()).await;
-    checks.retain(|check| one.is_none_or(|name| name == check.name) && !excluded.contains(&check.name));
-    if one.is_some() && checks.is_empty() {
-        return Response::of(StatusCode::NOT_FOUND, "text/plain; charset=utf-8", "no such check\n");
+    checks.retain(|check| only_check.is_none_or(|name| name == check.name) && !excluded.contains(&check.name));
+    if only_check.is_some() && checks.is_empty() {
+        return plain_text(StatusCode::NOT_FOUND, "no such check\n");
     }
+
     let ok = checks.iter().all(|check| check.ok);
     let status = if ok { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     let response = if head.header(ACCEPT).is_some_and(|accept| accept.contains("application/json")) {
         Response::json(status, &HealthReport { status: if ok { "ok" } else { "fail" }, checks: &checks })
     } else {
         let verbose = head.param("verbose").is_some() || !ok;
-        let text = if verbose { lines(&checks, probe, ok) } else { "ok\n".to_owned() };
-        Response::of(status, "text/plain; charset=utf-8", text)
+        let text = if verbose { verbose_report(&checks, probe, ok) } else { "ok\n".to_owned() };
+        plain_text(status, text)
     };
     response.with("cache-control", "no-store")
 }
 
-fn lines(checks: &[Check], probe: Probe, ok: bool) -> String {
-    let mut text: String = checks
-        .iter()
-        .map(|check| {
-            let (mark, word) = if check.ok { ('+', "ok") } else { ('-', "failed") };
-            format!("[{mark}]{} {word}: {}\n", check.name, check.detail)
-        })
-        .collect();
+fn plain_text(status: StatusCode, text: impl Into<Bytes>) -> Response {
+    Response::of(status, "text/plain; charset=utf-8", text)
+}
+
+fn verbose_report(checks: &[Check], probe: Probe, ok: bool) -> String {
+    let mut text = String::new();
+    for check in checks {
+        let (mark, word) = if check.ok { ('+', "ok") } else { ('-', "failed") };
+        text.push_str(&format!("[{mark}]{} {word}: {}\n", check.name, check.detail));
+    }
     text.push_str(&format!("{} check {}\n", probe.name(), if ok { "passed" } else { "failed" }));
     text
 }

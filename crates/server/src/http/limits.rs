@@ -1,5 +1,8 @@
 //! Limits for connections and requests. The connection limits, the request timeout and the drain timeout are
 //! configurable; the others are fixed.
+//!
+//! The [`Load`] says how many of the allowed connections are in use. From one half on, the node is *crowded*. The last
+//! quarter is the *reserve*, whose connections serve one request each and get short timeouts.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -59,7 +62,7 @@ impl Default for Limits {
 impl Limits {
     /// Returns the limits of a connection that was accepted under this load. Connections that do nothing can then not
     /// hold the capacity that new arrivals need.
-    pub(super) fn under(&self, load: Load) -> Limits {
+    pub(super) fn for_load(&self, load: Load) -> Limits {
         let mut limits = self.clone();
         if load >= Load::Crowded {
             limits.head = self.head.min(SHORT_TIMEOUT);
@@ -108,9 +111,10 @@ pub struct ConnectionLimiter {
 pub struct ConnectionSlot {
     limiter: ConnectionLimiter,
     address: IpAddr,
+    /// The number of connections from `address`, including this one.
     from_address: Arc<AtomicUsize>,
     /// The load when the connection was accepted.
-    pub(super) first_load: Load,
+    pub(super) initial_load: Load,
     /// The limits of this connection.
     pub(super) limits: Limits,
 }
@@ -132,13 +136,13 @@ impl ConnectionLimiter {
 
         from_address.fetch_add(1, Ordering::Relaxed);
         self.total.fetch_add(1, Ordering::Relaxed);
-        let first_load = self.load(&from_address, limits);
+        let initial_load = self.load(&from_address, limits);
         Ok(ConnectionSlot {
             limiter: self.clone(),
             address,
             from_address,
-            first_load,
-            limits: limits.under(first_load),
+            initial_load,
+            limits: limits.for_load(initial_load),
         })
     }
 
@@ -150,16 +154,18 @@ impl ConnectionLimiter {
 
     /// Returns the load for a connection that is already counted.
     fn load(&self, from_address: &AtomicUsize, limits: &Limits) -> Load {
-        let of_node = Load::of(self.count() - 1, limits.connections);
-        of_node.max(Load::of(from_address.load(Ordering::Relaxed) - 1, limits.connections_per_address))
+        let node_load = Load::of(self.count() - 1, limits.connections);
+        let address_load = Load::of(from_address.load(Ordering::Relaxed) - 1, limits.connections_per_address);
+        node_load.max(address_load)
     }
 }
 
 impl ConnectionSlot {
-    /// Returns the load for the connection's next request. A connection is part of the reserve from its start or never.
+    /// Returns the load for the connection's next request. Only a connection that was accepted into the reserve counts
+    /// as part of it. For all others, the load is at most [`Load::Crowded`].
     pub(super) fn load(&self) -> Load {
-        if self.first_load >= Load::Reserve {
-            return self.first_load;
+        if self.initial_load >= Load::Reserve {
+            return self.initial_load;
         }
         self.limiter.load(&self.from_address, &self.limits).min(Load::Crowded)
     }

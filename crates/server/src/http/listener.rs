@@ -1,4 +1,7 @@
 //! The accept loop, with connection limits, TLS, timeouts and graceful shutdown, which `warp::serve` does not provide.
+//!
+//! `accept` takes each connection from the backlog, and `admit` checks the limits and spawns a task for it. In that
+//! task, `connect` performs the TLS handshake, and `serve` lets hyper handle requests until the connection ends.
 
 use std::convert::Infallible;
 use std::io;
@@ -28,13 +31,13 @@ use tokio_util::task::AbortOnDropHandle;
 use tower_service::Service as _;
 
 use super::backlog::Backlog;
-use super::connection::{Idle, StallLimited};
-use super::filters::{Arrival, no_path, routes};
+use super::connection::{IdleTracker, StallLimitedStream};
+use super::filters::{ConnectionInfo, no_path, routes};
 use super::limits::{ConnectionLimiter, ConnectionSlot, LimitReached, Limits};
 use super::response_body::ResponseBody;
 use super::tls::Tls;
 use super::write_batching::{Socket, WriteBatcher};
-use super::{ServerState, Serves};
+use super::{ListenerKind, ServerState};
 
 /// Delay after a failed `accept`, so that running out of file descriptors does not cause a busy loop.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -68,7 +71,7 @@ impl Listener {
     /// Fails if the address cannot be bound.
     pub async fn start(
         state: Arc<ServerState>,
-        serves: Serves,
+        kind: ListenerKind,
         address: SocketAddr,
         tls: Option<Tls>,
         runtime: &Handle,
@@ -76,11 +79,11 @@ impl Listener {
         // A socket is registered with the runtime that creates it, so it must be bound on `runtime`.
         let listener = runtime.spawn(async move { Backlog::bind(address) }).await.map_err(io::Error::other)??;
         let address = listener.local_addr()?;
+
         let (stop, stopping) = watch::channel(false);
         // Batching only helps if all connections share one thread; otherwise each connection sends its own responses.
         let batcher = state.context.offload.is_some().then(Arc::default);
-        let task =
-            runtime.spawn(run(Accepting { state, serves, tls, stopping, batcher, backlogged_at: None }, listener));
+        let task = runtime.spawn(run(Acceptor { state, kind, tls, stopping, batcher, backlogged_at: None }, listener));
         Ok(Listener { address, task: Some(task), stop })
     }
 
@@ -105,10 +108,11 @@ impl Listener {
     }
 }
 
+/// The state of the accept loop. Each connection gets a copy.
 #[derive(Clone)]
-struct Accepting {
+struct Acceptor {
     state: Arc<ServerState>,
-    serves: Serves,
+    kind: ListenerKind,
     tls: Option<Tls>,
     stopping: watch::Receiver<bool>,
     batcher: Option<Arc<WriteBatcher>>,
@@ -117,52 +121,57 @@ struct Accepting {
 }
 
 /// Runs the accept loop and the write batcher's tasks. If one of them ends or panics, so does this function.
-async fn run(accepting: Accepting, listener: Backlog) {
-    let Some((batcher, offload)) = accepting.batcher.clone().zip(accepting.state.context.offload.clone()) else {
-        return accept(accepting, listener).await;
+async fn run(acceptor: Acceptor, listener: Backlog) {
+    let Some((batcher, offload)) = acceptor.batcher.clone().zip(acceptor.state.context.offload.clone()) else {
+        return accept(acceptor, listener).await;
     };
-    let helping = offload.run(Arc::clone(&batcher).run_helper());
-    let sending = AbortOnDropHandle::new(tokio::spawn(batcher.run()));
+
+    let helper = offload.run(Arc::clone(&batcher).run_helper());
+    let sender = AbortOnDropHandle::new(tokio::spawn(batcher.run()));
     tokio::select! {
-        () = accept(accepting, listener) => {}
-        () = helping => {}
-        sent = sending => sent.expect("the write batcher failed"),
+        () = accept(acceptor, listener) => {}
+        () = helper => {}
+        sent = sender => sent.expect("the write batcher failed"),
     }
 }
 
-async fn accept(mut accepting: Accepting, mut listener: Backlog) {
-    let mut stopping = accepting.stopping.clone();
-    let limiter = match accepting.serves {
-        Serves::Api => accepting.state.connections.clone(),
+async fn accept(mut acceptor: Acceptor, mut listener: Backlog) {
+    let mut stopping = acceptor.stopping.clone();
+    let limiter = match acceptor.kind {
+        ListenerKind::Api => acceptor.state.connections.clone(),
         // A separate limiter keeps probes and scrapes working when the API has reached its connection limit.
-        Serves::Metrics => ConnectionLimiter::default(),
+        ListenerKind::Metrics => ConnectionLimiter::default(),
     };
+
     let mut connections = JoinSet::new();
     loop {
-        let room = accepting.state.limits.connections.saturating_sub(limiter.count());
+        let free_slots = acceptor.state.limits.connections.saturating_sub(limiter.count());
         let accepted = tokio::select! {
             () = stop_requested(&mut stopping) => break,
-            accepted = listener.accept(room) => accepted,
+            accepted = listener.accept(free_slots) => accepted,
         };
         // Finished tasks would otherwise accumulate in the set.
         while connections.try_join_next().is_some() {}
 
-        if accepting.serves == Serves::Api && listener.is_persistent() {
-            accepting.backlogged_at = Some(Instant::now());
-            let replica = &accepting.state.context.replica;
+        if acceptor.kind == ListenerKind::Api && listener.is_persistent() {
+            acceptor.backlogged_at = Some(Instant::now());
+            let replica = &acceptor.state.context.replica;
             replica.record_overload(format_args!("connections are arriving faster than its CPU can serve them"));
         }
+
         match accepted {
-            Ok((stream, peer)) => admit(&accepting, &limiter, &mut connections, stream, peer.ip()),
+            Ok((stream, peer)) => admit(&acceptor, &limiter, &mut connections, stream, peer.ip()),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 sleep(ACCEPT_PAUSE).await;
             }
         }
     }
+
+    // Refuse new connections, and give the open ones time to finish.
     drop(listener);
-    let all = async { while connections.join_next().await.is_some() {} };
-    if timeout(accepting.state.limits.drain, all).await.is_err() {
+    let drained = async { while connections.join_next().await.is_some() {} };
+    if timeout(acceptor.state.limits.drain, drained).await.is_err() {
         connections.shutdown().await;
     }
 }
@@ -175,29 +184,30 @@ async fn stop_requested(stopping: &mut watch::Receiver<bool>) {
 }
 
 /// Serves a connection, or closes it at once if a connection limit is reached.
-fn admit(accepting: &Accepting, limiter: &ConnectionLimiter, tasks: &mut JoinSet<()>, stream: TcpStream, peer: IpAddr) {
-    let limits = match accepting.serves {
-        Serves::Api => accepting.state.limits.clone(),
-        Serves::Metrics => Limits { connections: MAX_METRICS_CONNECTIONS, ..accepting.state.limits.clone() },
+fn admit(acceptor: &Acceptor, limiter: &ConnectionLimiter, tasks: &mut JoinSet<()>, stream: TcpStream, peer: IpAddr) {
+    let limits = match acceptor.kind {
+        ListenerKind::Api => acceptor.state.limits.clone(),
+        ListenerKind::Metrics => Limits { connections: MAX_METRICS_CONNECTIONS, ..acceptor.state.limits.clone() },
     };
     let slot = match limiter.acquire(peer.to_canonical(), &limits) {
         Ok(slot) => slot,
-        Err(full) => {
-            counter!(metrics::HTTP_REFUSED_CONNECTIONS, "limit" => full.name()).increment(1);
-            if accepting.serves == Serves::Api {
-                let setting = if full == LimitReached::Total { "connections" } else { "connections_per_address" };
+        Err(limit) => {
+            counter!(metrics::HTTP_REFUSED_CONNECTIONS, "limit" => limit.name()).increment(1);
+            if acceptor.kind == ListenerKind::Api {
+                let setting = if limit == LimitReached::Total { "connections" } else { "connections_per_address" };
                 let effect =
                     format_args!("refusing connections from {}, because `{setting}` is reached", peer.to_canonical());
-                accepting.state.context.replica.record_overload(effect);
+                acceptor.state.context.replica.record_overload(effect);
             }
             return;
         }
     };
-    let accepting = accepting.clone();
+
+    let acceptor = acceptor.clone();
     tasks.spawn(async move {
         gauge!(metrics::HTTP_CONNECTIONS).increment(1.0);
         let _open = OpenConnection;
-        connect(accepting, stream, peer, &slot).await;
+        connect(acceptor, stream, peer, &slot).await;
     });
 }
 
@@ -210,21 +220,23 @@ impl Drop for OpenConnection {
     }
 }
 
-async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr, slot: &ConnectionSlot) {
+async fn connect(acceptor: Acceptor, stream: TcpStream, peer: IpAddr, slot: &ConnectionSlot) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "a connection was closed before it was served");
         return;
     }
-    let until = Instant::now() + slot.limits.handshake;
-    if accepting.tls.is_some() && speaks_plain_http(&stream, until).await {
+
+    let deadline = Instant::now() + slot.limits.handshake;
+    if acceptor.tls.is_some() && speaks_plain_http(&stream, deadline).await {
         reject_plain_http(stream).await;
         return;
     }
-    let stream = Socket::new(stream, accepting.batcher.clone());
-    match accepting.tls.clone() {
-        None => serve(accepting, stream, peer, slot).await,
-        Some(tls) => match timeout_at(until, tls.accept(stream)).await {
-            Ok(Ok(stream)) => serve(accepting, stream, peer, slot).await,
+
+    let stream = Socket::new(stream, acceptor.batcher.clone());
+    match acceptor.tls.clone() {
+        None => serve(acceptor, stream, peer, slot).await,
+        Some(tls) => match timeout_at(deadline, tls.accept(stream)).await {
+            Ok(Ok(stream)) => serve(acceptor, stream, peer, slot).await,
             Ok(Err(error)) => tracing::debug!(peer = %peer.to_canonical(), %error, "the TLS handshake failed"),
             Err(_elapsed) => tracing::debug!(peer = %peer.to_canonical(), "the TLS handshake timed out"),
         },
@@ -232,9 +244,9 @@ async fn connect(accepting: Accepting, stream: TcpStream, peer: IpAddr, slot: &C
 }
 
 /// Returns true if the client's first byte is a letter, as in an HTTP method. A TLS handshake starts with byte 22.
-async fn speaks_plain_http(stream: &TcpStream, until: Instant) -> bool {
+async fn speaks_plain_http(stream: &TcpStream, deadline: Instant) -> bool {
     let mut first = [0];
-    matches!(timeout_at(until, stream.peek(&mut first)).await, Ok(Ok(1))) && first[0].is_ascii_uppercase()
+    matches!(timeout_at(deadline, stream.peek(&mut first)).await, Ok(Ok(1))) && first[0].is_ascii_uppercase()
 }
 
 /// Tells a plain HTTP client to use HTTPS. Otherwise the handshake would fail, and the client would only see a
@@ -245,6 +257,7 @@ async fn reject_plain_http(mut stream: TcpStream) {
         "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}",
         text.len()
     );
+
     let sent = async {
         stream.write_all(response.as_bytes()).await?;
         stream.shutdown().await?;
@@ -261,7 +274,7 @@ fn protocol(slot: &ConnectionSlot) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
-        .keep_alive(slot.first_load < Load::Reserve)
+        .keep_alive(slot.initial_load < Load::Reserve)
         // The connection's idle timeout replaces this timer. See the `connection` module.
         .header_read_timeout(None)
         // `max_headers` keeps its default of 100: if it is set, hyper allocates the headers' buffer for each request.
@@ -278,25 +291,27 @@ fn protocol(slot: &ConnectionSlot) -> auto::Builder<TokioExecutor> {
     builder
 }
 
-async fn serve<T>(accepting: Accepting, stream: T, peer: IpAddr, slot: &ConnectionSlot)
+async fn serve<T>(acceptor: Acceptor, stream: T, peer: IpAddr, slot: &ConnectionSlot)
 where
     T: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let Accepting { state, serves, mut stopping, backlogged_at, .. } = accepting;
+    let Acceptor { state, kind, mut stopping, backlogged_at, .. } = acceptor;
     let limits = &slot.limits;
-    let idle = Arc::new(Idle::new());
-    let filters = warp::service(routes(serves));
-    let requests = Arc::clone(&idle);
-    let head = limits.head;
+    let idle = Arc::new(IdleTracker::new());
+
+    let filters = warp::service(routes(kind));
+    let request_tracker = Arc::clone(&idle);
+    let head_timeout = limits.head;
     let service = service_fn(move |mut request: hyper::Request<Incoming>| {
         // On HTTP/1, idle time counts toward the next request's head timeout. HTTP/2 may be idle for longer.
-        let may_idle = request.version() == Version::HTTP_2 && slot.first_load == Load::Normal;
-        let idle_timeout = if may_idle { head * IDLE_FACTOR } else { head };
-        let running = requests.begin(idle_timeout);
+        let may_idle = request.version() == Version::HTTP_2 && slot.initial_load == Load::Normal;
+        let idle_timeout = if may_idle { head_timeout * IDLE_FACTOR } else { head_timeout };
+        let running = request_tracker.begin(idle_timeout);
+
         let is_head = request.method() == Method::HEAD;
         let response = if request.uri().path_and_query().is_some() && request.method() != Method::CONNECT {
             let has_body = !request.body().is_end_stream();
-            request.extensions_mut().insert(Arrival {
+            request.extensions_mut().insert(ConnectionInfo {
                 state: Arc::clone(&state),
                 peer,
                 has_body,
@@ -308,20 +323,23 @@ where
         } else {
             Either::Right(ready(Ok::<_, Infallible>(no_path(request.method().clone(), peer))))
         };
+
         response.map(move |Ok(response)| {
             let response = if is_head { without_body(response) } else { response };
             Ok::<_, Infallible>(response.map(|body| ResponseBody::new(body, running)))
         })
     });
+
     let protocol = protocol(slot);
-    let connection =
-        protocol.serve_connection(TokioIo::new(StallLimited::new(stream, limits.stall, Arc::clone(&idle))), service);
+    let connection = protocol
+        .serve_connection(TokioIo::new(StallLimitedStream::new(stream, limits.stall, Arc::clone(&idle))), service);
     tokio::pin!(connection);
+
     // These events are rare, so use `FuturesUnordered`, which polls a future only after it has been woken.
-    let mut ends = FuturesUnordered::from_iter([
-        sleep(limits.age).map(|()| End::Graceful).boxed(),
-        stop_requested(&mut stopping).map(|()| End::Graceful).boxed(),
-        idle.wait_until_idle(limits.head).map(|()| End::Immediate).boxed(),
+    let mut close_events = FuturesUnordered::from_iter([
+        sleep(limits.age).map(|()| CloseMode::Graceful).boxed(),
+        stop_requested(&mut stopping).map(|()| CloseMode::Graceful).boxed(),
+        idle.wait_until_idle(limits.head).map(|()| CloseMode::Immediate).boxed(),
     ]);
     loop {
         tokio::select! {
@@ -332,9 +350,9 @@ where
                 }
                 return;
             }
-            Some(end) = ends.next() => match end {
-                End::Graceful => connection.as_mut().graceful_shutdown(),
-                End::Immediate => return,
+            Some(mode) = close_events.next() => match mode {
+                CloseMode::Graceful => connection.as_mut().graceful_shutdown(),
+                CloseMode::Immediate => return,
             },
         }
     }
@@ -350,7 +368,7 @@ fn without_body(mut response: warp::reply::Response) -> warp::reply::Response {
 }
 
 /// How the server closes a connection.
-enum End {
+enum CloseMode {
     /// Running requests may finish. Used when the connection reaches its maximum age or the listener stops.
     Graceful,
     /// The connection is dropped. Used when it has been idle for too long.

@@ -1,15 +1,18 @@
 //! Serves `/metrics`. The metrics listener requires no credentials; the API listeners require the `read_metrics`
 //! permission.
+//!
+//! Gauges about the replicated state are computed for each scrape, so that a series disappears with its object. Each
+//! series is a list of label values and a number; `quartermaster_replica::metrics` declares the names of the labels.
 
 use std::collections::BTreeMap;
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
-use quartermaster_api::DialectId;
 use quartermaster_api::auth::Credentials;
 use quartermaster_api::error::{ApiError, BadRequest};
 use quartermaster_api::request::Head;
 use quartermaster_api::response::Response;
+use quartermaster_api::{Context, DialectId};
 use quartermaster_core::domain::account::token_use;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::{LicenseStatus, Term};
@@ -25,7 +28,7 @@ use quartermaster_core::projection::pools::{self, PoolView};
 use quartermaster_core::projection::seats::{self, TypeView};
 use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
-use quartermaster_replica::{Consistency, Status, Unavailable};
+use quartermaster_replica::{Consistency, Status, Unavailable, View};
 use quartermaster_types::api::MemberRole;
 
 use super::health::Probe;
@@ -43,8 +46,8 @@ const MAX_MESSAGES: usize = 10_000;
 /// Serves the metrics without checking credentials.
 pub async fn serve(state: &ServerState, head: &Head) -> Response {
     if head.method != Method::GET && head.method != Method::HEAD {
-        let wrong = BadRequest::WrongMethod { allow: "GET, HEAD".to_owned() };
-        return DialectId::Native.error(head, &ApiError::BadRequest(wrong));
+        let error = BadRequest::WrongMethod { allow: "GET, HEAD".to_owned() };
+        return DialectId::Native.error(head, &ApiError::BadRequest(error));
     }
     match render(state, head).await {
         Ok(text) => Response::of(StatusCode::OK, TEXT, text),
@@ -70,48 +73,59 @@ async fn authorize(state: &ServerState, head: &Head) -> Result<(), ApiError> {
 async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     let view = state.context.replica.view(Consistency::Stale, head.deadline).await;
     let status = state.context.replica.status();
+
     let mut text = Exposition::default();
     build_info(&mut text, &status, view.as_ref().map(|view| &*view.state.cluster_id).unwrap_or_default());
     raft(&mut text, &status);
     let lag = state.context.replica.peer_lag();
     text.gauge(metrics::RAFT_PEER_LAG, lag.into_iter().map(|(peer, lag)| (vec![peer.to_string()], value(lag))));
     health(state, &mut text).await;
+
     let oidc = &state.context.oidc;
     text.gauge(metrics::OIDC_SETTINGS, [(vec![oidc.settings_hash()], 1.0)]);
-    let is_up = oidc.iter().map(|provider| (vec![&provider.settings.name], yes(provider.problem().is_none())));
+    let is_up = oidc.iter().map(|provider| (vec![&provider.settings.name], flag(provider.problem().is_none())));
     text.gauge(metrics::OIDC_PROVIDER_UP, is_up);
+
     if let Ok(view) = &view {
         let releases = std::sync::Arc::clone(&state.seat_releases);
         let context = std::sync::Arc::clone(&state.context);
         let view = view.clone();
         // This iterates over the whole state, which would block a request thread for too long.
-        let walked = tokio::task::spawn_blocking(move || {
-            let state = view.state;
-            licenses(&mut text, &state);
-            source_metrics::write(&mut text, &state);
-            gate_metrics::write(&mut text, &state);
-            missing_data_metrics::write(&mut text, &state);
-            runs_out(&mut text, &forecast(&state, &view.usage));
-            shortfalls(&mut text, &state);
-            volumes(&mut text, &state);
-            // Start every counter at zero: if a series only appeared with the first report, `rate` would miss it.
-            let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
-            for pool in state.pools.by_name.values().take(MAX_SERIES) {
-                reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
-            }
-            text.gauge(metrics::USAGE_BYTES, reported);
-            backups(&mut text, &state);
-            tokens(&mut text, &state);
-            quartermaster_api::gauges(&mut text, &state);
-            slaves(&mut text, &state);
-            seats(&mut text, &state, &releases);
-            self::messages(&mut text, &state);
+        let task = tokio::task::spawn_blocking(move || {
+            state_metrics(&mut text, view, &context, &releases);
             text
         });
-        text = walked.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?;
+        text = task.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?;
     }
+
     let recorded = state.recorder.as_ref().map(metrics::Recorder::render).unwrap_or_default();
     Ok(text.text() + &recorded)
+}
+
+/// Writes the metrics that are derived from the replicated state.
+fn state_metrics(text: &mut Exposition, view: View, context: &Context, releases: &SeatReleases) {
+    let state = &view.state;
+    licenses(text, state);
+    source_metrics::write(text, state);
+    gate_metrics::write(text, state);
+    missing_data_metrics::write(text, state);
+    runs_out(text, &forecast(state, &view.usage));
+    shortfalls(text, state);
+    volumes(text, state);
+
+    // Start every counter at zero: if a series only appeared with the first report, `rate` would miss it.
+    let mut reported = context.request_metrics.bytes_by_pool(&state.pools);
+    for pool in state.pools.by_name.values().take(MAX_SERIES) {
+        reported.entry(vec![pool.stack.to_string(), pool.name.to_string()]).or_default();
+    }
+    text.gauge(metrics::USAGE_BYTES, reported);
+
+    backups(text, state);
+    tokens(text, state);
+    quartermaster_api::gauges(text, state);
+    slaves(text, state);
+    seats(text, state, releases);
+    self::messages(text, state);
 }
 
 fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
@@ -123,24 +137,27 @@ fn build_info(text: &mut Exposition, status: &Status, cluster_id: &str) {
         quartermaster_presentation::build_info::ROCKSDB,
     ];
     text.gauge(metrics::BUILD_INFO, [(build.to_vec(), 1.0)]);
-    let me = status.members.iter().find(|member| member.id == status.node);
-    let name = me.map(|member| member.member.name.clone()).unwrap_or_default();
+
+    let own = status.members.iter().find(|member| member.id == status.node);
+    let name = own.map(|member| member.member.name.clone()).unwrap_or_default();
     text.gauge(metrics::NODE_INFO, [(vec![status.node.to_string(), name, cluster_id.to_owned()], 1.0)]);
 }
 
-pub(super) fn yes(yes: bool) -> f64 {
-    value(u64::from(yes))
+/// Converts a condition to a sample: 1 for true, 0 for false.
+pub(super) fn flag(is_set: bool) -> f64 {
+    value(u64::from(is_set))
 }
 
 fn raft(text: &mut Exposition, status: &Status) {
     let role = status.members.iter().find(|member| member.id == status.node).map_or("", |member| member.role.as_str());
-    text.one(metrics::RAFT_HAS_LEADER, yes(status.quorum_lost.is_none()));
+    text.one(metrics::RAFT_HAS_LEADER, flag(status.quorum_lost.is_none()));
     text.one(metrics::RAFT_QUORUM_LOST, status.quorum_lost.map_or(0.0, |lost| lost.as_secs_f64()));
-    text.one(metrics::RAFT_IS_LEADER, yes(status.leader == Some(status.node)));
+    text.one(metrics::RAFT_IS_LEADER, flag(status.leader == Some(status.node)));
     let states = ["leader", "follower", "learner", "candidate", "shutdown"];
-    text.gauge(metrics::RAFT_STATE, states.map(|state| (vec![state], yes(state == role))));
-    text.one(metrics::CLOCKS_AGREE, yes(status.clocks_ahead_ms.is_some()));
+    text.gauge(metrics::RAFT_STATE, states.map(|state| (vec![state], flag(state == role))));
+    text.one(metrics::CLOCKS_AGREE, flag(status.clocks_ahead_ms.is_some()));
     text.one(metrics::RAFT_TERM, value(status.term));
+
     let learners = status.members.iter().filter(|member| member.role == MemberRole::Learner).count() as u64;
     text.one(metrics::RAFT_VOTERS, value(status.members.len() as u64 - learners));
     text.one(metrics::RAFT_LEARNERS, value(learners));
@@ -151,19 +168,23 @@ async fn health(state: &ServerState, text: &mut Exposition) {
     let mut series = Vec::new();
     for probe in [Probe::Live, Probe::Ready] {
         let checks = state.health.checks(probe, false, state.is_stopping()).await;
-        series.extend(checks.into_iter().map(|check| (vec![probe.name(), check.name], yes(check.ok))));
+        series.extend(checks.into_iter().map(|check| (vec![probe.name(), check.name], flag(check.ok))));
     }
     text.gauge(metrics::HEALTHCHECK, series);
 }
 
 fn licenses(text: &mut Exposition, state: &State) {
-    let (mut info, mut starts, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    let mut info = Vec::new();
+    let mut starts = Vec::new();
+    let mut ends = Vec::new();
     let mut counts: BTreeMap<(&'static str, &'static str), u64> = BTreeMap::new();
     for status in ["valid", "expired", "not_yet_valid", "untrusted"] {
         counts.insert(("native", status), 0);
     }
+
     for (id, license) in state.licensing.licenses.iter() {
-        let (id, dialect) = (hex(&id[..6]), format_name(license.format));
+        let id = hex(&id[..6]);
+        let dialect = format_name(license.format);
         let status = match license.status(state, state.now) {
             LicenseStatus::Valid => "valid",
             LicenseStatus::Expired => "expired",
@@ -171,6 +192,7 @@ fn licenses(text: &mut Exposition, state: &State) {
             LicenseStatus::Untrusted => "untrusted",
         };
         *counts.entry((dialect, status)).or_default() += 1;
+
         let stack = match license.terms.first() {
             Some(Term::Meter(meter)) => meter.stack.to_string(),
             Some(Term::Seats(grant)) => grant.seat_type.to_string(),
@@ -180,38 +202,45 @@ fn licenses(text: &mut Exposition, state: &State) {
                 String::new()
             }
         };
-        let (kind, owner) = (license.kind.to_string(), license.owner.to_string());
+        let kind = license.kind.to_string();
+        let owner = license.owner.to_string();
         info.push((vec![id.clone(), dialect.to_owned(), stack.clone(), kind, owner, license.label.to_string()], 1.0));
         starts.push((vec![id.clone(), stack.clone()], value(license.starts.seconds())));
         if license.expires != NEVER {
             ends.push((vec![id, stack], value(license.expires.seconds())));
         }
     }
+
     text.gauge(metrics::LICENSE_INFO, info);
     text.gauge(metrics::LICENSE_START, starts);
     text.gauge(metrics::LICENSE_EXPIRY, ends);
     text.gauge(
         metrics::LICENSES,
-        counts.into_iter().map(|((dialect, word), count)| (vec![dialect, word], value(count))),
+        counts.into_iter().map(|((dialect, status), count)| (vec![dialect, status], value(count))),
     );
 }
 
 /// Exports how much capacity will be lost when each license expires, and by how much each limit is exceeded.
 fn shortfalls(text: &mut Exposition, state: &State) {
-    let (coverage, mut covered, mut lost) = (Coverage::new(state), Vec::new(), Vec::new());
+    let coverage = Coverage::new(state);
+    let mut covered = Vec::new();
+    let mut lost = Vec::new();
     for license in state.licensing.licenses.values().filter(|license| license.expires != NEVER) {
-        let (id, losses) = (hex(&license.id[..6]), coverage.losses(license));
+        let id = hex(&license.id[..6]);
+        let losses = coverage.losses(license);
         for loss in &losses {
             let [kind, name] = loss.of.labels().map(str::to_owned);
             let amount = if loss.before == u64::MAX { f64::INFINITY } else { value(loss.before - loss.after) };
             lost.push((vec![id.clone(), kind, name], amount));
         }
-        covered.push((vec![id], yes(losses.is_empty())));
+        covered.push((vec![id], flag(losses.is_empty())));
     }
     text.gauge(metrics::LICENSE_COVERED, covered);
     text.gauge(metrics::LICENSE_LOSS, lost);
-    let over = exceeded(state).take(MAX_SERIES).map(|over| (over.of.labels().to_vec(), value(over.used - over.limit)));
-    text.gauge(metrics::LIMIT_EXCESS, over);
+
+    let excess =
+        exceeded(state).take(MAX_SERIES).map(|excess| (excess.of.labels().to_vec(), value(excess.used - excess.limit)));
+    text.gauge(metrics::LIMIT_EXCESS, excess);
 }
 
 fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
@@ -225,6 +254,7 @@ fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
         };
         Some((vec![kind, item.name], value(item.at.seconds())))
     });
+    // The forecast lists the soonest item first. In reverse, that one replaces any other with the same labels.
     text.gauge(metrics::RUNS_OUT, series.rev().collect::<BTreeMap<_, _>>());
 }
 
@@ -249,26 +279,30 @@ fn volumes(text: &mut Exposition, state: &State) {
     // as today's.
     let is_day_over = state.now >= state.calendar.ends;
     let used = |bytes: u64| if is_day_over { 0 } else { bytes };
+
     let stacks = || state.licensing.stacks.values().take(MAX_SERIES);
     text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
     text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
+
     let views: Vec<PoolView<'_>> = pools::pools(state).take(MAX_SERIES).collect();
     let info = views.iter().map(|PoolView { pool, .. }| {
         let owner = state.pools.owners.get(&pool.name).map_or("", Name::as_str);
         (vec![pool.stack.as_str(), pool.name.as_str(), owner], value(1))
     });
     text.gauge(metrics::POOL_INFO, info);
-    let mut each = |name: &str, number: &dyn Fn(&PoolView<'_>) -> u64| {
+
+    let mut pool_gauge = |name: &str, number: &dyn Fn(&PoolView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.pool.stack, &view.pool.name], value(number(view)))));
     };
     let limit = |view: &PoolView<'_>| {
         state.licensing.stacks.get(&view.pool.stack).map_or(0, |stack| u64::from(stack.max_violations))
     };
-    each(metrics::POOL_USED, &|view| used(view.used_bytes));
-    each(metrics::POOL_QUOTA, &|view| view.effective_quota_bytes);
-    each(metrics::POOL_WARNINGS, &|view| view.days_over.len() as u64);
-    each(metrics::POOL_WARNINGS_LIMIT, &limit);
-    each(metrics::POOL_VIOLATION, &|view| u64::from(view.in_violation));
+    pool_gauge(metrics::POOL_USED, &|view| used(view.used_bytes));
+    pool_gauge(metrics::POOL_QUOTA, &|view| view.effective_quota_bytes);
+    pool_gauge(metrics::POOL_WARNINGS, &|view| view.days_over.len() as u64);
+    pool_gauge(metrics::POOL_WARNINGS_LIMIT, &limit);
+    pool_gauge(metrics::POOL_VIOLATION, &|view| u64::from(view.in_violation));
+
     text.one(metrics::DAY_ROLLOVER, value(state.calendar.starts[0].seconds()));
     text.one(metrics::DAY_ENDS, value(state.calendar.ends.seconds()));
 }
@@ -276,13 +310,13 @@ fn volumes(text: &mut Exposition, state: &State) {
 /// Counts slaves by state. This iterates over all slaves, which takes 0.1 seconds for a million, so it must not run on
 /// a thread that handles requests.
 fn slaves(text: &mut Exposition, state: &State) {
-    let known = state.slaves.len() as u64;
+    let total = state.slaves.len() as u64;
     let orphans = state.placements.orphans.iter().filter(|slave| !is_idle(state, slave)).count() as u64;
     let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
-    let heard = state.now.minus_ms(state.settings.silent_after_ms);
-    let silent =
-        state.slaves.values().filter(|slave| slave.last_report < heard && !is_transient(state, slave)).count() as u64;
-    let series = [("active", known - silent), ("silent", silent), ("orphan", orphans), ("violating", violating)];
+    let silent_before = state.now.minus_ms(state.settings.silent_after_ms);
+    let overdue = state.slaves.values().filter(|slave| slave.last_report < silent_before);
+    let silent = overdue.filter(|slave| !is_transient(state, slave)).count() as u64;
+    let series = [("active", total - silent), ("silent", silent), ("orphan", orphans), ("violating", violating)];
     text.gauge(metrics::SLAVES, series.map(|(state, count)| (vec![state], value(count))));
 }
 
@@ -299,20 +333,24 @@ const CHECKOUTS: [(&str, &str); 6] = [
 
 fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
     let views: Vec<TypeView<'_>> = seats::types(state).take(MAX_SERIES).collect();
-    let mut each = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
+    let mut seat_gauge = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.seat_type.name], value(number(view)))));
     };
-    each(metrics::SEATS_LIMIT, &|view| view.seat_type.count);
-    each(metrics::SEATS_IN_USE, &|view| view.used);
-    each(metrics::SEATS_AVAILABLE, &|view| view.available);
-    each(metrics::SEATS_KEPT, &|view| view.tally.held_back);
-    each(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
-    each(metrics::SEATS_WAITING, &|view| view.tally.waiting);
-    each(metrics::WORKERS_LIMIT, &|view| view.seat_type.workers);
-    each(metrics::WORKERS_IN_USE, &|view| view.tally.workers);
-    for (view, (result, reason)) in views.iter().flat_map(|view| CHECKOUTS.map(|of| (view, of))) {
-        let seat_type = view.seat_type.name.to_string();
-        counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type, "result" => result, "reason" => reason).increment(0);
+    seat_gauge(metrics::SEATS_LIMIT, &|view| view.seat_type.count);
+    seat_gauge(metrics::SEATS_IN_USE, &|view| view.used);
+    seat_gauge(metrics::SEATS_AVAILABLE, &|view| view.available);
+    seat_gauge(metrics::SEATS_KEPT, &|view| view.tally.held_back);
+    seat_gauge(metrics::SEATS_BORROWED, &|view| view.tally.borrowed);
+    seat_gauge(metrics::SEATS_WAITING, &|view| view.tally.waiting);
+    seat_gauge(metrics::WORKERS_LIMIT, &|view| view.seat_type.workers);
+    seat_gauge(metrics::WORKERS_IN_USE, &|view| view.tally.workers);
+
+    for view in &views {
+        for (result, reason) in CHECKOUTS {
+            let seat_type = view.seat_type.name.to_string();
+            counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type, "result" => result, "reason" => reason)
+                .increment(0);
+        }
     }
     releases.record(state);
 }

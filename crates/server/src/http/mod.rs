@@ -36,7 +36,7 @@ use crate::config::Network;
 
 /// The set of endpoints that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Serves {
+pub enum ListenerKind {
     /// The dialects, the console, health checks, and metrics for users with the `read_metrics` permission.
     Api,
     /// Unauthenticated health checks and metrics, intended for a loopback address or a protected network.
@@ -66,12 +66,12 @@ impl ServerState {
     /// Creates the state for a node without trusted proxies or a manual.
     #[must_use]
     pub fn new(context: Arc<Context>, recorder: Option<Recorder>, limits: Limits) -> Arc<ServerState> {
-        ServerState::behind(Vec::new(), context, recorder, limits, Manual::default())
+        ServerState::behind_proxies(Vec::new(), context, recorder, limits, Manual::default())
     }
 
     /// Creates the state for a node that runs behind `trusted_proxies`.
     #[must_use]
-    pub fn behind(
+    pub fn behind_proxies(
         trusted_proxies: Vec<Network>,
         context: Arc<Context>,
         recorder: Option<Recorder>,

@@ -5,17 +5,17 @@ use std::task::{Context, Poll, ready};
 
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::connection::Running;
+use super::connection::RequestGuard;
 
 /// A response body that keeps its connection from counting as idle.
 pub(super) struct ResponseBody<B> {
     body: B,
     /// A guard that marks the request as finished when released, which happens when the body ends or is dropped.
-    running: Option<Running>,
+    running: Option<RequestGuard>,
 }
 
 impl<B> ResponseBody<B> {
-    pub(super) const fn new(body: B, running: Running) -> ResponseBody<B> {
+    pub(super) const fn new(body: B, running: RequestGuard) -> ResponseBody<B> {
         ResponseBody { body, running: Some(running) }
     }
 }
@@ -51,10 +51,10 @@ mod tests {
     use http_body_util::{BodyExt as _, Full, StreamBody};
 
     use super::*;
-    use crate::http::connection::Idle;
+    use crate::http::connection::IdleTracker;
 
-    fn running<B>(body: B) -> (ResponseBody<B>, Arc<Idle>) {
-        let idle = Arc::new(Idle::new());
+    fn running<B>(body: B) -> (ResponseBody<B>, Arc<IdleTracker>) {
+        let idle = Arc::new(IdleTracker::new());
         (ResponseBody::new(body, idle.begin(Duration::from_secs(1))), idle)
     }
 

@@ -20,8 +20,8 @@ use super::write_batching::Socket;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read or is not valid PEM.
-    #[error("{file}: {what}")]
-    File { file: String, what: String },
+    #[error("{file}: {reason}")]
+    File { file: String, reason: String },
     /// The certificate or the key is invalid, or they do not match.
     #[error("invalid certificate or key: {0}")]
     Pair(#[from] rustls::Error),
@@ -59,30 +59,35 @@ impl Tls {
 }
 
 fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, TlsError> {
-    let problem = |path: &Path, what: String| TlsError::File { file: path.display().to_string(), what };
+    let file_error = |path: &Path, reason: String| TlsError::File { file: path.display().to_string(), reason };
     let read = |path: &Path| {
-        let bytes = text::read_bytes(path, text::MAX_FILE_BYTES).map_err(|error| problem(path, error.to_string()))?;
+        let bytes =
+            text::read_bytes(path, text::MAX_FILE_BYTES).map_err(|error| file_error(path, error.to_string()))?;
+        // A file with a byte-order mark is converted to plain UTF-8.
         Ok::<_, TlsError>(text::unmarked(&bytes).map_or(bytes, String::into_bytes))
     };
+
     let chain = CertificateDer::pem_slice_iter(&read(certificate)?)
         .collect::<Result<Vec<_>, _>>()
-        .map_err(|_quotes| problem(certificate, text::INVALID_PEM.to_owned()))?;
+        .map_err(|_may_quote_secret| file_error(certificate, text::INVALID_PEM.to_owned()))?;
     if chain.is_empty() {
-        return Err(problem(certificate, "no certificate found".to_owned()));
+        return Err(file_error(certificate, "no certificate found".to_owned()));
     }
-    let secret =
-        PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_quotes| problem(key, text::INVALID_PEM.to_owned()))?;
+    let private_key = PrivateKeyDer::from_pem_slice(&read(key)?)
+        .map_err(|_may_quote_secret| file_error(key, text::INVALID_PEM.to_owned()))?;
+
     if let Some(expires) = chain.first().and_then(expiry) {
         gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
     }
 
     // SHA-256 makes a handshake cheaper than SHA-384, and agents make one for every report.
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
+    // `false` sorts first, so this makes the suite with SHA-256 the preferred one.
     provider.cipher_suites.sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
     let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
-        .with_single_cert(chain, secret)?;
+        .with_single_cert(chain, private_key)?;
     config.ignore_client_order = true;
     config.alpn_protocols = [&b"h2"[..], b"http/1.1", b"http/1.0"].map(<[u8]>::to_vec).into();
 

@@ -21,6 +21,7 @@ pub async fn serve(listener: TcpListener) -> Infallible {
     let live = warp::path!("livez").map(|| warp::reply::with_status("ok\n", StatusCode::OK));
     let waiting = "this node is waiting to form the cluster: see its log for the reason\n";
     let routes = live.or(warp::any().map(move || warp::reply::with_status(waiting, StatusCode::SERVICE_UNAVAILABLE)));
+
     serve_each(listener, |stream| {
         let service = TowerToHyperService::new(warp::service(routes));
         http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service)
@@ -31,10 +32,12 @@ pub async fn serve(listener: TcpListener) -> Infallible {
 /// Passes each connection to `handle`, with a timeout and a limit on concurrency.
 pub async fn serve_each<F: Future>(listener: TcpListener, handle: impl Fn(TcpStream) -> F) -> Infallible {
     let connections = futures_util::stream::repeat(()).then(|()| listener.accept());
-    let each = connections.for_each_concurrent(MAX_CONNECTIONS, async |accepted| match accepted {
+    let serving = connections.for_each_concurrent(MAX_CONNECTIONS, async |accepted| match accepted {
         Ok((stream, _)) => drop(tokio::time::timeout(TIMEOUT, handle(stream)).await),
         Err(_no_descriptor) => tokio::time::sleep(TIMEOUT).await,
     });
-    each.await;
+    serving.await;
+
+    // The stream of connections never ends, but its type does not say so.
     std::future::pending().await
 }

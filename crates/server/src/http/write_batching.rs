@@ -1,5 +1,9 @@
 //! Batches socket writes: all responses that are ready at the same time are produced first and sent afterwards. A
 //! second thread helps only if many responses are waiting. Sending every batch from that thread would use 25% more CPU.
+//!
+//! A small write to a [`Socket`] only appends to the connection's buffer, and adds the connection to the queue of the
+//! [`WriteBatcher`]. The batcher tries once to send each buffer. If the kernel takes only a part, it wakes the
+//! connection's own task, which sends the rest.
 
 use std::collections::VecDeque;
 use std::io;
@@ -7,7 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -28,10 +32,6 @@ pub(super) struct WriteBatcher {
     any_waiting: Notify,
     /// Notified when the queue is long enough for the helper.
     many_waiting: Notify,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 impl WriteBatcher {
@@ -57,14 +57,15 @@ impl WriteBatcher {
     }
 
     fn next(&self) -> Option<Arc<SharedWriter>> {
-        lock(&self.waiting).pop_front()
+        self.waiting.lock().pop_front()
     }
 
     fn push(&self, writer: Arc<SharedWriter>) {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         waiting.push_back(writer);
         let queued = waiting.len();
         drop(waiting);
+
         match queued {
             1 => self.any_waiting.notify_one(),
             MIN_QUEUE_FOR_HELPER => self.many_waiting.notify_one(),
@@ -87,15 +88,18 @@ struct Writer {
 
 impl SharedWriter {
     fn send(&self) {
-        let mut writer = lock(&self.0);
+        let mut writer = self.0.lock();
         writer.queued = false;
         if writer.unsent.is_empty() {
             return;
         }
+
         // Errors are ignored here, because the connection's task gets the same error on its next write.
         let sent = writer.stream.try_write(&writer.unsent).unwrap_or(0);
         writer.unsent.drain(..sent);
-        if let (false, Some(owner)) = (writer.unsent.is_empty(), &writer.owner) {
+        if !writer.unsent.is_empty()
+            && let Some(owner) = &writer.owner
+        {
             owner.wake_by_ref();
         }
     }
@@ -134,16 +138,22 @@ impl AsyncRead for Socket {
 
 impl AsyncWrite for Socket {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let mut writer = lock(&self.writer.0);
-        let short = writer.unsent.len() + bytes.len() <= MAX_QUEUED_BYTES;
-        let Some(batcher) = self.batcher.as_ref().filter(|_| short) else {
-            ready!(writer.poll_unsent(cx))?;
-            return Pin::new(&mut writer.stream).poll_write(cx, bytes);
+        let mut writer = self.writer.0.lock();
+        let is_small = writer.unsent.len() + bytes.len() <= MAX_QUEUED_BYTES;
+        let batcher = match &self.batcher {
+            Some(batcher) if is_small => batcher,
+            _ => {
+                // Send directly, but after the bytes that are already buffered.
+                ready!(writer.poll_unsent(cx))?;
+                return Pin::new(&mut writer.stream).poll_write(cx, bytes);
+            }
         };
+
         writer.unsent.extend_from_slice(bytes);
         if !writer.owner.as_ref().is_some_and(|owner| owner.will_wake(cx.waker())) {
             writer.owner = Some(cx.waker().clone());
         }
+
         let was_queued = std::mem::replace(&mut writer.queued, true);
         drop(writer);
         if !was_queued {
@@ -153,13 +163,13 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut writer = lock(&self.writer.0);
+        let mut writer = self.writer.0.lock();
         // Queued bytes count as flushed. Sending them here would defeat batching, because hyper flushes every response.
         if writer.queued { Poll::Ready(Ok(())) } else { writer.poll_unsent(cx) }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut writer = lock(&self.writer.0);
+        let mut writer = self.writer.0.lock();
         ready!(writer.poll_unsent(cx))?;
         Pin::new(&mut writer.stream).poll_shutdown(cx)
     }
@@ -194,7 +204,7 @@ mod tests {
         two.write_all(b"pool").await.expect("is taken");
         one.write_all(b"edit").await.expect("is taken");
         one.flush().await.expect("is as good as sent");
-        assert_eq!(lock(&batcher.waiting).len(), 2, "a connection waits once");
+        assert_eq!(batcher.waiting.lock().len(), 2, "a connection waits once");
         assert!(first.try_read(&mut [0; 8]).is_err(), "nothing is sent yet");
         let emptying = tokio::spawn(Arc::clone(&batcher).run());
         assert_eq!((read(&mut first, 8).await, read(&mut second, 4).await), (b"pooledit".to_vec(), b"pool".to_vec()));

@@ -29,6 +29,7 @@ pub(super) async fn run(replica: Replica, data_dir: PathBuf) {
     if !path.exists() {
         return;
     }
+
     match read(&path, &data_dir.join("identity")) {
         Ok((request, id)) => propose_until_decided(&replica, &request, id).await,
         Err(error @ IdentityError::File { .. }) => {
@@ -40,11 +41,13 @@ pub(super) async fn run(replica: Replica, data_dir: PathBuf) {
             tracing::error!(%path, %error, "cannot reset the administrator: the request is not for this cluster");
         }
     }
+
     if let Err(error) = std::fs::remove_file(&path) {
         tracing::warn!(path = %path.display(), %error, "cannot remove the administrator reset request");
     }
 }
 
+/// Reads a request and verifies it with the cluster's CA. Also returns the hash that identifies it.
 fn read(path: &Path, identity: &Path) -> Result<(AdminReset, Hash), IdentityError> {
     let request = AdminReset::read(path)?;
     let id = request.verify(&NodeIdentity::load(identity)?.ca)?;
@@ -54,14 +57,15 @@ fn read(path: &Path, identity: &Path) -> Result<(AdminReset, Hash), IdentityErro
 async fn propose_until_decided(replica: &Replica, request: &AdminReset, id: Hash) {
     let user = &request.admin;
     let mut last_logged = None;
-    let begin = Instant::now();
+    let started = Instant::now();
     // A response may get lost. The key distinguishes a retry by this node from the reuse of an old request.
     let key = IdempotencyKey { key: uuid::Uuid::new_v4().to_string().into(), body: id };
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
+
     loop {
-        match propose(replica, request, &key, begin.elapsed() > MAX_ABSENCE).await {
+        match propose(replica, request, &key, started.elapsed() > MAX_ABSENCE).await {
             Ok(Outcome::Refused(Refusal::AdminResetUsed)) => {
                 tracing::error!(user, "this administrator reset request has already been used; create a new one");
                 return;
@@ -96,6 +100,7 @@ async fn propose(
     let actor = Actor { user: "system".into(), credential: Credential::System };
     let origin = Origin { client: CLIENT.into(), ..Origin::default() };
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+
     let current = replica.view(Consistency::Linearizable, deadline).await?.state.rules;
     if !current.can_reset_admins() {
         let mut status = replica.status();
@@ -105,7 +110,9 @@ async fn propose(
         let rules = status.newest_common_rules(current)?;
         replica.submit_from(Some(&origin), &actor, None, &Command::UpgradeRules { rules }, deadline).await?;
     }
-    let (name, password) = (request.admin.as_str().into(), request.password.reveal().into());
+
+    let name = request.admin.as_str().into();
+    let password = request.password.reveal().into();
     let command = Command::User(UserCommand::ResetAdmin { request: key.body, name, password });
     Ok(replica.submit_from(Some(&origin), &actor, Some(key), &command, deadline).await?.outcome)
 }

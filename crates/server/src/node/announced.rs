@@ -44,14 +44,36 @@ pub(crate) fn check(config: &NodeConfig, peer: &str, api: &str) {
     }
 }
 
+/// An address that the node announces, and the listeners that should serve it.
+struct Endpoint<'a> {
+    announced: &'a str,
+    audience: &'static str,
+    /// The name of the setting for `listen`.
+    setting: &'static str,
+    listen: SocketAddr,
+    extra: &'a [SocketAddr],
+}
+
 fn warnings(config: &NodeConfig, peer: &str, api: &str) -> Vec<String> {
-    let addresses = [
-        (peer, "other nodes", "peer_listen", config.peer_listen, &[][..]),
-        (api, "clients", "listen", config.listen, &config.extra_listen[..]),
+    let endpoints = [
+        Endpoint {
+            announced: peer,
+            audience: "other nodes",
+            setting: "peer_listen",
+            listen: config.peer_listen,
+            extra: &[],
+        },
+        Endpoint {
+            announced: api,
+            audience: "clients",
+            setting: "listen",
+            listen: config.listen,
+            extra: &config.extra_listen,
+        },
     ];
 
     let mut warnings = Vec::new();
-    for (announced, audience, setting, listen, extra) in addresses {
+    for Endpoint { announced, audience, setting, listen, extra } in endpoints {
         let (Ok(host), Ok(port)) = (host_of(announced), port_of(announced)) else { continue };
         if extra.iter().chain([&listen]).any(|listen| may_serve(*listen, &host, port)) {
             continue;

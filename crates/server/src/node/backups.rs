@@ -37,7 +37,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ATTEMPTS: u32 = 20;
 
 /// The task that creates scheduled backups.
-pub(super) struct Backups {
+pub(super) struct BackupTask {
     pub(super) replica: Replica,
     pub(super) node: u64,
     pub(super) folder: PathBuf,
@@ -46,15 +46,25 @@ pub(super) struct Backups {
     pub(super) signer: CurrentSigner,
 }
 
-impl Backups {
+/// A backup that has been saved and verified.
+#[derive(Default)]
+struct SavedBackup {
+    /// The last record that it contains.
+    seq: u64,
+    bytes: u64,
+}
+
+impl BackupTask {
     /// Creates backups when they are due, until the task is aborted.
     pub(super) async fn run(self) {
         if self.replica.phase().wait_for(Phase::serves).await.is_err() {
             return;
         }
+
         let this = Arc::new(self);
         this.warn_if_missing().await;
         this.end_interrupted().await;
+
         loop {
             sleep(POLL_INTERVAL).await;
             let deadline = Instant::now() + ATTEMPT_TIMEOUT;
@@ -102,6 +112,7 @@ impl Backups {
         }
     }
 
+    /// Creates the backup that this node has claimed, and records the result.
     async fn make(self: &Arc<Self>) {
         let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(view) => view,
@@ -112,19 +123,21 @@ impl Backups {
         let keep = view.state.backups.keep as usize;
         // Release the view early: while it is held, every part of the state that changes has to be copied.
         drop(view);
-        let made = self.save(head, keep).await;
-        self.end(began, made).await;
+
+        let result = self.save(head, keep).await;
+        self.end(began, result).await;
     }
 
-    /// Records the result of a backup: its last record and its size, or the error.
-    async fn end(&self, began: Moment, made: io::Result<(u64, u64)>) {
-        let (seq, bytes, error) = match made {
-            Ok((seq, bytes)) => (seq, bytes, String::new()),
+    /// Records the result of a backup in the cluster.
+    async fn end(&self, began: Moment, result: io::Result<SavedBackup>) {
+        let (SavedBackup { seq, bytes }, error) = match result {
+            Ok(saved) => (saved, String::new()),
             Err(error) => {
                 tracing::error!(folder = %self.folder.display(), %error, "the scheduled backup failed");
-                (0, 0, error.to_string())
+                (SavedBackup::default(), error.to_string())
             }
         };
+
         let end = Backup { node: self.node, began, ended: began, seq, bytes, error: error.into(), scheduled: true };
         for _ in 0..MAX_ATTEMPTS {
             if self.propose(BackupCommand::End(end.clone())).await.is_ok() {
@@ -134,50 +147,61 @@ impl Backups {
         }
     }
 
-    /// Saves a backup, checks it and removes old ones. Returns its last record and its size.
-    async fn save(self: &Arc<Self>, head: Head, keep: usize) -> io::Result<(u64, u64)> {
+    /// Saves a backup, verifies it, and removes all but the latest `keep` backups.
+    async fn save(self: &Arc<Self>, head: Head, keep: usize) -> io::Result<SavedBackup> {
         let signer = self.signer.at(head.made).map_err(io::Error::other)?;
         let files = self.replica.backup().await.map_err(io::Error::other)?;
         let head = head.at(files.seq, &files.digest);
+
         let this = Arc::clone(self);
         let work = move || {
             let prefix = format!("{}-node{}-", head.cluster_id, this.node);
             let made = DateTime::from_timestamp(i64::try_from(head.made).unwrap_or_default(), 0).unwrap_or_default();
             let name = format!("{prefix}{}.backup", made.with_timezone(&Utc).format("%Y%m%dT%H%M%SZ"));
             let path = this.folder.join(name);
+
             clear_parts(&this.folder, &prefix)?;
             // Also prune beforehand, so that lowering `keep` can make room in a full folder.
             remove_old(&this.folder, &prefix, keep)?;
+
+            // The file gets its final name only after verification. Temporary files are removed even after a failure.
             let part = path.with_extension("part");
             let save = || {
                 write_part(&head, &files, &signer, &part)?;
                 drop(files);
-                check(&part, &this.ca)?;
+                verify_backup(&part, &this.ca)?;
                 durable::rename(&part, &path)
             };
             save().and(clear_parts(&this.folder, &prefix))?;
+
             let bytes = fs::metadata(&path)?.len();
             tracing::info!(path = %path.display(), record = head.seq, bytes, "saved and verified a backup");
             remove_old(&this.folder, &prefix, keep)?;
-            Ok::<_, io::Error>((head.seq, bytes))
+            Ok::<_, io::Error>(SavedBackup { seq: head.seq, bytes })
         };
-        let done = tokio::task::spawn_blocking(work).await?;
-        done.map_err(|error| io::Error::other(format!("{}: {error}", self.folder.display())))
+
+        let result = tokio::task::spawn_blocking(work).await?;
+        result.map_err(|error| io::Error::other(format!("{}: {error}", self.folder.display())))
     }
 
     async fn propose(&self, command: BackupCommand) -> Result<Outcome, Unavailable> {
         let actor = Actor { user: "system".into(), credential: Credential::System };
-        let (command, deadline) = (Command::Backup(command), Instant::now() + ATTEMPT_TIMEOUT);
+        let command = Command::Backup(command);
+        let deadline = Instant::now() + ATTEMPT_TIMEOUT;
         Ok(self.replica.submit(&actor, None, &command, deadline).await?.outcome)
     }
 }
 
 /// Returns the time at which this node should start the next backup, or `None` if none is scheduled or one is running.
+///
+/// For example, if node 2 of the nodes 1, 2 and 3 made the last backup, node 3 starts as soon as the next one is due.
+/// Node 1 steps in one turn later, and node 2 after three turns.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
     if backups.every_ms == 0 || !state.rules.has_backups() || backups.running(state.now).is_some() {
         return None;
     }
+
     // A backup dated in the future was made before cluster time was set back, and must not delay the next one.
     let last = backups.last_scheduled.as_ref().filter(|last| last.began.max(last.ended) <= state.now);
     let Some(last) = last else { return Some(Moment(0)) };
@@ -186,11 +210,15 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     } else {
         last.ended.plus_ms(backups.every_ms.min(RETRY_MS))
     };
+
     // The rotation continues after the node that made the last backup. That node itself comes last.
     let (after, before): (Vec<u64>, Vec<u64>) = members.iter().partition(|member| **member > last.node);
-    let turn = after.iter().chain(&before).position(|member| *member == node).unwrap_or(members.len());
-    let is_last = if node == last.node { members.len() } else { 0 };
-    Some(due.plus_ms(TURN_MS * turn.max(is_last) as u64))
+    let position = after.iter().chain(&before).position(|member| *member == node);
+    let turn = match position {
+        Some(position) if node != last.node => position,
+        _ => members.len(),
+    };
+    Some(due.plus_ms(TURN_MS * turn as u64))
 }
 
 /// Writes a backup to the new file `path`, if there is room for it and for its verification.
@@ -214,24 +242,25 @@ fn temporary_dir(file: &Path) -> PathBuf {
 }
 
 /// Verifies a backup in a child process, so that the memory for the second copy of the state is freed afterwards.
-fn check(file: &Path, ca: &Path) -> io::Result<()> {
+fn verify_backup(file: &Path, ca: &Path) -> io::Result<()> {
     let mut verify = Process::new(std::env::current_exe()?);
     verify.args(["backup", "verify"]).arg(file).arg("--ca").arg(ca).env_clear();
     verify.env("TMPDIR", temporary_dir(file));
     verify.envs(std::env::var_os(KEEP_FREE_VARIABLE).map(|size| (KEEP_FREE_VARIABLE, size)));
-    let done = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
-    if done.status.success() {
+
+    let output = verify.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).output()?;
+    if output.status.success() {
         return Ok(());
     }
-    Err(io::Error::other(format!("backup verification failed: {}", String::from_utf8_lossy(&done.stderr).trim())))
+    Err(io::Error::other(format!("backup verification failed: {}", String::from_utf8_lossy(&output.stderr).trim())))
 }
 
 /// Returns the files in `folder` whose names have this prefix and ending.
-fn own_files(folder: &Path, prefix: &str, ending: &str) -> io::Result<Vec<PathBuf>> {
+fn own_files(folder: &Path, prefix: &str, suffix: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
-        if name.to_str().is_some_and(|name| name.starts_with(prefix) && name.ends_with(ending)) {
+        if name.to_str().is_some_and(|name| name.starts_with(prefix) && name.ends_with(suffix)) {
             files.push(folder.join(name));
         }
     }

@@ -15,9 +15,10 @@ use quartermaster_system::identity::{
     CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
     peer_server, sites,
 };
+use quartermaster_types::text;
 
 use super::NodeError;
-use crate::config::NodeConfig;
+use crate::config::{NodeConfig, TlsFiles};
 use crate::http::tls::Tls;
 
 /// Warnings start this many days before a certificate expires.
@@ -53,7 +54,7 @@ pub(super) struct Certificates {
     /// The `identity/` directory.
     dir: PathBuf,
     /// The paths from `--tls-cert` and `--tls-key`.
-    own_api: Option<(PathBuf, PathBuf)>,
+    custom_api: Option<TlsFiles>,
     /// The path from `--prepared`.
     prepared: Option<PathBuf>,
     /// The TLS configuration for connections between nodes.
@@ -74,6 +75,7 @@ impl Certificates {
         let prepared = config.prepared.clone();
         sync(&dir, config.tls.as_ref(), prepared.as_deref());
         adopt(prepared.as_deref(), &dir, node);
+
         let identity = NodeIdentity::load(&dir)?;
         let peers = if config.plain_peers {
             Security::PlainLoopback
@@ -84,33 +86,38 @@ impl Certificates {
                 authority: identity.name()?.cluster,
             }
         };
-        let own_api = config.tls.clone();
-        let (certificate, key) = api_files(&dir, own_api.as_ref());
+
+        let custom_api = config.tls.clone();
+        let TlsFiles { certificate, key } = api_files(&dir, custom_api.as_ref());
         let clients = if config.plain_http { None } else { Some(Tls::load(&certificate, &key)?) };
+
         let signer = CurrentSigner::new(Arc::new(Signer::new(&identity)?));
         let authority = Mutex::new(identity.ca.clone());
         let certificates =
-            Certificates { node, dir, own_api, prepared, peers, clients, signer, authority, status: Arc::default() };
+            Certificates { node, dir, custom_api, prepared, peers, clients, signer, authority, status: Arc::default() };
         certificates.publish(&identity)?;
         Ok(certificates)
     }
 
     /// Reloads the certificates for new connections. If the files are invalid, the old certificates stay in use.
     pub(super) fn reload(&self) {
-        sync(&self.dir, self.own_api.as_ref(), self.prepared.as_deref());
+        sync(&self.dir, self.custom_api.as_ref(), self.prepared.as_deref());
         adopt(self.prepared.as_deref(), &self.dir, self.node);
+
         match self.reload_peers() {
             Ok(()) => tracing::info!("reloaded the peer certificate"),
             Err(error) => {
                 tracing::error!(%error, "cannot reload the peer certificate; the old one stays in use");
                 self.publish_error(error.to_string());
-                if self.own_api.is_none() {
+                // The default API certificate belongs to the set that was just rejected.
+                if self.custom_api.is_none() {
                     return;
                 }
             }
         }
+
         let Some(clients) = &self.clients else { return };
-        let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
+        let TlsFiles { certificate, key } = api_files(&self.dir, self.custom_api.as_ref());
         match clients.reload(&certificate, &key) {
             Ok(()) => tracing::info!("reloaded the API certificate"),
             Err(error) => {
@@ -127,13 +134,16 @@ impl Certificates {
         if name.node != self.node {
             return Err(ReloadError::OtherNode { found: name.node, own: self.node });
         }
+
         let signer = Signer::new(&identity)?;
         let mut authority = self.authority.lock();
         if is_older_authority(&identity.ca, &authority)? {
             return Err(ReloadError::OlderCa);
         }
+
         if let Security::Tls { server, client, .. } = &self.peers {
-            let (new_server, new_client) = (peer_server(&identity), peer_client(&identity));
+            let new_server = peer_server(&identity);
+            let new_client = peer_client(&identity);
             server.set(new_server?);
             client.set(new_client?);
         }
@@ -145,19 +155,19 @@ impl Certificates {
     /// Updates the metrics and the status after `identity` was loaded. This clears the error of an earlier reload.
     fn publish(&self, identity: &NodeIdentity) -> Result<(), IdentityError> {
         let end = |pem: &str| expires(pem).map(|seconds| u64::try_from(seconds).unwrap_or_default());
-        let mut first = end(&identity.node.certificate)?;
-        gauge!(metrics::TLS_EXPIRY, "use" => "peer").set(metrics::value(first));
-        if self.own_api.is_none() {
+        let mut earliest_expiry = end(&identity.node.certificate)?;
+        gauge!(metrics::TLS_EXPIRY, "use" => "peer").set(metrics::value(earliest_expiry));
+        if self.custom_api.is_none() {
             let api = end(&identity.api.certificate)?;
             gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(api));
-            first = first.min(api);
+            earliest_expiry = earliest_expiry.min(api);
         }
 
         // Open connections keep working without the CA, so nothing else would notice this before the next restart.
         let site = self.signer.site();
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
-        let status = CertificateStatus { end: first, site, error, trusted_sites: sites(&identity.ca)? };
+        let status = CertificateStatus { end: earliest_expiry, site, error, trusted_sites: sites(&identity.ca)? };
         *self.status.lock() = status;
         Ok(())
     }
@@ -169,34 +179,37 @@ impl Certificates {
     /// Reloads after the files have changed and then stayed unchanged for one interval, because a key and its
     /// certificate are not replaced at the same instant.
     pub(super) async fn watch(self: Arc<Self>) {
-        let look = async || {
-            let own = Arc::clone(&self);
-            tokio::task::spawn_blocking(move || own.fingerprint()).await.unwrap_or_default()
+        let read_fingerprint = async || {
+            let this = Arc::clone(&self);
+            tokio::task::spawn_blocking(move || this.fingerprint()).await.unwrap_or_default()
         };
-        let mut loaded = look().await;
-        let mut last = loaded;
+
+        let mut loaded = read_fingerprint().await;
+        let mut previous = loaded;
         loop {
             tokio::time::sleep(WATCH_INTERVAL).await;
-            let now = look().await;
-            if std::mem::replace(&mut last, now) == now && std::mem::replace(&mut loaded, now) != now {
-                let own = Arc::clone(&self);
-                if let Err(error) = tokio::task::spawn_blocking(move || own.reload()).await {
+            let current = read_fingerprint().await;
+            let is_stable = current == previous;
+            previous = current;
+
+            if is_stable && current != loaded {
+                loaded = current;
+                let this = Arc::clone(&self);
+                if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
                     tracing::error!(%error, "cannot reload the certificates");
                 }
             }
         }
     }
 
+    /// Returns a hash of all files whose change requires a reload.
     fn fingerprint(&self) -> Hash {
-        let own = ["ca.pem", "node.pem", "node-key.pem"].map(|name| self.dir.join(name));
-        let (certificate, key) = api_files(&self.dir, self.own_api.as_ref());
-        let files = own.into_iter().chain([certificate, key]).chain(self.prepared.clone());
-        sha256(&[&files
-            .flat_map(|file| {
-                quartermaster_types::text::read_bytes(&file, quartermaster_types::text::MAX_FILE_BYTES)
-                    .unwrap_or_default()
-            })
-            .collect::<Vec<u8>>()])
+        let peer_files = ["ca.pem", "node.pem", "node-key.pem"].map(|name| self.dir.join(name));
+        let TlsFiles { certificate, key } = api_files(&self.dir, self.custom_api.as_ref());
+        let files = peer_files.into_iter().chain([certificate, key]).chain(self.prepared.clone());
+        let contents: Vec<u8> =
+            files.flat_map(|file| text::read_bytes(&file, text::MAX_FILE_BYTES).unwrap_or_default()).collect();
+        sha256(&[&contents])
     }
 
     /// Warns about certificates that expire soon, at startup and then daily.
@@ -208,8 +221,8 @@ impl Certificates {
     }
 
     fn warn(&self) {
-        let api = api_files(&self.dir, self.own_api.as_ref()).0;
-        let renewed_by = if self.own_api.is_some() { "through the CA that issued it" } else { RENEW };
+        let api = api_files(&self.dir, self.custom_api.as_ref()).certificate;
+        let renewed_by = if self.custom_api.is_some() { "through the CA that issued it" } else { RENEW };
         for (file, renew) in [(self.dir.join("node.pem"), RENEW), (api, renewed_by), (self.dir.join("ca.pem"), RENEW)] {
             if let Some(days) = ends_soon(&file) {
                 let file = file.display();
@@ -220,43 +233,49 @@ impl Certificates {
 }
 
 /// Syncs files that the operator may have just copied. If a power failure lost them, the node could not start.
-fn sync(dir: &Path, own_api: Option<&(PathBuf, PathBuf)>, prepared: Option<&Path>) {
+fn sync(dir: &Path, custom_api: Option<&TlsFiles>, prepared: Option<&Path>) {
     durable::sync_foreign_dir(dir);
-    let own_api = own_api.into_iter().flat_map(|(certificate, key)| [certificate.as_path(), key.as_path()]);
-    own_api.chain(prepared).for_each(durable::sync_foreign);
+    let custom_api = custom_api.into_iter().flat_map(|files| [files.certificate.as_path(), files.key.as_path()]);
+    custom_api.chain(prepared).for_each(durable::sync_foreign);
 }
 
 /// Copies new certificates from the prepared file into `identity/`. Each set is copied only once, so that an old file
 /// does not undo a later `cluster cert`.
 fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
-    let copy = |path| -> Result<(), ReloadError> {
-        let new = Prepared::read(path)?.ticket.identity;
-        let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
-        if quartermaster_types::text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
-            return Ok(());
-        }
-        let name = new.name()?;
-        let old = NodeIdentity::load(dir).ok();
-        if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
-            return Err(ReloadError::OtherPreparedNode { node: name.node, cluster: name.cluster });
-        }
-        if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {
-            return Err(ReloadError::OlderCa);
-        }
-        new.write(dir)?;
-        Ok(durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE)?)
-    };
-    if let Some(Err(error)) = prepared.filter(|path| path.exists()).map(copy) {
+    if let Some(path) = prepared
+        && path.exists()
+        && let Err(error) = copy_if_new(path, dir, node)
+    {
         tracing::warn!(%error, "ignoring the certificates in the prepared file");
     }
 }
 
+fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
+    let new = Prepared::read(path)?.ticket.identity;
+    let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
+    if text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
+        return Ok(());
+    }
+
+    let name = new.name()?;
+    let old = NodeIdentity::load(dir).ok();
+    if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
+        return Err(ReloadError::OtherPreparedNode { node: name.node, cluster: name.cluster });
+    }
+    if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {
+        return Err(ReloadError::OlderCa);
+    }
+
+    new.write(dir)?;
+    Ok(durable::replace(&dir.join(ADOPTED), hash.as_bytes(), durable::PRIVATE)?)
+}
+
 /// Returns the number of days until the certificate in `file` expires, if that is soon.
 fn ends_soon(file: &Path) -> Option<i64> {
-    let days = days_left(&quartermaster_types::text::read(file).ok()?).ok()?;
+    let days = days_left(&text::read(file).ok()?).ok()?;
     (days < WARN_DAYS).then_some(days)
 }
 
-fn api_files(dir: &Path, own: Option<&(PathBuf, PathBuf)>) -> (PathBuf, PathBuf) {
-    own.cloned().unwrap_or_else(|| (dir.join("api.pem"), dir.join("api-key.pem")))
+fn api_files(dir: &Path, custom: Option<&TlsFiles>) -> TlsFiles {
+    custom.cloned().unwrap_or_else(|| TlsFiles { certificate: dir.join("api.pem"), key: dir.join("api-key.pem") })
 }

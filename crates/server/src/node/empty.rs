@@ -22,18 +22,21 @@ const EMPTY: &[u8] = b"quartermaster-empty";
 /// Timeout that applies separately to the name lookup and to the handshake.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Tells other nodes that this one is empty, until the future is dropped. Sets `called` if a running member connects.
+/// Tells other nodes that this one is empty, until the future is dropped. Sets `contacted_by_member` if a running
+/// member connects.
 pub(crate) async fn answer_probes(
     listener: TcpListener,
     identity: &NodeIdentity,
-    called: &AtomicBool,
+    contacted_by_member: &AtomicBool,
 ) -> Result<Infallible, NodeError> {
     let mut config = Arc::unwrap_or_clone(peer_server(identity)?);
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
+
     Ok(serve_each(listener, async |stream| {
+        // Only a node with data connects without offering the protocol.
         if acceptor.accept(stream).await.is_ok_and(|stream| stream.get_ref().1.alpn_protocol().is_none()) {
-            called.store(true, Ordering::Relaxed);
+            contacted_by_member.store(true, Ordering::Relaxed);
         }
     })
     .await)
@@ -45,6 +48,7 @@ pub(crate) async fn is_empty(identity: &NodeIdentity, other: &TicketMember) -> R
     config.alpn_protocols = vec![EMPTY.to_vec()];
     let name = PeerName { node: other.id, ..identity.name()? };
     let name = ServerName::try_from(name.dns()).map_err(io::Error::other)?;
+
     let connector = &TlsConnector::from(Arc::new(config));
     let name = &name;
     let handshake = |address| async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await };

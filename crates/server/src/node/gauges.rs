@@ -17,17 +17,20 @@ const DISK_ROUNDS: u32 = 15;
 
 /// Updates the metrics until the task is aborted.
 pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
-    let (mut leader, mut measuring) = (None, None);
+    let mut last_leader = None;
+    let mut measuring = None;
     for round in 0_u32.. {
         if let Some(stats) = replica.stats() {
             export(&stats);
         }
-        let now = replica.status().leader;
-        if now.is_some() && now != leader {
+
+        let leader = replica.status().leader;
+        if leader.is_some() && leader != last_leader {
             // The first known leader does not count as a change.
-            counter!(metrics::RAFT_LEADER_CHANGES).increment(u64::from(leader.is_some()));
-            leader = now;
+            counter!(metrics::RAFT_LEADER_CHANGES).increment(u64::from(last_leader.is_some()));
+            last_leader = leader;
         }
+
         if round % DISK_ROUNDS == 0 && measuring.as_ref().is_none_or(JoinHandle::is_finished) {
             // Runs on another thread and is not awaited, because the disk may hang or hold very many files.
             let data_dir = data_dir.clone();
@@ -45,13 +48,15 @@ fn export(stats: &Stats) {
     index(metrics::RAFT_SNAPSHOT_INDEX, stats.snapshot);
     index(metrics::RAFT_PURGED_INDEX, stats.purged);
     index(metrics::RAFT_PROPOSALS_PENDING, Some(stats.waiting));
-    let ack = if stats.is_leader { stats.age.as_secs_f64() } else { 0.0 };
-    gauge!(metrics::RAFT_QUORUM_ACK_AGE).set(ack);
+
+    let ack_age = if stats.is_leader { stats.age.as_secs_f64() } else { 0.0 };
+    gauge!(metrics::RAFT_QUORUM_ACK_AGE).set(ack_age);
     gauge!(metrics::STATE_DIFFERS).set(f64::from(u8::from(stats.state_differs)));
     gauge!(metrics::DB_DAMAGED_FILES).set(value(stats.damaged_files));
     gauge!(metrics::LOG_FSYNC_PENDING).set(stats.pending_sync.as_secs_f64());
     gauge!(metrics::CLUSTER_TIME_AHEAD).set(-seconds(stats.clock_behind_ms));
     gauge!(metrics::CLOCK_SKEW).set(Duration::from_millis(stats.clock_skew_ms).as_secs_f64());
+
     counter!(metrics::RAFT_PROPOSALS, "result" => "applied").absolute(stats.committed_intents);
     counter!(metrics::RAFT_PROPOSALS, "result" => "failed").absolute(stats.unclear_intents);
     counter!(metrics::RAFT_PROPOSALS, "result" => "forwarded").absolute(stats.forwarded);
@@ -62,6 +67,7 @@ fn export(stats: &Stats) {
         counter!(metrics::RAFT_PEER_RECEIVED_BYTES, "peer" => peer.clone()).absolute(traffic.received_bytes);
         counter!(metrics::RAFT_PEER_SEND_FAILURES, "peer" => peer).absolute(traffic.failures);
     }
+
     database("log", &stats.log_sizes);
     database("state", &stats.state_sizes);
 }
@@ -95,8 +101,8 @@ fn disk(data_dir: &Path) {
 fn size_of(dir: &Path) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {
-        Ok(data) if data.is_dir() => size_of(&entry.path()),
-        Ok(data) => data.len(),
+        Ok(metadata) if metadata.is_dir() => size_of(&entry.path()),
+        Ok(metadata) => metadata.len(),
         Err(_gone) => 0,
     });
     sizes.sum()

@@ -35,12 +35,15 @@ pub(super) async fn apply(
     let Some(bytes) = quartermaster_types::text::read(&path).ok().and_then(|text| text.parse::<u64>().ok()) else {
         return Ok(());
     };
-    let version = {
+
+    // Nothing is proposed if the retention has been changed since, or if the administrator can no longer act.
+    let password_version = {
         let view = replica.view(Consistency::Linearizable, deadline).await?;
         let is_unchanged = view.state.settings.retention_bytes == Settings::default().retention_bytes;
-        live_user(&view.state, admin).filter(|_| is_unchanged).map(|user| user.password_version)
+        if is_unchanged { live_user(&view.state, admin).map(|user| user.password_version) } else { None }
     };
-    if let Some(version) = version {
+
+    if let Some(version) = password_version {
         let actor = Actor { user: admin.into(), credential: Credential::Password { version } };
         let origin = Origin {
             client: "quartermaster serve".into(),
@@ -56,6 +59,7 @@ pub(super) async fn apply(
             _ => tracing::info!(bytes, "set the initial retention"),
         }
     }
+
     if let Err(error) = std::fs::remove_file(&path).and_then(|()| durable::sync_dir(data_dir)) {
         tracing::warn!(path = %path.display(), %error, "cannot remove the initial retention");
     }

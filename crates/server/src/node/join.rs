@@ -35,33 +35,34 @@ pub async fn join(
     let security = if plain_peers {
         Security::PlainLoopback
     } else {
-        let bad = |error: quartermaster_system::identity::IdentityError| JoinError::Refused(error.to_string());
+        let refused = |error: quartermaster_system::identity::IdentityError| JoinError::Refused(error.to_string());
         Security::Tls {
-            server: peer_server(&ticket.identity).map_err(bad)?.into(),
-            client: peer_client(&ticket.identity).map_err(bad)?.into(),
-            authority: ticket.identity.name().map_err(bad)?.cluster,
+            server: peer_server(&ticket.identity).map_err(refused)?.into(),
+            client: peer_client(&ticket.identity).map_err(refused)?.into(),
+            authority: ticket.identity.name().map_err(refused)?.cluster,
         }
     };
     let peers = Peers::new(Local { node: ticket.node, cluster: ticket.cluster.clone(), security });
     let member =
         Member { name: address.name.to_string(), peer: address.peer.to_string(), api: address.api.to_string() };
-    let mut why = "the ticket lists no members".to_owned();
+
+    let mut last_error = "the ticket lists no members".to_owned();
     while Instant::now() < deadline {
-        for known in ticket.members.iter().filter(|known| known.id != ticket.node) {
+        for contact in ticket.members.iter().filter(|contact| contact.id != ticket.node) {
             let call =
                 PeerCall::Join { node: ticket.node, secret: ticket.secret.reveal().to_owned(), member: member.clone() };
-            let attempt = deadline.min(Instant::now() + JOIN_ATTEMPT);
-            why = match peers.join(known.id, &known.peer, call, attempt).await {
+            let attempt_deadline = deadline.min(Instant::now() + JOIN_ATTEMPT);
+            last_error = match peers.join(contact.id, &contact.peer, call, attempt_deadline).await {
                 Ok(PeerReply::Joined { .. }) => return Ok(()),
-                Ok(PeerReply::Refused(why)) => {
-                    return Err(JoinError::Refused(why));
+                Ok(PeerReply::Refused(reason)) => {
+                    return Err(JoinError::Refused(reason));
                 }
-                Ok(PeerReply::NotLeader { .. }) => format!("{} cannot reach the leader", known.peer),
-                Ok(other) => format!("unexpected response from {}: {other:?}", known.peer),
-                Err(error) => format!("{}: {error}", known.peer),
+                Ok(PeerReply::NotLeader { .. }) => format!("{} cannot reach the leader", contact.peer),
+                Ok(other) => format!("unexpected response from {}: {other:?}", contact.peer),
+                Err(error) => format!("{}: {error}", contact.peer),
             };
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    Err(JoinError::Unavailable(why))
+    Err(JoinError::Unavailable(last_error))
 }

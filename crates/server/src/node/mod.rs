@@ -56,7 +56,7 @@ use crate::config::{NodeConfig, NodeFile};
 use crate::http::limits::Limits;
 use crate::http::listener::Listener;
 use crate::http::tls::Tls;
-use crate::http::{ServerState, Serves};
+use crate::http::{ListenerKind, ServerState};
 
 /// The file that a node locks while it uses the data directory.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -77,16 +77,20 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
     quartermaster_replica::create(data_dir, first).map_err(NodeError::data)
 }
 
-/// Recomputes both hash chains of a stopped node's journal. `seen` is called with the number of records read so far and
-/// the total number of records.
+/// Recomputes both hash chains of a stopped node's journal. `progress` is called with the number of records read so far
+/// and the total number of records.
 ///
 /// # Errors
 /// Fails if the node is running, a record cannot be read, or a chain does not match.
-pub fn verify(data_dir: &Path, asked: Option<u64>, seen: impl FnMut(u64, u64)) -> Result<Verified, NodeError> {
+pub fn verify(
+    data_dir: &Path,
+    requested_seq: Option<u64>,
+    progress: impl FnMut(u64, u64),
+) -> Result<Verified, NodeError> {
     NodeFile::read(data_dir)?;
     // The lock file is not created, so that a copy on a read-only disk can be verified.
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
-    quartermaster_replica::apply::verify::verify(data_dir, asked, seen).map_err(NodeError::data)
+    quartermaster_replica::apply::verify::verify(data_dir, requested_seq, progress).map_err(NodeError::data)
 }
 
 /// Runs a node until it receives a signal to stop.
@@ -105,6 +109,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
 ) -> Result<(), E> {
     logging::start(&config.log, config.log_format).map_err(NodeError::Logging)?;
     let _lock = lock(&config.data_dir)?;
+
     let threads = config.request_threads.unwrap_or_else(request_threads);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads.max(1))
@@ -113,6 +118,7 @@ pub(crate) fn run_forming<E: From<NodeError>>(
         .build()
         .map_err(NodeError::Io)?;
     let mut signals = runtime.block_on(async { signals::listen() }).map_err(NodeError::Io)?;
+
     let promotes_itself = form.is_some();
     if let Some(form) = form {
         let Some(formed) = runtime.block_on(signals.unless_stopped(with_probes(config, form))) else {
@@ -122,10 +128,11 @@ pub(crate) fn run_forming<E: From<NodeError>>(
         };
         formed?;
     }
+
     let readers = if threads == 0 { Readers::SameThread } else { Readers::OtherThreads };
-    let ran = runtime.block_on(serve(config, readers, signals, promotes_itself));
+    let result = runtime.block_on(serve(config, readers, signals, promotes_itself));
     runtime.shutdown_timeout(config.drain_timeout);
-    Ok(ran?)
+    Ok(result?)
 }
 
 /// Awaits `form` while responding to health probes, so that an orchestrator does not restart a waiting node.
@@ -185,6 +192,7 @@ async fn serve(
     let file = NodeFile::read(&config.data_dir)?;
     known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::data)?;
     let certificates = Arc::new(Certificates::load(config, file.node)?);
+
     let peers = bind(config.peer_listen)?;
     let cluster = Cluster::start(options(config, &file, &certificates, readers), peers)?;
     let api_runtime = if shares_thread { cluster.runtime().clone() } else { Handle::current() };
@@ -196,13 +204,14 @@ async fn serve(
     context.oidc = Providers::new(&config.oidc);
     context.signer = Some(certificates.signer.clone());
     let context = Arc::new(context.with_license_folder(config.license_folder.clone()));
-    let state = ServerState::behind(
+    let state = ServerState::behind_proxies(
         config.trusted_proxy.clone(),
         Arc::clone(&context),
         Some(recorder.clone()),
         limits(config),
         config.manual,
     );
+
     let mut listeners = match listen(config, &state, certificates.clients.as_ref(), &api_runtime).await {
         Ok(listeners) => listeners,
         Err(error) => {
@@ -222,9 +231,10 @@ async fn serve(
     if promotes_itself {
         let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
         let prepared =
-            prepared.filter(|prepared| (prepared.ticket.node, &prepared.ticket.cluster) == (file.node, &file.cluster));
+            prepared.filter(|prepared| prepared.ticket.node == file.node && prepared.ticket.cluster == file.cluster);
         tasks.spawn_finite("becoming a voter", promotion::run(replica, config.data_dir.clone(), file, prepared));
     }
+
     let ended = tokio::select! {
         // Tasks may end because the replica has failed, which is then the cause to report.
         biased;
@@ -274,7 +284,8 @@ fn spawn_tasks(
     if let Some(folder) = config.backup_folder.clone() {
         let ca = config.data_dir.join("identity/ca.pem");
         let signer = certificates.signer.clone();
-        tasks.spawn("scheduled backups", backups::Backups { replica: replica.clone(), node, folder, ca, signer }.run());
+        let task = backups::BackupTask { replica: replica.clone(), node, folder, ca, signer };
+        tasks.spawn("scheduled backups", task.run());
     }
     tasks
 }
@@ -346,8 +357,8 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         security: certificates.peers.clone(),
         timing: Timing {
             heartbeat_ms: ms(config.heartbeat),
-            election_min_ms: ms(config.election.0),
-            election_max_ms: ms(config.election.1),
+            election_min_ms: ms(config.election_min),
+            election_max_ms: ms(config.election_max),
         },
         has_backup_folder: config.backup_folder.is_some(),
         machine: config.machine.clone(),
@@ -394,14 +405,24 @@ async fn listen(
     tls: Option<&Tls>,
     api_runtime: &Handle,
 ) -> Result<Vec<Listener>, NodeError> {
-    let api = std::iter::once(config.listen).chain(config.extra_listen.iter().copied());
-    let api = api.map(|address| (Serves::Api, address, tls.cloned(), api_runtime.clone()));
-    let metrics = (Serves::Metrics, config.metrics_listen, None, Handle::current());
     let mut listeners = Vec::new();
-    for (serves, address, tls, runtime) in api.chain([metrics]) {
-        let address = supported(address);
-        let listener = Listener::start(Arc::clone(state), serves, address, tls, &runtime).await;
-        listeners.push(listener.map_err(|source| NodeError::Listen { address, source })?);
+    for address in std::iter::once(&config.listen).chain(&config.extra_listen) {
+        listeners.push(start_listener(state, ListenerKind::Api, *address, tls.cloned(), api_runtime).await?);
     }
+
+    let metrics = start_listener(state, ListenerKind::Metrics, config.metrics_listen, None, &Handle::current()).await?;
+    listeners.push(metrics);
     Ok(listeners)
+}
+
+async fn start_listener(
+    state: &Arc<ServerState>,
+    kind: ListenerKind,
+    address: SocketAddr,
+    tls: Option<Tls>,
+    runtime: &Handle,
+) -> Result<Listener, NodeError> {
+    let address = supported(address);
+    let listener = Listener::start(Arc::clone(state), kind, address, tls, runtime).await;
+    listener.map_err(|source| NodeError::Listen { address, source })
 }

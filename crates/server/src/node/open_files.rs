@@ -10,9 +10,9 @@ const MIN_CONNECTIONS: usize = 64;
 const MIN_CONNECTIONS_PER_ADDRESS: usize = 1_024;
 
 /// Returns the configured connection limit, lowered if necessary to leave the reserved descriptors free.
-pub(super) fn connections(configured: usize, files: u64) -> usize {
-    let room = usize::try_from(files.saturating_sub(RESERVED)).unwrap_or(usize::MAX);
-    configured.min(room.max(MIN_CONNECTIONS))
+pub(super) fn connections(configured: usize, file_limit: u64) -> usize {
+    let available = usize::try_from(file_limit.saturating_sub(RESERVED)).unwrap_or(usize::MAX);
+    configured.min(available.max(MIN_CONNECTIONS))
 }
 
 /// Returns the default limit for one address.

@@ -14,10 +14,10 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the members whose peer address accepts connections.
 pub async fn answering(members: impl IntoIterator<Item = Member>) -> Vec<Member> {
-    let asked = members.into_iter().map(|member| async move {
+    let probes = members.into_iter().map(|member| async move {
         let addresses = resolver().resolve_address(&member.peer, LOOKUP_TIMEOUT).await.ok()?;
         let connected = timeout(TIMEOUT, first_success(&addresses, TcpStream::connect)).await;
         matches!(connected, Ok(Ok(_))).then_some(member)
     });
-    futures_util::future::join_all(asked).await.into_iter().flatten().collect()
+    futures_util::future::join_all(probes).await.into_iter().flatten().collect()
 }

@@ -46,6 +46,7 @@ async fn promote(
         invite(replica, founder, deadline).await?;
         initial_retention::apply(replica, data_dir, &bootstrap.admin, deadline).await?;
     }
+
     // A linearizable read ensures that the list of members is up to date.
     replica.view(Consistency::Linearizable, deadline).await?;
     for member in replica.status().members {
@@ -54,6 +55,7 @@ async fn promote(
             replica.remove(member.id, deadline).await?;
         }
     }
+
     replica.promote(file.node, deadline).await?;
     tracing::info!("this node is a voter");
     Ok(())
@@ -65,8 +67,10 @@ async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Res
     let hash = sha256(&[founder.ticket.secret.reveal().as_bytes()]);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms: MAX_TICKET_MS }));
     let system = Actor { user: "system".into(), credential: Credential::System };
-    let next = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
-    for _ in founder.others().filter(|other| other.id >= next) {
+
+    let next_node_id = replica.view(Consistency::Linearizable, deadline).await?.state.nodes.next;
+    // Each ticket takes the next node id, so the ids below `next_node_id` already have theirs.
+    for _ in founder.others().filter(|other| other.id >= next_node_id) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
             // This happens until the new cluster has adopted the latest rules.
             return Err(Unavailable::NotServing(format!("cannot create a ticket yet: {refusal:?}")));

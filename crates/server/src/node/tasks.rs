@@ -11,7 +11,7 @@ use super::NodeError;
 #[derive(Default)]
 pub(super) struct Tasks {
     running: JoinSet<()>,
-    about: HashMap<Id, Task>,
+    by_id: HashMap<Id, Task>,
 }
 
 struct Task {
@@ -22,23 +22,23 @@ struct Task {
 impl Tasks {
     /// Spawns a task that must run for as long as the node does.
     pub(super) fn spawn(&mut self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
-        self.about.insert(self.running.spawn(work).id(), Task { name, may_finish: false });
+        self.by_id.insert(self.running.spawn(work).id(), Task { name, may_finish: false });
     }
 
     /// Spawns a task that may finish, but must not panic.
     pub(super) fn spawn_finite(&mut self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) {
-        self.about.insert(self.running.spawn(work).id(), Task { name, may_finish: true });
+        self.by_id.insert(self.running.spawn(work).id(), Task { name, may_finish: true });
     }
 
     /// Waits until a task ends unexpectedly. This method is cancel safe.
     pub(super) async fn failed(&mut self) -> NodeError {
         while let Some(ended) = self.running.join_next_with_id().await {
             let (id, cause) = match ended {
-                Ok((id, ())) if self.about[&id].may_finish => continue,
+                Ok((id, ())) if self.by_id[&id].may_finish => continue,
                 Ok((id, ())) => (id, "it ended unexpectedly".to_owned()),
                 Err(error) => (error.id(), error.to_string()),
             };
-            return NodeError::TaskFailed { task: self.about[&id].name.to_owned(), cause };
+            return NodeError::TaskFailed { task: self.by_id[&id].name.to_owned(), cause };
         }
         std::future::pending().await
     }

@@ -33,6 +33,7 @@ pub fn serve(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     node::run_forming(config, Some(fill(config, file)))
 }
 
+/// Makes attempts until the data directory is complete. Each one uses the current content of the prepared file.
 async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     let dir = &config.data_dir;
     while !dir.join(NodeFile::NAME).exists() {
@@ -41,39 +42,48 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
                 "--prepared cannot be used with --plain-peers: prepared nodes identify each other by their certificates",
             ));
         }
+
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
         quartermaster_system::durable::sync_foreign(file);
         let prepared = Prepared::read(file)?;
         announced::check(config, &prepared.own().peer, &prepared.own().api);
-        let called = AtomicBool::new(false);
+
+        let contacted_by_member = AtomicBool::new(false);
         let peers = node::bind_async(config.peer_listen)?;
         // Report an unusable API port now, not only after the other nodes have started.
         drop(node::bind_async(config.listen)?);
         quartermaster_system::systemd::notify_ready();
+
         tokio::select! {
-            done = become_member(config, &prepared, &called) => done?,
-            failed = empty::answer_probes(peers, &prepared.ticket.identity, &called) => match failed? {},
-            () = replaced(file, &prepared) => tracing::info!("the prepared file has changed"),
+            done = become_member(config, &prepared, &contacted_by_member) => done?,
+            failed = empty::answer_probes(peers, &prepared.ticket.identity, &contacted_by_member) => match failed? {},
+            () = wait_until_replaced(file, &prepared) => tracing::info!("the prepared file has changed"),
         }
     }
     remove(&dir.join(FORMING))
 }
 
-async fn replaced(file: &Path, old: &Prepared) {
+async fn wait_until_replaced(file: &Path, old: &Prepared) {
     while !Prepared::read(file).is_ok_and(|new| new != *old) {
         sleep(RETRY_DELAY).await;
     }
 }
 
-async fn become_member(config: &NodeConfig, prepared: &Prepared, called: &AtomicBool) -> Result<(), SetupError> {
+/// Waits until this node may create the cluster or has joined it, and then writes the data directory.
+async fn become_member(
+    config: &NodeConfig,
+    prepared: &Prepared,
+    contacted_by_member: &AtomicBool,
+) -> Result<(), SetupError> {
     let dir = &config.data_dir;
     let TicketMember { name, peer, api, .. } = prepared.own();
     let address = NodeAddress { name: name.as_str().into(), peer: peer.as_str().into(), api: api.as_str().into() };
+
     let started = Instant::now();
     let mut last_logged = String::new();
     loop {
         let attempt = match &prepared.bootstrap {
-            Some(bootstrap) => check_may_create(prepared, bootstrap, called, started).await,
+            Some(bootstrap) => check_may_create(prepared, bootstrap, contacted_by_member, started).await,
             None if prepared.ticket.secret.reveal().is_empty() => {
                 Err(JoinError::Refused("the file is for a node that has already joined".to_owned()))
             }
@@ -81,23 +91,25 @@ async fn become_member(config: &NodeConfig, prepared: &Prepared, called: &Atomic
         };
         match attempt {
             Ok(()) => break,
-            Err(JoinError::Unavailable(why)) if why == last_logged => {}
-            Err(JoinError::Unavailable(why)) => {
-                tracing::info!(why, "waiting to form the cluster");
-                last_logged = why;
+            Err(JoinError::Unavailable(reason)) if reason == last_logged => {}
+            Err(JoinError::Unavailable(reason)) => {
+                tracing::info!(why = reason, "waiting to form the cluster");
+                last_logged = reason;
             }
-            Err(JoinError::Refused(why)) => {
+            Err(JoinError::Refused(reason)) => {
                 let host = peer.rsplit_once(':').map_or(&**peer, |(host, _)| host);
                 tracing::error!(
-                    why,
+                    why = reason,
                     "cannot start {name} from an empty disk: mount the node's disk, or give the node a new prepared \
                      file from `quartermaster cluster prepare --replace {host}`"
                 );
+                // Retrying cannot help. The caller starts over when the prepared file is replaced.
                 std::future::pending::<()>().await;
             }
         }
         sleep(RETRY_DELAY).await;
     }
+
     mark(&dir.join(FORMING))?;
     match &prepared.bootstrap {
         Some(bootstrap) => create_cluster(config, prepared, bootstrap, address),
@@ -110,16 +122,17 @@ async fn become_member(config: &NodeConfig, prepared: &Prepared, called: &Atomic
 /// cluster, and never create one.
 async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinError> {
     let mut ticket = Ticket { members: Vec::new(), ..prepared.ticket.clone() };
-    let mut why = Vec::new();
+    let mut reasons = Vec::new();
     for other in prepared.others() {
         match empty::is_empty(&ticket.identity, other).await {
             Ok(false) => ticket.members.push(other.clone()),
-            Ok(true) => why.push(format!("{} is empty", other.name)),
-            Err(error) => why.push(format!("{}: {error}", other.peer)),
+            Ok(true) => reasons.push(format!("{} is empty", other.name)),
+            Err(error) => reasons.push(format!("{}: {error}", other.peer)),
         }
     }
+
     if ticket.members.is_empty() {
-        return Err(JoinError::Unavailable(why.join("; ")));
+        return Err(JoinError::Unavailable(reasons.join("; ")));
     }
     node::join(&ticket, address, false, Instant::now() + JOIN_TIMEOUT).await
 }
@@ -129,7 +142,7 @@ async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinErro
 async fn check_may_create(
     prepared: &Prepared,
     bootstrap: &Bootstrap,
-    called: &AtomicBool,
+    contacted_by_member: &AtomicBool,
     started: Instant,
 ) -> Result<(), JoinError> {
     if wall_clock().timestamp() > bootstrap.until {
@@ -137,6 +150,7 @@ async fn check_may_create(
             "the prepared file is over a week old; if the cluster was never created, prepare a new file".to_owned(),
         ));
     }
+
     for other in prepared.others() {
         match empty::is_empty(&prepared.ticket.identity, other).await {
             Ok(true) => {}
@@ -149,11 +163,12 @@ async fn check_may_create(
             }
         }
     }
+
     // Wait even if the file lists no other node, because the cluster may have grown since the file was written.
     if started.elapsed() < LISTEN_FIRST {
         return Err(JoinError::Unavailable("listening for members of an existing cluster".to_owned()));
     }
-    if called.load(Ordering::Relaxed) {
+    if contacted_by_member.load(Ordering::Relaxed) {
         return Err(JoinError::Refused("a member of an existing cluster has contacted this node".to_owned()));
     }
     Ok(())
@@ -174,6 +189,7 @@ fn create_cluster(
         admin: bootstrap.admin.as_str().into(),
         password: bootstrap.password.reveal().into(),
     };
+
     let dir = &config.data_dir;
     node::create(dir, Some(&first))?;
     if let Some(bytes) = config.initial_retention_bytes {

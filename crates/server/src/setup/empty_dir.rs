@@ -37,12 +37,18 @@ impl EmptyDir {
             return Err(SetupError::invalid(format!("{} is not empty: it is a node's data directory", dir.display()))
                 .hint("start that node with `quartermaster serve`, or choose a new directory"));
         }
+
         if let Some(marker) = markers(dir).next() {
             undo(&quartermaster_types::text::read(&marker).unwrap_or_default())?;
-            let mut left = entries(dir)?;
-            left.retain(|path| *path != marker && !path.ends_with(dirs::LOST_AND_FOUND));
-            left.iter().chain([&marker]).try_for_each(|path| remove(path))?;
+            let mut leftovers = entries(dir)?;
+            leftovers.retain(|path| *path != marker && !path.ends_with(dirs::LOST_AND_FOUND));
+            for path in &leftovers {
+                remove(path)?;
+            }
+            // The marker goes last, so that an interrupted cleanup can be repeated.
+            remove(&marker)?;
         }
+
         dirs::create_empty(dir)?;
         Ok(EmptyDir { dir: dir.to_owned(), _lock: lock })
     }
@@ -69,7 +75,10 @@ impl EmptyDir {
 /// Removes a marker that a command left behind after it wrote `node.toml`. Call this before the node serves: if
 /// `node.toml` were lost later, the marker would make real data look like the remains of an attempt.
 pub fn remove_stale_marker(dir: &Path) -> Result<(), SetupError> {
-    markers(dir).filter(|_| dir.join(NodeFile::NAME).exists()).try_for_each(|marker| remove(&marker))
+    if !dir.join(NodeFile::NAME).exists() {
+        return Ok(());
+    }
+    markers(dir).try_for_each(|marker| remove(&marker))
 }
 
 fn markers(dir: &Path) -> impl Iterator<Item = PathBuf> {

@@ -1,5 +1,10 @@
 //! `serve --form`: nodes that are started with the same flags form a cluster through a shared directory.
 //!
+//! 1. Each node with an empty disk says so in the shared directory.
+//! 2. Once all of them have, the first node in `--expect` creates the cluster, and publishes its CA and the
+//!    administrator's password there.
+//! 3. The others use these to issue their own tickets, and join in the order of `--expect`.
+//!
 //! A node may be killed at any step. As long as its data directory contains the file `forming`, the node has never
 //! served requests. If `node.toml`, which is written last, is missing, the next start empties the directory and starts
 //! over. Otherwise it completes the remaining steps.
@@ -72,10 +77,11 @@ impl Form {
         let position = position.ok_or_else(|| SetupError::invalid(format!("--node-name {name} is not in --expect")))?;
         let own = others.remove(position);
         check_name("--cluster-name", &self.cluster_name)?;
-        let setup = SharedDir(dir);
+
+        let shared_dir = SharedDir(dir);
         let own = NewCluster {
             data_dir: config.data_dir.clone(),
-            operator_dir: setup.new_operator(),
+            operator_dir: shared_dir.new_operator(),
             name: self.cluster_name,
             zone: self.zone,
             admin: "admin".to_owned(),
@@ -83,11 +89,12 @@ impl Form {
             node: own,
         };
         own.check()?;
-        if dirs::create(&setup.0)?.starts_with(dirs::create(&own.data_dir)?) {
+
+        if dirs::create(&shared_dir.0)?.starts_with(dirs::create(&own.data_dir)?) {
             return Err(SetupError::invalid("the shared directory given to --form must be outside --data-dir"));
         }
-        let own_chain = config.tls.as_ref().map(|(chain, _)| dirs::read_text(chain)).transpose()?;
-        Ok(Some(Plan { setup, own, others, position, plain_peers: config.plain_peers, own_chain }))
+        let own_chain = config.tls.as_ref().map(|tls| dirs::read_text(&tls.certificate)).transpose()?;
+        Ok(Some(Plan { shared_dir, own, others, position, plain_peers: config.plain_peers, own_chain }))
     }
 }
 
@@ -113,34 +120,34 @@ fn members(names: &[String], config: &NodeConfig) -> Result<Vec<Member>, SetupEr
 /// Returns the files that an interrupted attempt left in a data directory. Fails if the directory has files that are
 /// not from such an attempt, because the caller deletes the returned files.
 pub(super) fn leftovers(data_dir: &Path) -> Result<Vec<PathBuf>, SetupError> {
-    let mut left = entries(data_dir)?;
-    left.retain(|path| !IGNORED_FILES.iter().any(|name| path.ends_with(name)));
-    if !left.is_empty() && !data_dir.join(FORMING).exists() {
+    let mut files = entries(data_dir)?;
+    files.retain(|path| !IGNORED_FILES.iter().any(|name| path.ends_with(name)));
+    if !files.is_empty() && !data_dir.join(FORMING).exists() {
         return Err(SetupError::invalid(format!(
             "{} is neither empty nor a node's data directory",
             data_dir.display()
         )));
     }
-    Ok(left)
+    Ok(files)
 }
 
 /// The reason an attempt ended early.
-enum Halt {
+enum AttemptError {
     /// The next attempt may succeed.
     Wait(String),
     /// The operator has to act.
     Fail(SetupError),
 }
 
-impl From<SetupError> for Halt {
-    fn from(error: SetupError) -> Halt {
-        Halt::Fail(error)
+impl From<SetupError> for AttemptError {
+    fn from(error: SetupError) -> AttemptError {
+        AttemptError::Fail(error)
     }
 }
 
 /// One node's part in forming a cluster.
 pub struct Plan {
-    setup: SharedDir,
+    shared_dir: SharedDir,
     /// This node, and the cluster that it creates if it is the first.
     own: NewCluster,
     others: Vec<Member>,
@@ -163,30 +170,33 @@ impl Plan {
         loop {
             match self.attempt().await {
                 Ok(()) => return Ok(()),
-                Err(Halt::Fail(error)) => return Err(error),
-                Err(Halt::Wait(why)) if why != last_logged => {
-                    tracing::info!(why, "waiting to form the cluster");
+                Err(AttemptError::Fail(error)) => return Err(error),
+                Err(AttemptError::Wait(reason)) if reason != last_logged => {
+                    tracing::info!(why = reason, "waiting to form the cluster");
                     quartermaster_system::systemd::notify_ready();
-                    last_logged = why;
+                    last_logged = reason;
                 }
-                Err(Halt::Wait(_same)) => {}
+                Err(AttemptError::Wait(_same)) => {}
             }
             sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn attempt(&self) -> Result<(), Halt> {
+    async fn attempt(&self) -> Result<(), AttemptError> {
         let NewCluster { data_dir, node: Member { name, .. }, .. } = &self.own;
+
+        // Fill the data directory. A node that creates the cluster holds the lock until it has published the CA.
         let mut lock = None;
         if !entries(data_dir)?.contains(&data_dir.join(NodeFile::NAME)) {
-            self.begin().await?;
-            if self.position == 0 && !self.setup.has_cluster()? {
+            self.report_empty_disk().await?;
+            if self.position == 0 && !self.shared_dir.has_cluster()? {
                 lock = Some(self.lock()?);
                 self.create_cluster().await?;
             } else {
                 self.join().await?;
             }
         }
+
         let file = NodeFile::read(data_dir).map_err(SetupError::from)?;
         let dir = data_dir.display();
         if file.name != *name {
@@ -194,9 +204,11 @@ impl Plan {
                 SetupError::invalid(format!("{dir} is the data directory of {}, not of {name}", file.name)).into()
             );
         }
+
+        // Complete the remaining steps, which a crash may have interrupted.
         if data_dir.join(FORMING).exists() {
             let _lock = lock.map_or_else(|| self.lock(), Ok)?;
-            self.setup.publish_operator()?;
+            self.shared_dir.publish_operator()?;
             if !is_authority_of(&self.authority()?, data_dir, &file) {
                 let error = SetupError::invalid(format!("another node has created the cluster since {dir} was set up"));
                 return Err(error
@@ -207,20 +219,21 @@ impl Plan {
                     .into());
             }
         }
-        self.setup.note_formed(name)?;
+
+        self.shared_dir.note_formed(name)?;
         Ok(remove(&data_dir.join(FORMING))?)
     }
 
     /// Removes what an interrupted attempt has left, and tells the others that this disk is empty.
-    async fn begin(&self) -> Result<(), SetupError> {
+    async fn report_empty_disk(&self) -> Result<(), SetupError> {
         let NewCluster { data_dir, node: Member { name, .. }, .. } = &self.own;
-        let left = leftovers(data_dir)?;
-        if self.setup.is_formed(name) {
+        let files = leftovers(data_dir)?;
+        if self.shared_dir.is_formed(name) {
             self.check_removed().await?;
-            self.setup.forget(name)?;
+            self.shared_dir.forget(name)?;
         }
-        left.iter().try_for_each(|path| remove(path))?;
-        self.setup.note_waiting(name)
+        files.iter().try_for_each(|path| remove(path))?;
+        self.shared_dir.note_waiting(name)
     }
 
     /// Fails unless the cluster confirms that this former member was removed. Otherwise a node that lost its disk could
@@ -232,14 +245,16 @@ impl Plan {
             Ok(_) => Err(self.lost_disk()),
             Err(error) if is_denied(&error) => Err(self.wrong_password(error)),
             Err(error) => {
-                let shared = self.setup.0.display();
+                let shared = self.shared_dir.0.display();
                 let mut hint = format!(
                     "mount the node's disk, or start the other nodes; if all disks are lost, empty {shared} \
                         as well"
                 );
                 if self.own_chain.is_some() {
-                    hint +=
-                        &format!(". With --tls-cert, put that certificate's CA in {}", self.setup.api_ca().display());
+                    hint += &format!(
+                        ". With --tls-cert, put that certificate's CA in {}",
+                        self.shared_dir.api_ca().display()
+                    );
                 }
                 let name = self.own.node.name.clone();
                 let dir = self.own.data_dir.clone();
@@ -249,21 +264,22 @@ impl Plan {
     }
 
     /// Creates the cluster if every other node has reported an empty disk and none of them is serving.
-    async fn create_cluster(&self) -> Result<(), Halt> {
-        if let Some(absent) = self.others.iter().find(|other| !self.setup.is_waiting(&other.name)) {
-            return Err(Halt::Wait(format!(
+    async fn create_cluster(&self) -> Result<(), AttemptError> {
+        if let Some(absent) = self.others.iter().find(|other| !self.shared_dir.is_waiting(&other.name)) {
+            return Err(AttemptError::Wait(format!(
                 "{} has not yet reported an empty disk in the shared --form directory",
                 absent.name
             )));
         }
         if let Some(running) = node::answering(self.others.clone()).await.first() {
-            return Err(Halt::Wait(format!("{} is reachable, so a cluster may already exist", running.peer)));
+            return Err(AttemptError::Wait(format!("{} is reachable, so a cluster may already exist", running.peer)));
         }
-        if self.setup.has_cluster()? {
-            return Err(Halt::Wait("another node has created the cluster".to_owned()));
+        if self.shared_dir.has_cluster()? {
+            return Err(AttemptError::Wait("another node has created the cluster".to_owned()));
         }
-        self.setup.make_password()?;
-        let password = hash_password(self.setup.password()?.expose())?;
+
+        self.shared_dir.make_password()?;
+        let password = hash_password(self.shared_dir.password()?.expose())?;
         remove(&self.own.operator_dir)?;
         mark(&self.own.data_dir.join(FORMING))?;
         let file = self.own.write(&new_authority()?, password)?;
@@ -272,51 +288,65 @@ impl Plan {
     }
 
     /// Joins under a new id, once the nodes that precede this one in `--expect` have joined.
-    async fn join(&self) -> Result<(), Halt> {
-        if !self.setup.operator().exists() {
-            return Err(Halt::Wait(format!("there is no CA in {}", self.setup.operator().display())));
+    async fn join(&self) -> Result<(), AttemptError> {
+        if !self.shared_dir.operator().exists() {
+            return Err(AttemptError::Wait(format!("there is no CA in {}", self.shared_dir.operator().display())));
         }
-        if let Some(earlier) = self.others[..self.position].iter().find(|other| self.setup.is_waiting(&other.name)) {
-            return Err(Halt::Wait(format!("{} must join first", earlier.name)));
+        if let Some(earlier) = self.others[..self.position].iter().find(|other| self.shared_dir.is_waiting(&other.name))
+        {
+            return Err(AttemptError::Wait(format!("{} must join first", earlier.name)));
         }
-        let halt = |error: SetupError| match &error {
-            SetupError::Client(
-                cause @ (ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. }),
-            ) => {
-                let tried = cause.tried().iter().map(|attempt| format!("; tried {}: {}", attempt.node, attempt.why));
-                Halt::Wait(format!("{cause}{}", tried.collect::<String>()))
-            }
-            _ if is_denied(&error) => Halt::Fail(self.wrong_password(error)),
-            _ => Halt::Fail(error),
-        };
+
+        let classify = |error: SetupError| self.classify(error);
         let authority = self.authority()?;
         let client = self.client(&authority)?;
-        if self.own_roles(&read_cluster(&client).await.map_err(halt)?).any(|role| role != MemberRole::Learner) {
+        // A learner with this name is left over from an interrupted join, but a voter has lost its disk.
+        if self.own_roles(&read_cluster(&client).await.map_err(classify)?).any(|role| role != MemberRole::Learner) {
             return Err(self.lost_disk().into());
         }
-        let ticket = self.request_ticket(&client, &authority).await.map_err(halt)?;
+
+        let ticket = self.request_ticket(&client, &authority).await.map_err(classify)?;
         let address = self.own.address();
         let deadline = Instant::now() + JOIN_TIMEOUT;
         // The leader rejects a join while it is promoting another node.
         while let Err(error) = node::join(&ticket, &address, self.plain_peers, deadline).await {
             sleep(RETRY_DELAY).await;
             if Instant::now() >= deadline {
-                return Err(Halt::Wait(error.to_string()));
+                return Err(AttemptError::Wait(error.to_string()));
             }
         }
+
         mark(&self.own.data_dir.join(FORMING))?;
         write_joined(&self.own.data_dir, &ticket, &address)?;
         tracing::info!(node = ticket.node, "this node has joined the cluster");
         Ok(())
     }
 
+    /// Decides whether another attempt can succeed after a request to the cluster has failed.
+    fn classify(&self, error: SetupError) -> AttemptError {
+        match &error {
+            SetupError::Client(
+                cause @ (ClientError::NoNode { .. } | ClientError::NotServed { .. } | ClientError::Unknown { .. }),
+            ) => {
+                let tried = cause.tried().iter().map(|attempt| format!("; tried {}: {}", attempt.node, attempt.why));
+                AttemptError::Wait(format!("{cause}{}", tried.collect::<String>()))
+            }
+            _ if is_denied(&error) => AttemptError::Fail(self.wrong_password(error)),
+            _ => AttemptError::Fail(error),
+        }
+    }
+
+    /// Obtains a ticket for this node. Its certificate keeps the host names of an earlier node with the same name.
     async fn request_ticket(&self, client: &Client, authority: &ClusterCa) -> Result<Ticket, SetupError> {
-        let (operator_dir, name) = (self.setup.operator(), &self.own.node.name);
+        let operator_dir = self.shared_dir.operator();
+        let name = &self.own.node.name;
         let earlier = IssuedHosts::load(&operator_dir, authority)?.of(NodeRef { id: None, name: Some(name) });
         let hosts = with_loopback([self.own.hosts.clone(), earlier].concat());
+
         let grant = Grant::request(client, TICKET_TTL).await?;
         let node = grant.granted.node;
         let ticket = grant.into_ticket(authority, &hosts);
+
         if ticket.is_ok()
             && let Err(error) = IssuedHosts::record(&operator_dir, authority, NodeRef::new(node, name), &hosts)
         {
@@ -330,23 +360,23 @@ impl Plan {
         ticket
     }
 
-    fn lock(&self) -> Result<File, Halt> {
-        node::lock(&self.setup.0).map_err(|error| Halt::Wait(error.to_string()))
+    fn lock(&self) -> Result<File, AttemptError> {
+        node::lock(&self.shared_dir.0).map_err(|error| AttemptError::Wait(error.to_string()))
     }
 
     fn authority(&self) -> Result<ClusterCa, SetupError> {
-        Ok(ClusterCa::load(&self.setup.operator())?)
+        Ok(ClusterCa::load(&self.shared_dir.operator())?)
     }
 
     /// Returns a client for the other nodes that signs in as the administrator.
     fn client(&self, authority: &ClusterCa) -> Result<Client, SetupError> {
         // With --tls-cert, assume that all nodes use the same CA, found in this node's chain or in the shared directory.
-        let shared = dirs::read_text(&self.setup.api_ca()).unwrap_or_default();
+        let shared = dirs::read_text(&self.shared_dir.api_ca()).unwrap_or_default();
         let trusted = [authority.certificate(), self.own_chain.as_deref().unwrap_or_default(), &shared];
         Ok(Client::new(ClientConfig {
             nodes: self.others.iter().map(|other| other.api.clone()).collect(),
             ca_pem: Some(trusted.join("\n").into()),
-            credential: Credential::Basic { user: self.own.admin.clone(), password: self.setup.password()? },
+            credential: Credential::Basic { user: self.own.admin.clone(), password: self.shared_dir.password()? },
             ..ClientConfig::default()
         })?)
     }
@@ -366,7 +396,7 @@ impl Plan {
     }
 
     fn wrong_password(&self, error: SetupError) -> SetupError {
-        error.hint(format!("write the admin user's current password to {}", self.setup.password_file().display()))
+        error.hint(format!("write the admin user's current password to {}", self.shared_dir.password_file().display()))
     }
 }
 

@@ -63,11 +63,12 @@ impl IssuedHosts {
         if !path.exists() {
             return Ok(empty);
         }
-        let found: IssuedHosts = toml::from_str(&dirs::read_text(&path)?).map_err(|error| {
+
+        let issued: IssuedHosts = toml::from_str(&dirs::read_text(&path)?).map_err(|error| {
             SetupError::invalid(format!("invalid {}: {}", path.display(), error.message()))
                 .hint("correct the file, or delete it and pass --host for each name that clients use")
         })?;
-        Ok(if found.cluster == empty.cluster { found } else { empty })
+        Ok(if issued.cluster == empty.cluster { issued } else { empty })
     }
 
     /// Returns the names in the node's latest certificate, or nothing if none is recorded.
@@ -85,10 +86,12 @@ impl IssuedHosts {
         // Nodes may be renewed in parallel. Not every file system can lock a directory, so a failure is ignored.
         let _lock = File::open(operator_dir).and_then(|dir| dir.lock().map(|()| dir));
         let mut issued = IssuedHosts::load(operator_dir, authority)?;
+
         if !issued.nodes.iter().any(|entry| entry.is_for(node)) {
             let name = node.name.map(str::to_owned);
             issued.nodes.push(Entry { name, ids: node.id.into_iter().collect(), hosts: Vec::new() });
         }
+
         for entry in issued.nodes.iter_mut().filter(|entry| entry.is_for(node)) {
             entry.name = entry.name.take().or_else(|| node.name.map(str::to_owned));
             entry.ids.extend(node.id);

@@ -46,6 +46,7 @@ impl NewCluster {
         let identity = certify(authority, FIRST_NODE, &self.hosts)?;
         authority.write(&self.operator_dir)?;
         IssuedHosts::record(&self.operator_dir, authority, NodeRef::new(FIRST_NODE, &self.node.name), &self.hosts)?;
+
         let first = InitCluster {
             cluster_id: authority.cluster().into(),
             name: self.name.as_str().into(),
@@ -112,6 +113,7 @@ pub fn write_node(
         api: address.api.to_string(),
         needs_a_quartermaster_that_knows_rules: None,
     };
+
     identity.write(&data_dir.join("identity"))?;
     dirs::write_private(&data_dir.join(NodeFile::NAME), &file.render()?)?;
     dirs::sync(data_dir)?;

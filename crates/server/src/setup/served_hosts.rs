@@ -26,11 +26,15 @@ pub async fn served_hosts(
     Ok(join_all(with_tls.map(|url| served_at(&connector, url))).await.into_iter().flatten().collect())
 }
 
+/// Performs a TLS handshake with `url`, and returns the node id and the host names in its certificate.
 async fn served_at(connector: &TlsConnector, url: &str) -> Option<(u64, Vec<String>)> {
-    let (host, port) = (host_of(url).ok()?, port_of(url).ok()?);
+    let host = host_of(url).ok()?;
+    let port = port_of(url).ok()?;
     let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+
     let name = &ServerName::try_from(host).ok()?;
     let handshake = |address| async move { connector.connect(name.clone(), TcpStream::connect(address).await?).await };
     let stream = resolver().connect(&address, TIMEOUT, handshake).await.ok()?;
-    api_names(stream.get_ref().1.peer_certificates()?.first()?)
+    let (_, session) = stream.get_ref();
+    api_names(session.peer_certificates()?.first()?)
 }

@@ -72,8 +72,10 @@ impl SharedDir {
 
     /// Returns true if the directory shows that a cluster was created.
     pub(super) fn has_cluster(&self) -> Result<bool, SetupError> {
-        let shows = |path: &PathBuf| *path == self.operator() || path.extension().is_some_and(|end| end == "formed");
-        Ok(entries(&self.0)?.iter().any(shows))
+        let is_evidence = |path: &PathBuf| {
+            *path == self.operator() || path.extension().is_some_and(|extension| extension == "formed")
+        };
+        Ok(entries(&self.0)?.iter().any(is_evidence))
     }
 
     /// Renames `operator.new/` to `operator/`, unless that already exists.

@@ -36,6 +36,7 @@ impl Grant {
             let cluster = granted.cluster_id;
             return Err(SetupError::invalid(format!("the CA in --operator-dir does not belong to cluster {cluster}")));
         }
+
         let member = |types::Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api };
         Ok(Ticket {
             cluster: granted.cluster_id,
