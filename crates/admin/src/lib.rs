@@ -20,7 +20,7 @@ use quartermaster_cli::{
     Context, Failure, blocking, download, files, new_credential, now, print, prompt, report, runtime, status, warnings,
 };
 use quartermaster_console::Manual;
-use quartermaster_presentation::audit::Found;
+use quartermaster_presentation::audit::JournalHashes;
 use quartermaster_server::node;
 
 type Cli = quartermaster_cli::Cli<FullServer>;
@@ -69,7 +69,7 @@ impl Server for FullServer {
             digest: verified.digest,
             records: verified.records,
             dropped: verified.dropped,
-            requested_hashes: verified.asked.map(|(audit, digest)| Found { audit, digest }),
+            requested_hashes: verified.asked.map(|(audit, digest)| JournalHashes { audit, digest }),
         })
     }
 }

@@ -5,7 +5,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::version::{Condition, Conditional, Object, Version};
+use quartermaster_core::domain::version::{Condition, Conditional, Version, VersionedObject};
 use quartermaster_replica::needs_upgrade;
 
 use super::error::{ApiError, BadRequest};
@@ -16,7 +16,7 @@ use super::response::Response;
 const MAX_TAGS: usize = 16;
 
 /// Returns an object's quoted entity tag, or `None` before rules version 7.
-pub(super) fn etag(state: &State, object: Object<'_>) -> Option<String> {
+pub(super) fn etag(state: &State, object: VersionedObject<'_>) -> Option<String> {
     object.version(state).map(quoted)
 }
 

@@ -13,7 +13,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::RULES_6;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_replica::{Consistency, Reply, Unavailable, View, check_rules_version, needs_upgrade};
 
 use super::error::{ApiError, BadRequest};
@@ -84,8 +84,9 @@ impl Call {
         let rules = self.view.as_ref().map_or(RULES_6, |view| view.state.rules);
         command.adapt_to(rules);
         debug_assert!(
-            self.route.is_versioned == Object::of(&command).is_some() || !self.route.path.starts_with("/api/v1/"),
-            "{} must be `.versioned()` if and only if `Object::of` returns an object for its command",
+            self.route.is_versioned == VersionedObject::of(&command).is_some()
+                || !self.route.path.starts_with("/api/v1/"),
+            "{} must be `.versioned()` if and only if `VersionedObject::of` returns an object for its command",
             self.route.path
         );
         if self.route.is_versioned {

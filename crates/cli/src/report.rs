@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use quartermaster_client::Request;
-use quartermaster_core::codec::sha256::Hashing;
+use quartermaster_core::codec::sha256::HashingReader;
 use quartermaster_core::domain::name::hex;
-use quartermaster_presentation::audit::report::{self, Verified};
+use quartermaster_presentation::audit::report::{self, VerifiedReport};
 use quartermaster_system::room::CheckedWriter;
 use serde_json::json;
 
@@ -119,7 +119,7 @@ impl Make {
         let saved = files::open(&out)?;
         let authority = context.client.ca_text()?;
         let (hash, verified) = blocking(move || {
-            let hash = Hashing::new(&saved).finish().map_err(|error| Failure::failed(error.to_string()))?;
+            let hash = HashingReader::new(&saved).finish().map_err(|error| Failure::failed(error.to_string()))?;
             Ok((hash, authority.map(|authority| report::verify_stream(saved, &authority, &[]))))
         })
         .await?;
@@ -193,6 +193,6 @@ async fn verify(context: &Context, file: &Path, checkpoints: &[PathBuf]) -> Resu
     Ok(())
 }
 
-fn say_notes(context: &Context, verified: &Verified) {
+fn say_notes(context: &Context, verified: &VerifiedReport) {
     verified.notes.iter().for_each(|note| context.out.say(&print::plain(note)));
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use clap::Args;
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_presentation::audit::Found;
+use quartermaster_presentation::audit::JournalHashes;
 
 use super::{Context, Failure};
 
@@ -55,7 +55,7 @@ pub struct VerifiedJournal {
     /// The number of usage records that have expired.
     pub dropped: u64,
     /// The heads of the hash chains at the requested position.
-    pub requested_hashes: Option<Found>,
+    pub requested_hashes: Option<JournalHashes>,
 }
 
 /// Responds to every server command by naming the package that has it.

@@ -81,7 +81,7 @@ fn main() {
         split(123_456_789, &bytes)
     });
     assert_eq!((costs.len(), costs.iter().sum::<u64>()), (MAX_POOLS, 123_456_789));
-    timed("daily volume for the renewal view", || demand::Past::new(&state, period).stacks);
+    timed("daily volume for the renewal view", || demand::PastDemand::new(&state, period).stacks);
     let bytes: usize = timed("checkpoint", || encode_chunks(&state).map(|chunk| chunk.len()).sum());
     println!("checkpoint size: {} MB", bytes >> 20);
 }

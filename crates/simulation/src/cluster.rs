@@ -22,7 +22,7 @@ use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, Stamp};
 use quartermaster_replica::Replica;
-use quartermaster_replica::in_memory::{InMemory, Saved};
+use quartermaster_replica::in_memory::{InMemory, SavedReplica};
 use quartermaster_testkit::world::{self, DAY_MS, START, stamp, system};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -94,7 +94,7 @@ impl Cluster {
     }
 
     /// Replaces the cluster with one that is restored from a backup, and starts it. Tokens remain valid.
-    pub fn restore(&self, backup: Saved) {
+    pub fn restore(&self, backup: SavedReplica) {
         self.stop();
         self.replica.revert(backup);
 

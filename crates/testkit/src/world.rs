@@ -10,8 +10,8 @@ use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_core::domain::cluster::restore::RestoreCluster;
 use quartermaster_core::domain::command::{Command, IdempotencyKey, Intent, IntentId};
-use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
-use quartermaster_core::domain::engine::record::{Outcome, Stored};
+use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
+use quartermaster_core::domain::engine::record::{Outcome, StoredRecord};
 use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
 use quartermaster_core::domain::license::term::LevelLimit;
 use quartermaster_core::domain::license::{Format, License, Meter, SeatGrant, Term};
@@ -50,7 +50,7 @@ pub fn decode_batch(bytes: &[u8]) -> Result<(Stamp, Vec<Intent>), Malformed> {
 pub struct World {
     pub ledger: Ledger,
     pub now: u64,
-    pub journal: Vec<Stored>,
+    pub journal: Vec<StoredRecord>,
     pub batches: Vec<Bytes>,
     /// True if the next batch is the first after an outage.
     pub after_outage: bool,
@@ -104,7 +104,7 @@ impl World {
     }
 
     /// Applies a batch as it would come from the log.
-    pub fn batch(&mut self, intents: &[Intent]) -> Vec<Applied> {
+    pub fn batch(&mut self, intents: &[Intent]) -> Vec<AppliedRecord> {
         let rules = self.ledger.state.rules;
         let encoded: Vec<Bytes> = intents.iter().map(|intent| intent.encode(rules)).collect();
         let after_outage = std::mem::take(&mut self.after_outage);
@@ -131,7 +131,7 @@ impl World {
     }
 
     /// Lets time pass until nothing more is due.
-    pub fn pass(&mut self) -> Vec<Applied> {
+    pub fn pass(&mut self) -> Vec<AppliedRecord> {
         let mut all = Vec::new();
         loop {
             let applied = self.batch(&[]);

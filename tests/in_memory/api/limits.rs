@@ -10,7 +10,7 @@ use hyper::header::CONTENT_LENGTH;
 use quartermaster_api::offload::Offload;
 use quartermaster_server::http::limits::Limits;
 use quartermaster_server::http::listener::Listener;
-use quartermaster_server::http::{ServerState, Serves};
+use quartermaster_server::http::{ListenerKind, ServerState};
 use quartermaster_testkit::lint_metrics;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -28,10 +28,10 @@ struct Server {
 }
 
 impl Server {
-    async fn start(serves: Serves, limits: Limits) -> Server {
+    async fn start(kind: ListenerKind, limits: Limits) -> Server {
         let state = ServerState::new(Cluster::new().context, None, limits);
         let address: SocketAddr = "127.0.0.1:0".parse().expect("is an address");
-        let listener = Listener::start(state.clone(), serves, address, None, &Handle::current()).await.expect("binds");
+        let listener = Listener::start(state.clone(), kind, address, None, &Handle::current()).await.expect("binds");
         Server { state, listener }
     }
 
@@ -77,7 +77,7 @@ fn expect_error(response: &str, status: u16, code: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_body_over_the_limit_is_413_with_and_without_a_length() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let huge = vec![b' '; (1 << 20) + 1];
     let head = request("POST /api/v1/pools", &format!("Content-Length: {}\r\n", huge.len()));
     expect_error(&server.send(&[head.as_bytes(), &huge]).await, 413, "too_large");
@@ -91,7 +91,7 @@ async fn a_body_over_the_limit_is_413_with_and_without_a_length() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chunk_of_an_absurd_length_is_a_clear_4xx() {
-    let server = Server::start(Serves::Api, limits()).await;
+    let server = Server::start(ListenerKind::Api, limits()).await;
     for path in ["POST /api/v1/pools", "POST /services/licenser/pools", "PUT /_license", "PUT /v1/license"] {
         for size in ["7fffffffffffffff", "fffffffffffffff0", "fffffffffffffffff0"] {
             let head = request(path, "Transfer-Encoding: chunked\r\n");
@@ -103,7 +103,7 @@ async fn a_chunk_of_an_absurd_length_is_a_clear_4xx() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heads_that_are_too_large_or_too_many_are_431() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let long = format!("X-Long: {}\r\n", "x".repeat(500_000));
     let response = server.send(&[request("GET /livez", &long).as_bytes()]).await;
     assert!(response.starts_with("HTTP/1.1 431 ") || response.is_empty(), "{response}");
@@ -117,7 +117,7 @@ async fn heads_that_are_too_large_or_too_many_are_431() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connections_without_a_complete_head_time_out() {
-    let server = Server::start(Serves::Api, limits()).await;
+    let server = Server::start(ListenerKind::Api, limits()).await;
     let begun = Instant::now();
     for half in [&b"GET /api/v1/pools HTTP/1.1\r\nHos"[..], b"", b"P"] {
         server.send(&[half]).await;
@@ -131,10 +131,10 @@ async fn a_stalled_body_is_408_and_a_truncated_one_ends_the_request() {
     // also when the whole request is too late before its body is, as by default
     let late = Limits { request: Duration::from_millis(800), ..Limits::default() };
     for limits in [late, limits()] {
-        let server = Server::start(Serves::Api, limits).await;
+        let server = Server::start(ListenerKind::Api, limits).await;
         expect_error(&server.send(&[head.as_bytes(), b"{\"name\":"]).await, 408, "too_slow");
     }
-    let server = Server::start(Serves::Api, limits()).await;
+    let server = Server::start(ListenerKind::Api, limits()).await;
     let mut stream = TcpStream::connect(server.listener.address).await.expect("connects");
     stream.write_all(head.as_bytes()).await.expect("is sent");
     stream.shutdown().await.expect("half closes");
@@ -144,7 +144,7 @@ async fn a_stalled_body_is_408_and_a_truncated_one_ends_the_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn malformed_requests_get_400_in_the_native_format() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let deep = format!("{}1{}", "[".repeat(100_000), "]".repeat(100_000));
     for (body, code) in
         [("{\"name\":", "bad_body"), ("[1,2", "bad_body"), (deep.as_str(), "too_deep"), ("", "bad_body")]
@@ -167,7 +167,7 @@ async fn malformed_requests_get_400_in_the_native_format() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn unknown_paths_are_404_and_wrong_methods_405_with_allow() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     for path in ["/nothing", "/api", "/api/v1", "/api/v1/pools/a/b", "/service/licenser/pools"] {
         expect_error(&server.send(&[request(&format!("GET {path}"), "").as_bytes()]).await, 404, "unknown_path");
     }
@@ -183,7 +183,7 @@ async fn unknown_paths_are_404_and_wrong_methods_405_with_allow() {
 #[tokio::test]
 async fn idle_connections_cannot_fill_the_share_of_an_address() {
     let limits = Limits { connections_per_address: 4, ..Limits::default() };
-    let server = Server::start(Serves::Api, limits).await;
+    let server = Server::start(ListenerKind::Api, limits).await;
     let mut idle = Vec::new();
     let mut kept = 0;
     for _ in 0..20 {
@@ -206,7 +206,7 @@ async fn idle_connections_cannot_fill_the_share_of_an_address() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn health_is_open_and_turns_false_before_the_listener_stops() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let ask = |line: &str| format!("{line} HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n");
     let response = server.send(&[ask("GET /readyz?verbose").as_bytes()]).await;
     assert!(response.contains("200 OK") && response.contains("[+]raft_leader ok"), "{response}");
@@ -224,12 +224,12 @@ async fn health_is_open_and_turns_false_before_the_listener_stops() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_open_on_their_own_listener_only() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let ask = "GET /metrics HTTP/1.1\r\nHost: q\r\nConnection: close\r\n\r\n";
     expect_error(&server.send(&[ask.as_bytes()]).await, 401, "unauthenticated");
     let response = server.send(&[request("GET /metrics", "").as_bytes()]).await;
     assert!(response.contains("quartermaster_raft_has_leader 1\n"), "{response}");
-    let server = Server::start(Serves::Metrics, Limits::default()).await;
+    let server = Server::start(ListenerKind::Metrics, Limits::default()).await;
     let response = server.send(&[ask.as_bytes()]).await;
     assert!(
         response.contains("text/plain; version=0.0.4")
@@ -241,7 +241,7 @@ async fn metrics_are_open_on_their_own_listener_only() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_of_reports_is_answered_line_by_line() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let head = request("POST /api/v1/usage", "Content-Type: application/x-ndjson\r\nTransfer-Encoding: chunked\r\n");
     let lines: String =
         (1..=2500).map(|at| format!("{{\"slave\":\"S\",\"sequence\":{at},\"rows\":[{{\"bytes\":2}}]}}\n")).collect();
@@ -330,7 +330,7 @@ async fn a_scrape_passes_promtool() {
     let state = ServerState::new(cluster.context, Some(recorder), Limits::default());
     let address: SocketAddr = "127.0.0.1:0".parse().expect("is an address");
     let listener =
-        Listener::start(state.clone(), Serves::Metrics, address, None, &Handle::current()).await.expect("binds");
+        Listener::start(state.clone(), ListenerKind::Metrics, address, None, &Handle::current()).await.expect("binds");
     let server = Server { state, listener };
     let response = server.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await;
     let (_, text) = response.split_once("\r\n\r\n").expect("has a body");
@@ -347,7 +347,7 @@ async fn a_scrape_passes_promtool() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_browsers_are_redirected_to_the_console() {
-    let server = Server::start(Serves::Api, Limits::default()).await;
+    let server = Server::start(ListenerKind::Api, Limits::default()).await;
     let is_led = async |method: &str, accept: &str| {
         let head = request(&format!("{method} /"), &format!("Accept: {accept}\r\n"));
         server.send(&[head.as_bytes()]).await.contains("\r\nlocation: /ui")

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_replica::Page;
 use serde_json::{Value, json};
 
@@ -53,7 +53,7 @@ async fn the_journal_grows_with_the_changes_and_its_audit_records_name_no_users(
     let added: usize = journal()[before..].iter().map(|stored| stored.bytes.len()).sum();
     assert!(added < 400, "{added}");
 
-    let names_user = |stored: &Stored| memchr::memmem::find(&stored.bytes, b"private-name").is_some();
+    let names_user = |stored: &StoredRecord| memchr::memmem::find(&stored.bytes, b"private-name").is_some();
     assert!(journal().iter().any(names_user));
     assert!(!estate.cluster.in_memory.audit_records(ALL).0.iter().any(names_user));
     assert!(!estate.get("journal").await.to_string().contains("private-name"));

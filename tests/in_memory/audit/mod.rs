@@ -7,7 +7,7 @@ mod what_if;
 
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::{Class, Command};
-use quartermaster_core::domain::engine::record::{Outcome, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, StoredRecord};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::slave;
@@ -57,7 +57,7 @@ trait Audited {
     fn uses(&mut self, slave: &str, bytes: u64, days_ago: u64);
     fn hires(&mut self, name: &str);
     fn takes(&mut self, user: &str, workers: Option<u64>);
-    fn audit_records(&self) -> impl Iterator<Item = &Stored>;
+    fn audit_records(&self) -> impl Iterator<Item = &StoredRecord>;
     fn everything(&self) -> Scope;
     fn true_up(&self, scope: Scope, keys: &Keys) -> Result<Vec<u8>, VerifyError>;
     fn true_up_with(&self, scope: Scope, keys: &Keys, short_excerpt: bool) -> Result<Vec<u8>, VerifyError>;
@@ -106,7 +106,7 @@ impl Audited for World {
         self.run(self.user(user), Command::Seat(SeatCommand::Checkout { request: checkout, short_lease: false }));
     }
 
-    fn audit_records(&self) -> impl Iterator<Item = &Stored> {
+    fn audit_records(&self) -> impl Iterator<Item = &StoredRecord> {
         self.journal.iter().filter(|stored| stored.class == Class::Audit)
     }
 
@@ -127,7 +127,7 @@ impl Audited for World {
         .with_short_excerpt(short_excerpt);
         self.audit_records().try_for_each(|stored| report.add(stored))?;
         let (signed, mut file) = (report.finish(&keys.signer)?, Vec::new());
-        let records: Vec<Stored> = self.audit_records().cloned().collect();
+        let records: Vec<StoredRecord> = self.audit_records().cloned().collect();
         for part in signed.parts {
             match part {
                 Part::Bytes(bytes) => file.extend(bytes),

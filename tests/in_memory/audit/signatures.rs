@@ -6,11 +6,11 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::sha256::sha256;
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_presentation::audit::report::{Part, Report, Scope, verify, verify_stream};
-use quartermaster_presentation::audit::{Chain, Found, Position};
+use quartermaster_presentation::audit::{Chain, JournalHashes, Position};
 use quartermaster_testkit::world::World;
 
 use super::{Audited as _, Keys, dispute, files};
@@ -56,11 +56,14 @@ fn any_flipped_bit_in_an_audit_record_is_found() {
         chain.add(stored).expect("a record");
         for (bit, changed) in flipped(&stored.bytes, 1) {
             let mut other = before;
-            let added = other.add(&Stored { bytes: changed.into(), ..stored.clone() });
+            let added = other.add(&StoredRecord { bytes: changed.into(), ..stored.clone() });
             assert!(added.is_err() || other.head != chain.head, "bit {bit} of record {}", stored.seq);
         }
     }
-    assert_eq!(Position::of(&world.ledger.state).compare(Some(Found { audit: chain.head, digest: None })), Ok(()));
+    assert_eq!(
+        Position::of(&world.ledger.state).compare(Some(JournalHashes { audit: chain.head, digest: None })),
+        Ok(())
+    );
 }
 
 #[test]

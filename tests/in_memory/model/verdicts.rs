@@ -14,7 +14,7 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::demand::Past;
+use quartermaster_core::projection::demand::PastDemand;
 use quartermaster_core::projection::expiry::Coverage;
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::of_loss;
@@ -200,7 +200,8 @@ impl Run {
 
     fn verdicts(&self) -> [Verdict; 2] {
         let state = &self.world.ledger.state;
-        let past = Past::new(state, Period { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) });
+        let past =
+            PastDemand::new(state, Period { from: state.calendar.today.back(DAYS), to: state.calendar.today.back(1) });
         let coverage = Coverage::new(state);
         self.expiring.each_ref().map(|license| of_loss(&past, &coverage, license, coverage.losses(license)[0], None))
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use quartermaster_client::{host_of, port_of};
 use quartermaster_server::node::listen_ip;
-use quartermaster_system::identity::{Prepared, TicketMember};
+use quartermaster_system::identity::{PreparedNode, TicketMember};
 
 /// The data directory and the settings of the packaged service.
 const SERVICE_DATA: &str = "/var/lib/quartermaster";
@@ -149,7 +149,7 @@ fn listen(host: &str, port: u16, is_plain: bool) -> SocketAddr {
 
 /// Returns the command that starts a new node from the file that `cluster prepare` has written. On another machine, it
 /// expects a copy of that file in the working directory.
-pub(super) fn serve_prepared(file: &Path, prepared: &Prepared) -> String {
+pub(super) fn serve_prepared(file: &Path, prepared: &PreparedNode) -> String {
     let TicketMember { name, peer, api, .. } = prepared.own();
     let is_local = host_of(api).is_ok_and(|host| listen_ip(&host).is_loopback());
     let file = if is_local { file } else { file.file_name().map_or(file, Path::new) };

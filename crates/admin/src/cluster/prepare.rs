@@ -13,7 +13,7 @@ use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
     served_hosts,
 };
-use quartermaster_system::identity::{Bootstrap, ClusterCa, Prepared, Secret, Ticket, TicketMember, wall_clock};
+use quartermaster_system::identity::{Bootstrap, ClusterCa, PreparedNode, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
 use super::{hosts, replace, ticket};
@@ -181,7 +181,7 @@ impl Prepare {
                 identity,
             };
             let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
-            rows.push(self.write(Prepared { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
+            rows.push(self.write(PreparedNode { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
             certified.push((NodeRef::new(node.id, &node.name), hosts));
         }
 
@@ -265,7 +265,7 @@ impl Prepare {
 
             let node_id = ticket.node;
             let is_new = !ticket.secret.reveal().is_empty();
-            match self.write(Prepared { ticket, bootstrap: None }, purpose, &hosts) {
+            match self.write(PreparedNode { ticket, bootstrap: None }, purpose, &hosts) {
                 Ok(row) => rows.push(row),
                 Err(failure) if is_new => return Err(revoke_ticket(&client, node_id, failure).await),
                 Err(failure) => return Err(failure),
@@ -334,7 +334,7 @@ impl Prepare {
 
     /// Returns true if the member's file would create a cluster without contacting any other node.
     fn can_create_alone(&self, member: &Member) -> bool {
-        Prepared::read(&self.file(&member.name)).is_ok_and(|prepared| {
+        PreparedNode::read(&self.file(&member.name)).is_ok_and(|prepared| {
             let is_valid = |bootstrap: &Bootstrap| bootstrap.until >= wall_clock().timestamp();
             prepared.bootstrap.as_ref().is_some_and(is_valid) && prepared.others().next().is_none()
         })
@@ -353,7 +353,7 @@ impl Prepare {
         let id = member.map(|member| member.id);
         let recorded =
             IssuedHosts::load(&self.operator_dir, authority).map_err(failure)?.of(NodeRef { id, name: Some(name) });
-        let in_file = Prepared::read(&self.file(name))
+        let in_file = PreparedNode::read(&self.file(name))
             .ok()
             .filter(|old| authority.is_of(&old.ticket.cluster))
             .and_then(|old| quartermaster_system::identity::hosts(&old.ticket.identity.api.certificate).ok());
@@ -381,7 +381,7 @@ impl Prepare {
     }
 
     /// Writes a node's file, and returns its table row.
-    fn write(&self, prepared: Prepared, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
+    fn write(&self, prepared: PreparedNode, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
         let node = prepared.own().clone();
         let file = self.file(&node.name);
         prepared.write(&file)?;
@@ -394,7 +394,7 @@ impl Prepare {
 /// Prints how each node uses its file without systemd.
 fn say_how_to_start(context: &Context, rows: &[Value]) -> Result<(), Failure> {
     for file in rows.iter().filter_map(|row| row["file"].as_str()).map(std::path::Path::new) {
-        let prepared = Prepared::read(file)?;
+        let prepared = PreparedNode::read(file)?;
         let name = &prepared.own().name;
 
         // A file with new certificates has no secret to join with, and its node already has a command.

@@ -8,7 +8,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::archive::Reader;
-use quartermaster_core::codec::sha256::{Hash, Hashing, sha256};
+use quartermaster_core::codec::sha256::{Hash, HashingReader, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::offline;
@@ -137,7 +137,7 @@ pub fn unpack(
     // The rebuilt list must equal the one in the archive.
     let signed = listing.finish();
     let files = &signed[PURPOSE.len()..];
-    if entry.bytes != files.len() as u64 || Hashing::new(&mut archive).finish()? != sha256(&[files]) {
+    if entry.bytes != files.len() as u64 || HashingReader::new(&mut archive).finish()? != sha256(&[files]) {
         return Err(changed("a file in the backup was modified"));
     }
 
@@ -204,7 +204,7 @@ fn copy(from: impl Read, to: &Path, chunk: &mut [u8], mut on_progress: impl FnMu
         file => file.map_err(BackupError::Write)?,
     };
 
-    let mut from = Hashing::new(from);
+    let mut from = HashingReader::new(from);
     while let count @ 1.. = from.read(chunk)? {
         to.write_all(&chunk[..count]).map_err(BackupError::Write)?;
         on_progress(count as u64);

@@ -7,7 +7,7 @@ use std::path::Path;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::archive::{END, padding};
-use quartermaster_core::codec::sha256::Hashing;
+use quartermaster_core::codec::sha256::HashingReader;
 use quartermaster_system::identity::Signer;
 
 use super::{FILES, HEAD, Head, Listing, PURPOSE, SIGNATURE, STATE, Signature, header, pretty};
@@ -30,7 +30,7 @@ pub fn write(head: &Head, dir: &Path, signer: &Signer, mut to: impl Write) -> io
     // Writes one entry of the archive, and returns the hash of its content.
     let mut append = |name: &str, bytes: u64, content: &mut dyn Read| {
         to.write_all(header(name, bytes, head.made)?.as_bytes())?;
-        let mut content = Hashing::new(content.take(bytes));
+        let mut content = HashingReader::new(content.take(bytes));
         if io::copy(&mut content, &mut to)? < bytes {
             return Err(io::Error::new(io::ErrorKind::UnexpectedEof, format!("{name} shrank while it was being read")));
         }

@@ -5,7 +5,7 @@ use std::path::Path;
 use quartermaster_client::types::{JournalChain, SignedPosition};
 use quartermaster_client::{Client, Request};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_presentation::audit::{Found, Position};
+use quartermaster_presentation::audit::{JournalHashes, Position};
 use quartermaster_presentation::fields::name;
 use serde_json::json;
 
@@ -74,7 +74,7 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
 }
 
 /// Recomputes the hashes at record `seq` from the files of a stopped node.
-async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>, Failure> {
+async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<JournalHashes>, Failure> {
     let dir = data_dir.to_owned();
     let bar = print::bar(u64::MAX, "checking records");
     blocking(move || {
@@ -89,7 +89,7 @@ async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<Found>,
 }
 
 /// Asks the cluster for its hashes at a position. Returns `None` if its journal does not have that record.
-async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Found>, Failure> {
+async fn in_cluster(context: &Context, position: &Position) -> Result<Option<JournalHashes>, Failure> {
     let request = Request::journal_chain().query("seq", position.seq).waiting(TIMEOUT);
     let chain: JournalChain = context.client.connect()?.send(request).await?.read()?;
     if chain.cluster_id != *position.cluster {
@@ -101,5 +101,5 @@ async fn in_cluster(context: &Context, position: &Position) -> Result<Option<Fou
 
     let audit = from_hex(&chain.audit)
         .ok_or_else(|| Failure::failed("invalid response: the head of the audit chain is missing"))?;
-    Ok((chain.seq == position.seq).then(|| Found { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
+    Ok((chain.seq == position.seq).then(|| JournalHashes { audit, digest: chain.digest.as_deref().and_then(from_hex) }))
 }

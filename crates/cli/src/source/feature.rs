@@ -1,7 +1,7 @@
 //! `source features` and `source holders`: who uses the seats of FlexNet, RLM and similar servers.
 
 use clap::Args;
-use quartermaster_agent::Checked;
+use quartermaster_agent::CheckedSource;
 use quartermaster_client::Request;
 use quartermaster_presentation::fields::pointer;
 
@@ -64,7 +64,7 @@ impl Selection {
 }
 
 /// Formats the holders that `source check` has found, and the lines that it did not understand.
-pub(crate) fn checked_holders(checked: &Checked) -> String {
+pub(crate) fn checked_holders(checked: &CheckedSource) -> String {
     let mut rows = Vec::new();
     for (feature, holders) in checked.report.survey.iter().flat_map(|survey| &survey.holders) {
         for holder in holders {

@@ -194,7 +194,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
     }
 
     let checked = quartermaster_agent::check_sources(settings.source).await?;
-    let to_json = |source: &quartermaster_agent::Checked| {
+    let to_json = |source: &quartermaster_agent::CheckedSource| {
         json!({
             "name": source.name, "state": source.state(), "report": source.report, "why": source.why,
             "unclear": source.unclear,
@@ -213,7 +213,7 @@ async fn check(context: &Context, mut settings: AgentSettings, name: Option<Stri
 }
 
 /// Formats what `source check` has read from one source.
-fn describe_check(source: &quartermaster_agent::Checked) -> String {
+fn describe_check(source: &quartermaster_agent::CheckedSource) -> String {
     let report = &source.report;
     let outcome = report.problem.map_or(source.state().to_string(), |problem| format!("{problem}: {}", source.why));
     let title = plain(&format!("{} ({}): {outcome}", source.name, report.kind));

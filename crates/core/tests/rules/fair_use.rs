@@ -10,7 +10,7 @@ use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
-use quartermaster_core::domain::fair_use::{self, Entry, Limit, Spent};
+use quartermaster_core::domain::fair_use::{self, Consumption, Entry, Limit};
 use quartermaster_core::domain::job::{JobCommand, Kind, NewJob};
 use quartermaster_core::domain::name::{Name, Set};
 use quartermaster_core::domain::refusal::Refusal;
@@ -72,7 +72,7 @@ fn with_ids(now: u64, slave: &str, ids: std::ops::Range<u32>) -> impl Iterator<I
 }
 
 /// Sets an account's counters, for limits that would take too long to reach.
-fn spend(world: &mut World, user: &str, spent: Spent) {
+fn spend(world: &mut World, user: &str, spent: Consumption) {
     world.ledger.state.fair_use.load(Entry::Account(user.into(), spent));
 }
 
@@ -201,7 +201,7 @@ fn beyond_two_million_slaves_an_account_adds_ten_thousand_a_day() {
     let too_many = ReportStatus::Refused(ReportRefusal::TooManySlaves);
     assert_eq!(send(&mut world, "fleet", [report("new", 1, 1), report("0-0", 2, 1)]), [too_many.clone(), COUNTED]);
     assert_eq!(send(&mut world, "idx1", [report("idx1", 1, 1)]), [COUNTED]);
-    spend(&mut world, "other", Spent { extra_slaves: 9_999, ..Spent::default() });
+    spend(&mut world, "other", Consumption { extra_slaves: 9_999, ..Consumption::default() });
     let reports = [report("a", 1, 1), report("b", 1, 1), report("a", 2, 1)];
     assert_eq!(send(&mut world, "other", reports), [COUNTED, too_many, COUNTED]);
 }
@@ -216,14 +216,14 @@ fn audit_records_are_limited_but_a_seat_can_always_be_returned() {
     );
     assert!(is_done(&run(&mut world, "ci", checkout())));
     for (user, most) in [("guest", 16 * MIB), ("idx7", 16 * MIB), ("ci", 256 * MIB), ("fleet", 256 * MIB)] {
-        spend(&mut world, user, Spent { audit_bytes: most - 1, ..Spent::default() });
+        spend(&mut world, user, Consumption { audit_bytes: most - 1, ..Consumption::default() });
         assert!(is_done(&login(&mut world, user)));
         assert_eq!(login(&mut world, user), Outcome::Refused(Refusal::AccountLimit { limit: Limit::AuditBytes, most }));
     }
     assert!(!is_done(&run(&mut world, "ci", checkout())));
     assert!(is_done(&run(&mut world, "ci", Command::Seat(SeatCommand::Return { id: 1, ending: None }))));
     assert_eq!(send(&mut world, "idx7", [report("idx7", 1, 1)]), [COUNTED]);
-    spend(&mut world, "admin", Spent { audit_bytes: 1 << 60, ..Spent::default() });
+    spend(&mut world, "admin", Consumption { audit_bytes: 1 << 60, ..Consumption::default() });
     assert!(is_done(&login(&mut world, "admin")) && is_done(&login(&mut world, "idx1")));
     assert_eq!(limited(&world).len(), 4);
 }
@@ -237,13 +237,13 @@ fn the_journal_takes_4_gib_of_an_account_and_1_tib_of_an_unbound_reporter() {
         world.journal.last().unwrap().bytes.len() as u64
     );
     for (user, most) in [("idx7", 4 << 30), ("ci", 4 << 30), ("fleet", 1 << 40)] {
-        spend(&mut world, user, Spent { journal_bytes: most - 1, ..Spent::default() });
+        spend(&mut world, user, Consumption { journal_bytes: most - 1, ..Consumption::default() });
         assert_eq!(fair_use::check_journal(&world.ledger.state, user), Ok(()));
-        spend(&mut world, user, Spent { journal_bytes: most, ..Spent::default() });
+        spend(&mut world, user, Consumption { journal_bytes: most, ..Consumption::default() });
         let refusal = Refusal::AccountLimit { limit: Limit::JournalBytes, most };
         assert_eq!(fair_use::check_journal(&world.ledger.state, user), Err(refusal));
     }
-    spend(&mut world, "admin", Spent { journal_bytes: 1 << 60, ..Spent::default() });
+    spend(&mut world, "admin", Consumption { journal_bytes: 1 << 60, ..Consumption::default() });
     assert_eq!(limited(&world), ["ci", "fleet", "idx7"].map(|user| (user, Limit::JournalBytes)));
 }
 
@@ -281,7 +281,7 @@ fn repeated_requests_leave_a_hundred_audit_records_a_day() {
 #[test]
 fn different_refusals_leave_one_mib_of_audit_records_a_day() {
     let mut world = world(RULES_8);
-    spend(&mut world, "guest", Spent { repeat_bytes: MIB - 1, ..Spent::default() });
+    spend(&mut world, "guest", Consumption { repeat_bytes: MIB - 1, ..Consumption::default() });
     run(&mut world, "guest", Command::Seat(SeatCommand::Return { id: 1, ending: None }));
     run(&mut world, "guest", checkout());
     assert_eq!([CommandKind::ReturnSeat, CommandKind::TakeSeat].map(|kind| audit_records(&world, kind)), [1, 0]);
@@ -291,7 +291,7 @@ fn different_refusals_leave_one_mib_of_audit_records_a_day() {
 #[test]
 fn a_demoted_refusal_that_is_proposed_again_is_counted_once() {
     let mut world = world(RULES_8);
-    spend(&mut world, "guest", Spent { repeat_bytes: MIB, ..Spent::default() });
+    spend(&mut world, "guest", Consumption { repeat_bytes: MIB, ..Consumption::default() });
     let intent = world.intent(world.user("guest"), None, checkout());
     let applied = world.batch(&[intent.clone(), intent]);
     assert_eq!(applied[1].record.outcome, Outcome::Repeated { seq: applied[0].record.seq });
@@ -310,7 +310,7 @@ fn the_newest_description_counts_but_only_the_first_ones_of_a_day_are_audit_reco
     (0..9).for_each(|_| drop(describe(&mut world, "idx1", "idx1", meters(1_000, 200))));
     assert_eq!(audit_records(&world, CommandKind::DescribeSource), 16);
     assert_is_restored(&world);
-    spend(&mut world, "fleet", Spent { description_bytes: 16 * MIB - 1, ..Spent::default() });
+    spend(&mut world, "fleet", Consumption { description_bytes: 16 * MIB - 1, ..Consumption::default() });
     ["a", "b"].into_iter().for_each(|source| drop(describe(&mut world, "fleet", source, meters(1, 1))));
     assert_eq!(audit_records(&world, CommandKind::DescribeSource), 17);
 }
@@ -418,7 +418,7 @@ fn demoted_records_and_counters_keep_their_bytes() {
     let mut world = world(RULES_8);
     (0..101).for_each(|id| drop(run(&mut world, "guest", Command::Seat(SeatCommand::Return { id, ending: None }))));
     let last = Record::decode(&world.journal.last().unwrap().bytes).unwrap();
-    let spent = Spent {
+    let spent = Consumption {
         usage_bytes: 1,
         extra_slaves: 2,
         journal_bytes: 3,

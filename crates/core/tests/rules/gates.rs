@@ -10,7 +10,7 @@ use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::gate::agent::{Agent, AgentKey, CheckIn, Problems, ReportedGate};
-use quartermaster_core::domain::gate::enforcement::{GateState, Recorded, state_of};
+use quartermaster_core::domain::gate::enforcement::{GateState, RecordedChange, state_of};
 use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange};
 use quartermaster_core::domain::gate::{Entry, GateCommand, GateEvent};
 use quartermaster_core::domain::name::Set;
@@ -18,7 +18,7 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::projection::demand::Past;
+use quartermaster_core::projection::demand::PastDemand;
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::of_quota;
 use quartermaster_testkit::world::{DAY_MS, World, system};
@@ -103,7 +103,7 @@ fn stored_checkpoint_entries_are_read_and_written_again_unchanged() {
         Entry::Opening("web".into(), Moment(1)),
         Entry::Agent(key.clone(), agent),
         Entry::Enforced(key, Arc::new(vec![(1, GateState::Near)])),
-        Entry::Recorded(1, Recorded::default()),
+        Entry::Recorded(1, RecordedChange::default()),
         Entry::SweptTo("b@h".into()),
     ];
     for (_, bytes) in golden_lines("gates", &[("Entries", codec::encode(2, &entries))]) {
@@ -175,7 +175,7 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
         world.run(world.admin(), check_in("h", gate));
         world.pass();
         let today = world.ledger.state.calendar.today;
-        let past = Past::new(&world.ledger.state, Period { from: today, to: today });
+        let past = PastDemand::new(&world.ledger.state, Period { from: today, to: today });
         assert_eq!(of_quota(&past, "enterprise", 100).result.as_str(), expected);
     }
 }

@@ -18,7 +18,7 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::slave::EditSlave;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9, RULES_10};
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_testkit::world::{World, license, report};
 
 use crate::oidc::{create_user, link, links, oidc, rule, trust};
@@ -197,7 +197,8 @@ fn unversioned_fields(rules: u32, order: impl IntoIterator<Item = usize>) -> BTr
         let choice: &mut usize = choices.entry(index).or_default();
         *choice = 1 - *choice;
         let (field, command) = &edits[*choice][index];
-        let object = Object::of(command).expect("add the command to `Object::of` in domain/version.rs");
+        let object =
+            VersionedObject::of(command).expect("add the command to `VersionedObject::of` in domain/version.rs");
 
         let before = object.version(&world.ledger.state);
         accept(&mut world, command.clone());
@@ -219,7 +220,7 @@ proptest! {
     #[test]
     fn every_edit_changes_the_version(order in orders()) {
         let fields = unversioned_fields(NEWEST_RULES, order);
-        prop_assert!(fields.is_empty(), "add {:?} to `Object::version` in domain/version.rs", fields);
+        prop_assert!(fields.is_empty(), "add {:?} to `VersionedObject::version` in domain/version.rs", fields);
     }
 }
 

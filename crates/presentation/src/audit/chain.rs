@@ -2,7 +2,7 @@
 
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::command::Class;
-use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::state::Heads;
 
@@ -24,7 +24,7 @@ impl Chain {
     ///
     /// # Errors
     /// Fails if the bytes do not decode to an audit record with the expected sequence number.
-    pub fn add(&mut self, stored: &Stored) -> Result<Record, VerifyError> {
+    pub fn add(&mut self, stored: &StoredRecord) -> Result<Record, VerifyError> {
         let record = decode(stored.seq, &stored.bytes)?;
 
         // The rules version decides how a record is hashed, and already applies to the record that adopts it.

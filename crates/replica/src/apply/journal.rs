@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::codec::{self, Malformed};
 use quartermaster_core::domain::command::Class;
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::time::Day;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -89,7 +89,7 @@ pub(crate) const fn retention(class: Class) -> Retention {
 }
 
 /// Returns the database row for a record.
-pub(crate) fn row(stored: &Stored) -> Row<'_> {
+pub(crate) fn row(stored: &StoredRecord) -> Row<'_> {
     Row {
         seq: stored.seq,
         retention: retention(stored.class),
@@ -102,14 +102,14 @@ pub(crate) fn row(stored: &Stored) -> Row<'_> {
 ///
 /// # Errors
 /// Fails if the row is too short to begin with a digest.
-pub(crate) fn stored(row: StoredRow) -> Result<Stored, JournalError> {
+pub(crate) fn stored(row: StoredRow) -> Result<StoredRecord, JournalError> {
     let StoredRow { seq, retention: row_retention, bytes } = row;
     let class = match row_retention {
         Retention::Audit => Class::Audit,
         Retention::Bulk => Class::Bulk,
     };
     let digest: Hash = bytes.get(..DIGEST_BYTES).and_then(|head| head.try_into().ok()).ok_or(JournalError::Row(seq))?;
-    Ok(Stored { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..), follows: None })
+    Ok(StoredRecord { seq, class, digest, bytes: Bytes::from(bytes).slice(DIGEST_BYTES..), follows: None })
 }
 
 /// Records that have been applied but not yet written to the database. They are stored as one chunk per group of
@@ -126,7 +126,7 @@ struct Tail {
 /// A non-empty run of consecutive records.
 #[derive(Debug)]
 struct Chunk {
-    rows: Vec<Stored>,
+    rows: Vec<StoredRecord>,
     bytes: usize,
 }
 
@@ -139,11 +139,11 @@ impl Tail {
         Tail { position, first_digest, ..Tail::default() }
     }
 
-    fn get(&self, seq: u64) -> Option<Stored> {
+    fn get(&self, seq: u64) -> Option<StoredRecord> {
         self.rows_from(seq).next().filter(|stored| stored.seq == seq).cloned()
     }
 
-    fn push(&mut self, rows: Vec<Stored>) {
+    fn push(&mut self, rows: Vec<StoredRecord>) {
         let Some(first) = rows.first() else { return };
         if first.seq == 1 {
             self.first_digest = Some(first.digest);
@@ -165,14 +165,14 @@ impl Tail {
     }
 
     /// Iterates over the records from `seq` on.
-    fn rows_from(&self, seq: u64) -> impl Iterator<Item = &Stored> {
+    fn rows_from(&self, seq: u64) -> impl Iterator<Item = &StoredRecord> {
         let before = self.chunks.partition_point(|chunk| chunk.rows.last().is_some_and(|last| last.seq < seq));
         let chunks = self.chunks.range(before..);
         chunks.flat_map(|chunk| &chunk.rows).skip_while(move |stored| stored.seq < seq)
     }
 
     /// Iterates over the records before `seq`, newest first.
-    fn rows_before(&self, seq: u64) -> impl Iterator<Item = &Stored> {
+    fn rows_before(&self, seq: u64) -> impl Iterator<Item = &StoredRecord> {
         let upto = self.chunks.partition_point(|chunk| chunk.rows.first().is_some_and(|first| first.seq < seq));
         let chunks = self.chunks.range(..upto).rev();
         chunks.flat_map(|chunk| chunk.rows.iter().rev()).skip_while(move |stored| stored.seq >= seq)
@@ -218,7 +218,7 @@ impl Journal {
     }
 
     /// Appends newly applied records. They are visible to readers immediately.
-    pub(crate) fn append(&self, records: Vec<Stored>, position: Position, rules: u32) {
+    pub(crate) fn append(&self, records: Vec<StoredRecord>, position: Position, rules: u32) {
         self.rules.require(rules);
         let seq = position.seq;
         {
@@ -269,7 +269,7 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<Stored>, JournalError> {
+    pub(crate) fn page(&self, after: u64, limit: usize) -> Result<Vec<StoredRecord>, JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (tail_start, from_tail) = {
             let tail = self.tail.lock();
@@ -299,7 +299,7 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<Stored>, u64), JournalError> {
+    pub(crate) fn audit_page(&self, after: u64, limit: usize) -> Result<(Vec<StoredRecord>, u64), JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (chunks, end) = {
             let tail = self.tail.lock();
@@ -322,11 +322,11 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError> {
+    pub(crate) fn page_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, JournalError> {
         // Read the tail first: any record that leaves it afterwards is already in the database, so none is missed.
         let (tail_start, mut records) = {
             let tail = self.tail.lock();
-            let is_wanted = |stored: &&Stored| !page.audit_only || stored.class == Class::Audit;
+            let is_wanted = |stored: &&StoredRecord| !page.audit_only || stored.class == Class::Audit;
             let from_tail: Vec<_> = tail.rows_before(page.before).filter(is_wanted).take(page.limit).cloned().collect();
             (tail.first().unwrap_or(u64::MAX), from_tail)
         };
@@ -346,7 +346,7 @@ impl Journal {
     ///
     /// # Errors
     /// Fails if the database cannot be read.
-    pub(crate) fn get(&self, seq: u64) -> Result<Option<Stored>, JournalError> {
+    pub(crate) fn get(&self, seq: u64) -> Result<Option<StoredRecord>, JournalError> {
         let in_tail = self.tail.lock().get(seq);
         if in_tail.is_some() {
             return Ok(in_tail);
@@ -355,7 +355,7 @@ impl Journal {
     }
 
     /// Like [`Journal::get`], but uses a blocking thread unless the record is still in memory.
-    pub(crate) async fn fetch(self: &Arc<Self>, seq: u64) -> Result<Option<Stored>, JournalError> {
+    pub(crate) async fn fetch(self: &Arc<Self>, seq: u64) -> Result<Option<StoredRecord>, JournalError> {
         let in_tail = self.tail.lock().get(seq);
         if in_tail.is_some() {
             return Ok(in_tail);

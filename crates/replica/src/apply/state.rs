@@ -6,8 +6,8 @@ use std::sync::Arc;
 use quartermaster_core::codec;
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::Intent;
-use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
@@ -94,7 +94,7 @@ impl AppliedState {
         &mut self,
         stamp: &Stamp,
         intents: impl IntoIterator<Item = Intent>,
-        mut on_applied: impl FnMut(Applied),
+        mut on_applied: impl FnMut(AppliedRecord),
     ) -> Vec<FrozenState> {
         let AppliedState { ledger, usage } = self;
         let mut sums = Sums::default();
@@ -132,7 +132,7 @@ impl AppliedState {
     }
 
     /// Applies stored records. With [`Scope::Everything`], verifies that they continue the journal's chain.
-    pub(crate) fn replay(&mut self, records: &[Stored], scope: Scope) -> Result<(), ReplayError> {
+    pub(crate) fn replay(&mut self, records: &[StoredRecord], scope: Scope) -> Result<(), ReplayError> {
         let mut sums = Sums::default();
         for stored in records {
             let malformed = |error| ReplayError::Malformed(stored.seq, error);
@@ -145,7 +145,7 @@ impl AppliedState {
         Ok(())
     }
 
-    fn replay_one(&mut self, stored: &Stored, sums: &mut Sums) -> Result<(), ReplayError> {
+    fn replay_one(&mut self, stored: &StoredRecord, sums: &mut Sums) -> Result<(), ReplayError> {
         let malformed = |error| ReplayError::Malformed(stored.seq, error);
         let record = Record::decode(&stored.bytes).map_err(malformed)?;
         let mut reports = record.outcome.reports();

@@ -10,8 +10,8 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use quartermaster_core::codec::Malformed;
 use quartermaster_core::domain::command::Intent;
-use quartermaster_core::domain::engine::ledger::Applied;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::ledger::AppliedRecord;
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Stamp};
@@ -51,7 +51,7 @@ struct Replies {
 /// Results of applied entries that have not been published yet.
 #[derive(Default)]
 struct PendingOutput {
-    rows: Vec<Stored>,
+    rows: Vec<StoredRecord>,
     own_records: Vec<Record>,
     /// The position of an [`Event::StateMarked`] in the entry that is being applied.
     mark_seq: Option<u64>,
@@ -68,8 +68,8 @@ struct PendingOutput {
 
 impl PendingOutput {
     /// Keeps the parts of a record that are needed for publishing and drops the rest.
-    fn add(&mut self, applied: Applied, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
-        let Applied { record, stored } = applied;
+    fn add(&mut self, applied: AppliedRecord, waiters: &PendingProposals, days: &mut Arc<Vec<(Day, u64)>>) {
+        let AppliedRecord { record, stored } = applied;
         self.rows.push(stored);
 
         if let Outcome::Done(events) = &record.outcome {

@@ -12,7 +12,7 @@
 use std::path::Path;
 
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::Heads;
@@ -175,14 +175,14 @@ impl Chains {
         self.heads.seq
     }
 
-    /// Returns [`Stored::follows`] for the next record, which has the position `seq`.
+    /// Returns [`StoredRecord::follows`] for the next record, which has the position `seq`.
     pub(super) fn heads_before(&self, seq: u64) -> Option<Heads> {
         let are_known = self.bulk_head_known && self.heads.seq + 1 == seq;
         (are_known && self.rules.computes_bulk_digests()).then_some(self.heads)
     }
 
     /// Verifies the next record.
-    pub(super) fn take(&mut self, stored: &Stored) -> Result<(), VerifyError> {
+    pub(super) fn take(&mut self, stored: &StoredRecord) -> Result<(), VerifyError> {
         let seq = stored.seq;
         self.skip_dropped_before(seq)?;
 
@@ -262,7 +262,7 @@ mod tests {
 
     /// A journal with three bulk records, the end of their day, and one more record of each class. The first of these
     /// adopts newer rules.
-    fn journal() -> Vec<Stored> {
+    fn journal() -> Vec<StoredRecord> {
         let mut heads = Heads::default();
         let kinds = [
             CommandKind::Mark,
@@ -279,7 +279,7 @@ mod tests {
             .collect()
     }
 
-    fn next(heads: &mut Heads, rules: u32, kind: CommandKind) -> Stored {
+    fn next(heads: &mut Heads, rules: u32, kind: CommandKind) -> StoredRecord {
         let closed =
             DayClosed { day: Day(1), totals: Default::default(), bulk_head: heads.bulk, calendar: Calendar::default() };
         let events = match kind {
@@ -303,10 +303,10 @@ mod tests {
         if kind == CommandKind::CloseDay {
             heads.bulk = Hash::default();
         }
-        Stored { seq: record.seq, class: kind.class(), bytes, digest: heads.digest(), follows: None }
+        StoredRecord { seq: record.seq, class: kind.class(), bytes, digest: heads.digest(), follows: None }
     }
 
-    fn check(journal: &[Stored], droppable: u64) -> Result<Chains, VerifyError> {
+    fn check(journal: &[StoredRecord], droppable: u64) -> Result<Chains, VerifyError> {
         let mut chains = Chains::new(droppable);
         journal.iter().try_for_each(|stored| chains.take(stored)).map(|()| chains)
     }
@@ -335,7 +335,7 @@ mod tests {
     #[test]
     fn a_dropped_record_has_an_audit_head_but_no_digest() {
         let journal = journal();
-        let found = |journal: &[Stored], seq| {
+        let found = |journal: &[StoredRecord], seq| {
             let mut chains = Chains { requested_seq: Some(seq), ..Chains::new(4) };
             journal.iter().try_for_each(|stored| chains.take(stored)).expect("untouched");
             chains.requested_hashes

@@ -13,7 +13,7 @@ use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::origin::Origin;
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_types::api::MemberRole;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
@@ -264,7 +264,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the journal cannot be read.
-    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
+    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<StoredRecord>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
         let limit = page.limit.min(MAX_PAGE_RECORDS);
         let mut last_seq = shared.journal.subscribe();
@@ -279,7 +279,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the journal cannot be read.
-    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
+    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, Unavailable> {
         let shared = Arc::clone(self.readable()?);
         blocking(move || shared.journal.page_back(PageBack { limit: page.limit.min(MAX_PAGE_RECORDS), ..page })).await
     }
@@ -297,7 +297,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the journal cannot be read.
-    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<StoredRecord>, u64), Unavailable> {
         let shared = Arc::clone(self.readable()?);
         blocking(move || shared.journal.audit_page(page.after, page.limit.min(MAX_PAGE_RECORDS))).await
     }

@@ -11,9 +11,9 @@ use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey, Intent, IntentId};
 use quartermaster_core::domain::engine::deadline::next_deadline;
-use quartermaster_core::domain::engine::ledger::{Applied, Ledger};
+use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
 use quartermaster_core::domain::engine::origin::Origin;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_types::api::MemberRole;
@@ -42,7 +42,7 @@ struct Inner {
     stamp: Stamp,
     /// The number of the next intent.
     next: u64,
-    journal: Vec<Stored>,
+    journal: Vec<StoredRecord>,
     /// The chunks of each checkpoint, by position.
     checkpoints: BTreeMap<u64, Vec<Vec<u8>>>,
     /// The position up to which bulk records were dropped.
@@ -158,21 +158,21 @@ impl InMemory {
     }
 
     /// Returns the journal's records after a position.
-    pub fn journal(&self, page: Page) -> Vec<Stored> {
+    pub fn journal(&self, page: Page) -> Vec<StoredRecord> {
         let journal = &self.inner.lock().journal;
         let start = journal.partition_point(|stored| stored.seq <= page.after);
         journal[start..].iter().take(page.limit).cloned().collect()
     }
 
     /// Returns the journal's records before a position, newest first.
-    pub fn journal_back(&self, page: PageBack) -> Vec<Stored> {
+    pub fn journal_back(&self, page: PageBack) -> Vec<StoredRecord> {
         let is_wanted =
-            |stored: &&Stored| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
+            |stored: &&StoredRecord| stored.seq < page.before && (!page.audit_only || stored.class == Class::Audit);
         self.inner.lock().journal.iter().rev().filter(is_wanted).take(page.limit).cloned().collect()
     }
 
     /// Returns the audit records after a position, and the journal's end.
-    pub fn audit_records(&self, page: Page) -> (Vec<Stored>, u64) {
+    pub fn audit_records(&self, page: Page) -> (Vec<StoredRecord>, u64) {
         let inner = self.inner.lock();
         let audit = inner.journal.iter().filter(|stored| stored.seq > page.after && stored.class == Class::Audit);
         (audit.take(page.limit).cloned().collect(), inner.ledger.state.heads.seq)
@@ -234,17 +234,17 @@ impl Archive for InMemory {
         Some(state::from_chunks(seq, chunks.into_iter().map(Ok), scope).expect("what was just encoded decodes"))
     }
 
-    fn records(&self, page: Page) -> Result<Vec<Stored>, JournalError> {
+    fn records(&self, page: Page) -> Result<Vec<StoredRecord>, JournalError> {
         Ok(self.journal(page))
     }
 
-    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError> {
+    fn records_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, JournalError> {
         Ok(self.journal_back(page))
     }
 }
 
 impl Inner {
-    fn apply(&mut self, intent: Option<Intent>) -> Vec<Applied> {
+    fn apply(&mut self, intent: Option<Intent>) -> Vec<AppliedRecord> {
         let stamp = Stamp { times_set: self.ledger.state.times_set, ..self.stamp };
         self.stamp.after_outage = false;
 

@@ -11,7 +11,7 @@ use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::command::{Command, IdempotencyKey};
 use quartermaster_core::domain::engine::origin::Origin;
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::state::State;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -116,7 +116,7 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if this node is not serving requests, or the records cannot be read.
-    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<Stored>, Unavailable> {
+    pub async fn journal(&self, page: Page, wait: Duration) -> Result<Vec<StoredRecord>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal(page)),
             Replica::Cluster(cluster) => cluster.journal(page, wait).await,
@@ -128,7 +128,7 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if this node is not serving requests, or the records cannot be read.
-    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<Stored>, Unavailable> {
+    pub async fn journal_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.journal_back(page)),
             Replica::Cluster(cluster) => cluster.journal_back(page).await,
@@ -140,7 +140,7 @@ impl Replica {
     ///
     /// # Errors
     /// Fails if this node is not serving requests, or the records cannot be read.
-    pub async fn audit_records(&self, page: Page) -> Result<(Vec<Stored>, u64), Unavailable> {
+    pub async fn audit_records(&self, page: Page) -> Result<(Vec<StoredRecord>, u64), Unavailable> {
         match self {
             Replica::InMemory(in_memory) => Ok(in_memory.audit_records(page)),
             Replica::Cluster(cluster) => cluster.audit_records(page).await,

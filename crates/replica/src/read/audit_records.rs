@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 
 use crate::{Page, Replica, Unavailable, host};
 
@@ -19,7 +19,7 @@ impl Replica {
         &self,
         last: u64,
         mut sum: T,
-        add: fn(&mut T, &Stored) -> Result<(), E>,
+        add: fn(&mut T, &StoredRecord) -> Result<(), E>,
     ) -> Result<T, Unavailable> {
         let mut after = 0;
         loop {

@@ -1,7 +1,7 @@
 //! Tests of journals that have records from before and after rules version 10, which stores reports more compactly.
 
 use quartermaster_core::domain::command::{Class, Command, IdempotencyKey};
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 use quartermaster_core::domain::state::{RULES_9, RULES_10};
 use quartermaster_core::domain::stored::checkpoint;
 use quartermaster_testkit::world::{DAY_MS, World, system};
@@ -36,7 +36,7 @@ pub(crate) fn history() -> World {
     world
 }
 
-pub(crate) fn write(db: &StateDb, records: &[Stored]) {
+pub(crate) fn write(db: &StateDb, records: &[StoredRecord]) {
     let position = Position { seq: records.last().expect("a record").seq, ..Position::default() };
     db.append(records.iter().map(row), &[(POSITION_KEY, &position.encode())]).expect("written");
 }
@@ -51,11 +51,11 @@ fn find(block: &[u8], part: &[u8]) -> Option<usize> {
     block.windows(part.len()).position(|window| window == part)
 }
 
-fn reports(world: &World) -> Vec<&Stored> {
+fn reports(world: &World) -> Vec<&StoredRecord> {
     world.journal.iter().filter(|record| find(&record.bytes, b"<key").is_some()).collect()
 }
 
-fn database(records: &[Stored]) -> (tempfile::TempDir, StateDb) {
+fn database(records: &[StoredRecord]) -> (tempfile::TempDir, StateDb) {
     let dir = tempfile::tempdir().expect("a directory");
     let db = StateDb::create(&dir.path().join("state")).expect("a database");
     write(&db, records);
@@ -113,7 +113,7 @@ fn the_sixth_release_has_stored_reports_without_whole_digests_and_they_verify() 
 
     let (records, _) = journal(&db);
     let bulk: Vec<_> = records.iter().filter(|record| record.class == Class::Bulk).collect();
-    let is_short = |record: &Stored| blocks.iter().all(|(_, block)| find(block, &record.digest).is_none());
+    let is_short = |record: &StoredRecord| blocks.iter().all(|(_, block)| find(block, &record.digest).is_none());
     assert!(bulk.iter().rev().take(20).all(|record| is_short(record)));
 
     verify_database(&db, None, |_, _| {}).unwrap();

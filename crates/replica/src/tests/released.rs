@@ -6,7 +6,7 @@ use std::path::Path;
 
 use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
-use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, Stored};
+use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
 use quartermaster_core::domain::stored::batch::open_batch;
@@ -33,8 +33,8 @@ pub(super) fn unpack(release: &str, to: &Path) -> Dirs {
 }
 
 /// Returns all records, and the state after replaying them.
-pub(super) fn journal(db: &StateDb) -> (Vec<Stored>, AppliedState) {
-    let mut journal = Vec::<Stored>::new();
+pub(super) fn journal(db: &StateDb) -> (Vec<StoredRecord>, AppliedState) {
+    let mut journal = Vec::<StoredRecord>::new();
     let mut applied_state = AppliedState::default();
     loop {
         let after = journal.last().map_or(0, |last| last.seq);

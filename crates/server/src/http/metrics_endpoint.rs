@@ -229,7 +229,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
         let id = hex(&license.id[..6]);
         let losses = coverage.losses(license);
         for loss in &losses {
-            let [kind, name] = loss.of.labels().map(str::to_owned);
+            let [kind, name] = loss.allowance.labels().map(str::to_owned);
             let amount = if loss.before == u64::MAX { f64::INFINITY } else { value(loss.before - loss.after) };
             lost.push((vec![id.clone(), kind, name], amount));
         }
@@ -238,8 +238,9 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     text.gauge(metrics::LICENSE_COVERED, covered);
     text.gauge(metrics::LICENSE_LOSS, lost);
 
-    let excess =
-        exceeded(state).take(MAX_SERIES).map(|excess| (excess.of.labels().to_vec(), value(excess.used - excess.limit)));
+    let excess = exceeded(state)
+        .take(MAX_SERIES)
+        .map(|excess| (excess.allowance.labels().to_vec(), value(excess.used - excess.limit)));
     text.gauge(metrics::LIMIT_EXCESS, excess);
 }
 

@@ -12,8 +12,8 @@ use quartermaster_replica::peers::Security;
 use quartermaster_replica::{CertificateStatus, metrics};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{
-    CurrentSigner, IdentityError, NodeIdentity, Prepared, Signer, days_left, expires, is_older_authority, peer_client,
-    peer_server, sites,
+    CurrentSigner, IdentityError, NodeIdentity, PreparedNode, Signer, days_left, expires, is_older_authority,
+    peer_client, peer_server, sites,
 };
 use quartermaster_types::text;
 
@@ -251,7 +251,7 @@ fn adopt(prepared: Option<&Path>, dir: &Path, node: u64) {
 }
 
 fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
-    let new = Prepared::read(path)?.ticket.identity;
+    let new = PreparedNode::read(path)?.ticket.identity;
     let hash = hex(&sha256(&[new.ca.as_bytes(), new.node.certificate.as_bytes(), new.api.certificate.as_bytes()]));
     if text::read(&dir.join(ADOPTED)).is_ok_and(|adopted| adopted == hash) {
         return Ok(());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::node::NodeAddress;
 use quartermaster_replica::peers::messages::{PeerCall, PeerReply};
-use quartermaster_replica::peers::{Local, Peers, Security};
+use quartermaster_replica::peers::{LocalNode, Peers, Security};
 use quartermaster_replica::types::Member;
 use quartermaster_system::identity::{Ticket, peer_client, peer_server};
 use tokio::time::Instant;
@@ -42,7 +42,7 @@ pub async fn join(
             authority: ticket.identity.name().map_err(refused)?.cluster,
         }
     };
-    let peers = Peers::new(Local { node: ticket.node, cluster: ticket.cluster.clone(), security });
+    let peers = Peers::new(LocalNode { node: ticket.node, cluster: ticket.cluster.clone(), security });
     let member =
         Member { name: address.name.to_string(), peer: address.peer.to_string(), api: address.api.to_string() };
 

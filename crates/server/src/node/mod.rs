@@ -38,11 +38,11 @@ use quartermaster_api::offload::Offload;
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::engine::ledger::known_rules;
 use quartermaster_core::domain::state::FIRST_RULES;
-use quartermaster_replica::apply::verify::Verified;
+use quartermaster_replica::apply::verify::Verification;
 use quartermaster_replica::metrics::{self, Recorder};
 use quartermaster_replica::types::Member;
 use quartermaster_replica::{Cluster, FlushPolicy, Options, Phase, Readers, Replica, Timing};
-use quartermaster_system::identity::Prepared;
+use quartermaster_system::identity::PreparedNode;
 use quartermaster_system::logging;
 use quartermaster_system::systemd::notify_ready;
 use rustix::fs::{FlockOperation, flock};
@@ -86,7 +86,7 @@ pub fn verify(
     data_dir: &Path,
     requested_seq: Option<u64>,
     progress: impl FnMut(u64, u64),
-) -> Result<Verified, NodeError> {
+) -> Result<Verification, NodeError> {
     NodeFile::read(data_dir)?;
     // The lock file is not created, so that a copy on a read-only disk can be verified.
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
@@ -229,7 +229,7 @@ async fn serve(
     let check = announced::check_member(replica.clone(), config.clone(), file.clone());
     tasks.spawn_finite("checking the announced addresses", check);
     if promotes_itself {
-        let prepared = config.prepared.as_ref().and_then(|path| Prepared::read(path).ok());
+        let prepared = config.prepared.as_ref().and_then(|path| PreparedNode::read(path).ok());
         let prepared =
             prepared.filter(|prepared| prepared.ticket.node == file.node && prepared.ticket.cluster == file.cluster);
         tasks.spawn_finite("becoming a voter", promotion::run(replica, config.data_dir.clone(), file, prepared));

@@ -10,7 +10,7 @@ use quartermaster_core::domain::cluster::node::{CreateTicket, MAX_TICKET_MS, Tic
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_replica::{Consistency, Phase, Replica, Unavailable};
-use quartermaster_system::identity::Prepared;
+use quartermaster_system::identity::PreparedNode;
 use quartermaster_types::api::MemberRole;
 use tokio::time::{Instant, sleep};
 
@@ -23,7 +23,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Retries until this node is a voter.
-pub(super) async fn run(replica: Replica, data_dir: PathBuf, file: NodeFile, prepared: Option<Prepared>) {
+pub(super) async fn run(replica: Replica, data_dir: PathBuf, file: NodeFile, prepared: Option<PreparedNode>) {
     if replica.phase().wait_for(Phase::serves).await.is_err() {
         return;
     }
@@ -37,7 +37,7 @@ async fn promote(
     replica: &Replica,
     data_dir: &Path,
     file: &NodeFile,
-    prepared: Option<&Prepared>,
+    prepared: Option<&PreparedNode>,
 ) -> Result<(), Unavailable> {
     let deadline = Instant::now() + ATTEMPT_TIMEOUT;
     if let Some(founder) = prepared
@@ -63,7 +63,7 @@ async fn promote(
 
 /// Creates the tickets for the prepared node ids. All tickets share one secret. An extra ticket is harmless, because a
 /// ticket only admits the node whose certificate contains the ticket's node id.
-async fn invite(replica: &Replica, founder: &Prepared, deadline: Instant) -> Result<(), Unavailable> {
+async fn invite(replica: &Replica, founder: &PreparedNode, deadline: Instant) -> Result<(), Unavailable> {
     let hash = sha256(&[founder.ticket.secret.reveal().as_bytes()]);
     let command = Command::Ticket(TicketCommand::Create(CreateTicket { hash, ttl_ms: MAX_TICKET_MS }));
     let system = Actor { user: "system".into(), credential: Credential::System };

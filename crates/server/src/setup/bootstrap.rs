@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use quartermaster_core::domain::cluster::InitCluster;
 use quartermaster_core::domain::cluster::node::NodeAddress;
-use quartermaster_system::identity::{Bootstrap, Prepared, Ticket, TicketMember, wall_clock};
+use quartermaster_system::identity::{Bootstrap, PreparedNode, Ticket, TicketMember, wall_clock};
 use tokio::time::{Instant, sleep};
 
 use super::dirs::{self, mark, remove};
@@ -45,7 +45,7 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
 
         leftovers(dir)?.iter().try_for_each(|path| remove(path))?;
         quartermaster_system::durable::sync_foreign(file);
-        let prepared = Prepared::read(file)?;
+        let prepared = PreparedNode::read(file)?;
         announced::check(config, &prepared.own().peer, &prepared.own().api);
 
         let contacted_by_member = AtomicBool::new(false);
@@ -63,8 +63,8 @@ async fn fill(config: &NodeConfig, file: &Path) -> Result<(), SetupError> {
     remove(&dir.join(FORMING))
 }
 
-async fn wait_until_replaced(file: &Path, old: &Prepared) {
-    while !Prepared::read(file).is_ok_and(|new| new != *old) {
+async fn wait_until_replaced(file: &Path, old: &PreparedNode) {
+    while !PreparedNode::read(file).is_ok_and(|new| new != *old) {
         sleep(RETRY_DELAY).await;
     }
 }
@@ -72,7 +72,7 @@ async fn wait_until_replaced(file: &Path, old: &Prepared) {
 /// Waits until this node may create the cluster or has joined it, and then writes the data directory.
 async fn become_member(
     config: &NodeConfig,
-    prepared: &Prepared,
+    prepared: &PreparedNode,
     contacted_by_member: &AtomicBool,
 ) -> Result<(), SetupError> {
     let dir = &config.data_dir;
@@ -120,7 +120,7 @@ async fn become_member(
 
 /// Joins through the nodes that have data. An empty first node would mistake the request for a sign of an existing
 /// cluster, and never create one.
-async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinError> {
+async fn join(prepared: &PreparedNode, address: &NodeAddress) -> Result<(), JoinError> {
     let mut ticket = Ticket { members: Vec::new(), ..prepared.ticket.clone() };
     let mut reasons = Vec::new();
     for other in prepared.others() {
@@ -140,7 +140,7 @@ async fn join(prepared: &Prepared, address: &NodeAddress) -> Result<(), JoinErro
 /// Checks that it is safe to create the cluster. If another node is unreachable, this node must wait, because the other
 /// one may hold the data of an existing cluster.
 async fn check_may_create(
-    prepared: &Prepared,
+    prepared: &PreparedNode,
     bootstrap: &Bootstrap,
     contacted_by_member: &AtomicBool,
     started: Instant,
@@ -176,7 +176,7 @@ async fn check_may_create(
 
 fn create_cluster(
     config: &NodeConfig,
-    prepared: &Prepared,
+    prepared: &PreparedNode,
     bootstrap: &Bootstrap,
     address: NodeAddress,
 ) -> Result<(), SetupError> {

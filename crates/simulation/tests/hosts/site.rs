@@ -6,7 +6,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_replica::in_memory::Saved;
+use quartermaster_replica::in_memory::SavedReplica;
 use quartermaster_simulation::{Cluster, Fault};
 use quartermaster_testkit::world::{DAY_MS, license};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ pub(crate) struct Site {
     /// True if an agent can have been left in doubt whether a report was counted.
     pub(crate) had_faults: bool,
     pub(crate) was_restored: bool,
-    backup: Option<(u64, Saved)>,
+    backup: Option<(u64, SavedReplica)>,
     random: Rng,
     runtime: Runtime,
     trace: Vec<String>,

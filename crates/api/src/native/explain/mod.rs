@@ -14,7 +14,7 @@ use std::sync::Arc;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::ledger::Ledger;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -109,7 +109,7 @@ impl ExplanationExt for Explanation {
 }
 
 /// Explains a record, searching the journal up to the end of the call's view. Empties that view.
-pub(super) async fn explain(call: &mut Call, stored: &Stored, record: &Record) -> Result<Explanation> {
+pub(super) async fn explain(call: &mut Call, stored: &StoredRecord, record: &Record) -> Result<Explanation> {
     let zone = call.head.flag(PLAIN)?.then(|| Zone::named(&call.view().state.settings.zone));
     let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
     let (mut explanation, subjects) = of_record(record, &time);

@@ -13,10 +13,10 @@ mod source;
 
 use quartermaster_core::domain::command::Class;
 use quartermaster_core::domain::engine::origin::{Origin, RefusedRequest};
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::about::about;
+use quartermaster_core::projection::about::subject_name;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::RefusalMessage;
 
@@ -24,7 +24,7 @@ use super::schema::{self, JournalRecord, RecordClass, RecordedRefusal};
 use super::views::account::credential;
 
 /// Converts a decoded record, taking the names of pools from `state`.
-pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord {
+pub fn record(stored: &StoredRecord, record: &Record, state: &State) -> JournalRecord {
     let (events, refused, repeats) = match &record.outcome {
         Outcome::Done(_) | Outcome::Counted(_) => {
             let events = record.outcome.events();
@@ -58,7 +58,7 @@ pub fn record(stored: &Stored, record: &Record, state: &State) -> JournalRecord 
         asked: record.details.as_ref().and_then(|details| details.refused_request.as_ref()).map(refused_request),
         digest: hex(&stored.digest),
         explanation: None,
-        about: about(record, state),
+        about: subject_name(record, state),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::accounting::adjustment::Adjustment;
-use quartermaster_core::domain::accounting::late_usage::{Counted, Refused};
+use quartermaster_core::domain::accounting::late_usage::{CountedUsage, RefusedUsage};
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 
@@ -27,7 +27,7 @@ fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
     pool_name(state, pool?).map(ToString::to_string)
 }
 
-pub(in crate::native) fn counted_usage(state: &State, late: &Counted) -> UsageAdjustment {
+pub(in crate::native) fn counted_usage(state: &State, late: &CountedUsage) -> UsageAdjustment {
     UsageAdjustment {
         day: late.target.day.into(),
         pool: name_of(state, late.target.pool),
@@ -41,7 +41,7 @@ pub(in crate::native) fn counted_usage(state: &State, late: &Counted) -> UsageAd
 /// Sums refused reports by day, pool, slave and reason.
 pub(in crate::native) fn refused_usage<'a>(
     state: &State,
-    all: impl Iterator<Item = &'a Refused>,
+    all: impl Iterator<Item = &'a RefusedUsage>,
 ) -> Vec<UsageAdjustment> {
     let mut sums: BTreeMap<_, u64> = BTreeMap::new();
     for refused in all {

@@ -91,7 +91,7 @@ pub(super) struct DayFacts {
     /// The quotas of the active group's stacks, including unused ones.
     quotas: BTreeMap<Name, u64>,
     pub(super) seats: BTreeMap<Name, SeatUse>,
-    pub(super) account_seats: Option<license::Seats>,
+    pub(super) account_seats: Option<license::AccountSeats>,
     pub(super) peak_accounts: u64,
 }
 

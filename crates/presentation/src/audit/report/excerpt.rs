@@ -12,7 +12,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use quartermaster_core::codec::blake3::blake3;
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::rules::Rules;
 
@@ -35,7 +35,14 @@ pub(super) struct Excerpt {
 impl Excerpt {
     /// Adds a record, given the chain before and after it. `has_begun` is true once the report's period has begun,
     /// which starts the excerpt. The record is included in full if `is_shown` is true, and otherwise as a hash.
-    pub(super) fn add(&mut self, before: &Chain, after: &Chain, stored: &Stored, has_begun: bool, is_shown: bool) {
+    pub(super) fn add(
+        &mut self,
+        before: &Chain,
+        after: &Chain,
+        stored: &StoredRecord,
+        has_begun: bool,
+        is_shown: bool,
+    ) {
         if self.end.is_some() || (self.draft.is_none() && !has_begun) {
             return;
         }
@@ -79,7 +86,7 @@ fn start(seq: u64, head: &Hash) -> Draft {
     Draft::new(Kind::Excerpt, line("start", seq, head))
 }
 
-pub(super) fn line_of(stored: &Stored, is_shown: bool) -> String {
+pub(super) fn line_of(stored: &StoredRecord, is_shown: bool) -> String {
     if is_shown {
         format!("record {} {}\n", stored.seq, STANDARD.encode(&stored.bytes))
     } else {

@@ -3,7 +3,7 @@
 //! in memory.
 
 use quartermaster_core::codec::sha256::Hasher;
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 
 use super::archive::{File, Part};
 use super::{Describe, excerpt, refusal_row};
@@ -43,7 +43,7 @@ impl Lines {
     ///
     /// # Errors
     /// Fails if a record is missing or cannot be read.
-    pub fn write(&mut self, records: &[Stored]) -> Result<String, VerifyError> {
+    pub fn write(&mut self, records: &[StoredRecord]) -> Result<String, VerifyError> {
         let records = &records[..records.partition_point(|stored| stored.seq <= self.last)];
         self.after = records.last().ok_or_else(|| invalid(format!("record {} is missing", self.last)))?.seq;
 

@@ -28,7 +28,7 @@ pub use lines::Lines;
 use lines::{Draft, Kind};
 use quartermaster_core::domain::accounting::{adjustment, late_usage};
 use quartermaster_core::domain::command::CommandKind;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::fair_use::repeats::RefusalCount;
 use quartermaster_core::domain::name::Name;
@@ -133,7 +133,7 @@ impl Report {
     ///
     /// # Errors
     /// Fails if the record cannot be decoded.
-    pub fn add(&mut self, stored: &Stored) -> Result<(), VerifyError> {
+    pub fn add(&mut self, stored: &StoredRecord) -> Result<(), VerifyError> {
         let before = self.chain;
         if self.has_short_excerpt && self.trail.state.calendar.oldest() > self.scope.to {
             self.excerpt.end_at(before);

@@ -1,6 +1,6 @@
 //! The storage that as-of queries read from: a node's journal and its checkpoints.
 
-use quartermaster_core::domain::engine::record::Stored;
+use quartermaster_core::domain::engine::record::StoredRecord;
 
 use super::Scope;
 use crate::apply::journal::{Journal, JournalError};
@@ -18,9 +18,9 @@ pub(crate) trait Archive: Send + Sync + 'static {
     /// Loads a checkpoint. Returns `None` if it is damaged or was just removed.
     fn load(&self, seq: u64, scope: Scope) -> Option<AppliedState>;
     /// Returns a page of records, oldest first.
-    fn records(&self, page: Page) -> Result<Vec<Stored>, JournalError>;
+    fn records(&self, page: Page) -> Result<Vec<StoredRecord>, JournalError>;
     /// Returns a page of records, newest first.
-    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError>;
+    fn records_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, JournalError>;
 }
 
 impl Archive for Journal {
@@ -40,11 +40,11 @@ impl Archive for Journal {
             .ok()
     }
 
-    fn records(&self, page: Page) -> Result<Vec<Stored>, JournalError> {
+    fn records(&self, page: Page) -> Result<Vec<StoredRecord>, JournalError> {
         self.page(page.after, page.limit)
     }
 
-    fn records_back(&self, page: PageBack) -> Result<Vec<Stored>, JournalError> {
+    fn records_back(&self, page: PageBack) -> Result<Vec<StoredRecord>, JournalError> {
         self.page_back(page)
     }
 }

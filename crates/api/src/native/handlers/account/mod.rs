@@ -19,7 +19,7 @@ use quartermaster_core::domain::seat::rules::Principal;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_core::projection::seats;
 use quartermaster_presentation::convert::name_list;
 use quartermaster_replica::Consistency;
@@ -185,7 +185,7 @@ pub(in crate::native) fn user(state: &State, name: &str, user: &User) -> schema:
         person: state.accounts.oidc.person(name).map(views::account::identity),
         created: user.created.into(),
         lock_outs: lock_outs(state, name),
-        etag: etag(state, Object::User(name)),
+        etag: etag(state, VersionedObject::User(name)),
     }
 }
 
@@ -282,7 +282,7 @@ fn role(state: &State, name: &str, role: &Role) -> schema::Role {
         name: name.to_owned(),
         rights: role.rights.iter().map(|right| right.name().into()).collect(),
         builtin: role.builtin,
-        etag: etag(state, Object::Role(name)),
+        etag: etag(state, VersionedObject::Role(name)),
     }
 }
 

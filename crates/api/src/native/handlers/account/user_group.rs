@@ -7,7 +7,7 @@ use quartermaster_core::domain::account::user::{Right, UserCommand};
 use quartermaster_core::domain::account::user_group::UserGroup;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_presentation::convert::name_list;
 
 use super::{groups_of, list_after, names, require_self_or};
@@ -54,7 +54,7 @@ pub(in crate::native) fn group(state: &State, name: &str, group: &UserGroup, wit
         members: with_members.then(|| name_list(&group.members)),
         links: state.accounts.oidc.links_of(name).iter().map(views::account::link).collect(),
         left: Vec::new(),
-        etag: etag(state, Object::UserGroup(name)),
+        etag: etag(state, VersionedObject::UserGroup(name)),
     }
 }
 

@@ -7,7 +7,7 @@ use quartermaster_core::domain::cluster::policy::{self, Choice, Policy};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_presentation::convert::domain_changes;
 use quartermaster_replica::Consistency;
 use quartermaster_system::zone::is_zone;
@@ -85,7 +85,7 @@ fn all_settings(state: &State) -> schema::Settings {
         day_ends: Some(state.calendar.ends.into()),
         backup_every_ms: Some(state.backups.every_ms),
         backup_keep: Some(state.backups.keep),
-        etag: etag(state, Object::Settings),
+        etag: etag(state, VersionedObject::Settings),
         ..settings(&state.settings)
     }
 }

@@ -6,14 +6,14 @@ use quartermaster_core::domain::account::license;
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::accounting::adjustment;
 use quartermaster_core::domain::cluster::settings::MAX_RETENTION_DAYS;
-use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::event::{DayUse, Event};
 use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::license::outlook;
 use quartermaster_core::domain::name::from_hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
-use quartermaster_core::projection::what_if::seats::{MAX_LISTED_REFUSALS, SeatReplay, Shrunk};
+use quartermaster_core::projection::what_if::seats::{MAX_LISTED_REFUSALS, ReducedType, SeatReplay};
 use quartermaster_core::projection::what_if::volume::{self, Meter, OverDay};
 use quartermaster_replica::{Unavailable, View};
 use quartermaster_types::quantity::human;
@@ -87,7 +87,7 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
     let (mut replay, seats, _guard) = work.await.map_err(|error| Unavailable::NotServing(error.to_string()))?;
 
     if !seats.types.is_empty() {
-        let add = |seats: &mut Box<SeatReplay>, stored: &Stored| {
+        let add = |seats: &mut Box<SeatReplay>, stored: &StoredRecord| {
             Record::decode(&stored.bytes).map(|record| seats.add(&record))
         };
         let seats = call.cx.replica.fold_audit(last_seq, seats, add).await?;
@@ -173,7 +173,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
 }
 
 fn add_seats(replay: &mut Replay, replayed: &SeatReplay, may_see_users: bool) {
-    for (seat_type, Shrunk { seats, granted, refused, .. }) in &replayed.types {
+    for (seat_type, ReducedType { seats, granted, refused, .. }) in &replayed.types {
         replay.notes.push(format!(
             "If the seat count of {seat_type} had been {seats}, {refused} of the {granted} granted requests would have \
                  been refused or queued."

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quartermaster_core::domain::command::{Class, CommandKind};
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_replica::{PageBack, Replica};
 
@@ -31,7 +31,7 @@ struct Change {
 
 impl Changes {
     /// Adds a record of the page.
-    pub(super) fn add(&mut self, stored: &Stored) -> Result<()> {
+    pub(super) fn add(&mut self, stored: &StoredRecord) -> Result<()> {
         let Some((kind, events)) = events_of(stored)? else { return Ok(()) };
         let creates = matches!(kind, CommandKind::CreatePool | CommandKind::CreateUser);
         for event in &events {
@@ -81,7 +81,7 @@ impl Changes {
     }
 
     /// Completes the later changes of a record's objects. Records must be passed newest first.
-    fn take_old_values(&mut self, stored: &Stored) -> Result<()> {
+    fn take_old_values(&mut self, stored: &StoredRecord) -> Result<()> {
         let Some((_, events)) = events_of(stored)? else { return Ok(()) };
         let all = events.iter().rev().flat_map(|event| [Properties::set_by(event), Properties::reset_by(event)]);
         for old in all.flatten() {
@@ -97,7 +97,7 @@ impl Changes {
 }
 
 /// Returns the command and the events of a record that may have edited something.
-fn events_of(stored: &Stored) -> Result<Option<(CommandKind, Vec<Event>)>> {
+fn events_of(stored: &StoredRecord) -> Result<Option<(CommandKind, Vec<Event>)>> {
     // Closing a day edits nothing, and its record can be very large.
     if stored.class == Class::Bulk
         || Record::decode_without_events(&stored.bytes).is_some_and(|record| record.kind == CommandKind::CloseDay)

@@ -11,7 +11,7 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::projection::about::about;
+use quartermaster_core::projection::about::subject_name;
 use quartermaster_core::projection::select::Search;
 use quartermaster_core::projection::subject::Subject;
 use quartermaster_presentation::refusal_messages;
@@ -89,7 +89,7 @@ impl Filter {
     }
 
     pub(in crate::native) fn matches(&self, record: &Record, state: &State) -> bool {
-        let subject = LazyCell::new(|| about(record, state).unwrap_or_default());
+        let subject = LazyCell::new(|| subject_name(record, state).unwrap_or_default());
         let occurs = |word: &Search| {
             word.is_in(&record.actor.user)
                 || word.is_in(record.kind.name())

@@ -11,7 +11,7 @@ use std::time::Duration;
 use changes::Changes;
 use filter::Filter;
 use quartermaster_core::domain::command::CommandKind;
-use quartermaster_core::domain::engine::record::{Record, Stored};
+use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages::truncate;
@@ -66,7 +66,7 @@ struct PageBuilder {
 
 impl PageBuilder {
     /// Adds a record if it matches the filter.
-    fn offer(&mut self, stored: &Stored, filter: &Filter, state: &State) -> Result<()> {
+    fn offer(&mut self, stored: &StoredRecord, filter: &Filter, state: &State) -> Result<()> {
         self.scanned += 1;
         self.scanned_bytes += stored.bytes.len();
         if let Some(record) = matching(stored, filter, state)? {
@@ -237,7 +237,7 @@ async fn read_next_chunk(call: &mut Call, filter: &Filter, page: &mut PageBuilde
 }
 
 /// Returns the API form of a record if it matches the filter.
-fn matching(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
+fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
     let show = |record: &Record| journal_view::record(stored, record, filter.past_state.as_deref().unwrap_or(state));
 
     // Try to decide about a large record without decoding its events.
@@ -264,7 +264,7 @@ fn matching(stored: &Stored, filter: &Filter, state: &State) -> Result<Option<sc
     Ok(Some(converted))
 }
 
-pub(super) fn decode(stored: &Stored) -> Result<Record> {
+pub(super) fn decode(stored: &StoredRecord) -> Result<Record> {
     Record::decode(&stored.bytes).map_err(|error| {
         tracing::error!(seq = stored.seq, %error, "cannot decode a journal record");
         Unavailable::NotServing(format!("cannot decode journal record {}", stored.seq)).into()

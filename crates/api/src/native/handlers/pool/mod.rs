@@ -13,7 +13,7 @@ use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, MoveSlaves
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_core::projection::pools::{self, PoolView};
 use quartermaster_types::quantity;
 
@@ -186,6 +186,6 @@ fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
         violating_slaves: view.warnings.violating,
         created: pool.created.into(),
         slave_labels: BTreeMap::new(),
-        etag: etag(state, Object::Pool(&pool.name)),
+        etag: etag(state, VersionedObject::Pool(&pool.name)),
     }
 }

@@ -17,7 +17,7 @@ use quartermaster_core::domain::seat::rules::{ChangeSeatRules, Principal};
 use quartermaster_core::domain::seat::{SeatCommand, proofs, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
-use quartermaster_core::domain::version::Object;
+use quartermaster_core::domain::version::VersionedObject;
 use quartermaster_core::projection::day_state;
 use quartermaster_core::projection::seats::{self, TypeView};
 use quartermaster_core::projection::statement::Period;
@@ -89,7 +89,7 @@ fn to_schema(state: &State, view: &TypeView<'_>) -> schema::SeatType {
         rules: None,
         reservations: None,
         limits: None,
-        etag: etag(state, Object::SeatType(&seat_type.name)),
+        etag: etag(state, VersionedObject::SeatType(&seat_type.name)),
     }
 }
 

@@ -21,7 +21,7 @@ use quartermaster_core::domain::source::{Description, Meter, Reading, Source, So
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::demand::Records;
-use quartermaster_core::projection::source_sharing::{Held, copies};
+use quartermaster_core::projection::source_sharing::{LicenseCopy, copies};
 use quartermaster_core::projection::sources::{current, expiries, meter_named, state_of};
 use quartermaster_core::projection::statement::Period;
 use quartermaster_presentation::refusal_messages;
@@ -228,7 +228,7 @@ pub(in crate::native) fn licenses(call: &Call) -> Result {
 
 /// Returns the copies of each license by their cursor, which is the license's id, followed by the first of their sources
 /// if an earlier source has another license with that id.
-pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
+pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<LicenseCopy<'_>>> {
     let mut all = BTreeMap::new();
     for copies in copies(state) {
         let (name, _, SourceLicense { id, .. }) = copies[0];
@@ -240,7 +240,7 @@ pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<Held<'_>>> {
 }
 
 /// Sums the use of a license over its sources. The sum is unknown if the use on any of them is.
-fn watched_license(copies: &[Held<'_>], now: Moment) -> schema::WatchedLicense {
+fn watched_license(copies: &[LicenseCopy<'_>], now: Moment) -> schema::WatchedLicense {
     let mut total = schema::WatchedLicense {
         license: license(copies[0].2),
         sources: Vec::new(),

@@ -8,7 +8,7 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::UNIT;
 use quartermaster_core::domain::seat::evidence;
-use quartermaster_core::domain::source::amendment::Observed;
+use quartermaster_core::domain::source::amendment::FeatureObservation;
 use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, MAX_HOLDERS_PER_SOURCE, Survey};
 use quartermaster_core::domain::source::verdict::MAX_VERDICT_ITEMS;
 use quartermaster_core::domain::source::{Description, MAX_METERS_PER_SOURCE, Reading, SourceCommand};
@@ -35,7 +35,7 @@ pub(in crate::native) async fn submit(
     let details = report.survey.unwrap_or_else(|| of_older_agent(hosts));
 
     // A run may have seen only some features, so it is merged with the stored description instead of replacing it.
-    let observed = Observed {
+    let observed = FeatureObservation {
         description,
         counted: reading.values.iter().map(|(name, _)| name).collect(),
         bound: state.seats.bindings.of_source(&source).map(|(_, bound)| &bound.binding.feature).collect(),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_core::domain::accounting::late_usage::{self, Counted};
+use quartermaster_core::domain::accounting::late_usage::{self, CountedUsage};
 use quartermaster_core::domain::accounting::volume;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::pool::PoolUid;
@@ -114,9 +114,9 @@ pub(in crate::native) fn attention(state: &State) -> Vec<AttentionItem> {
 
 /// Returns the late usage that arrived within [`LISTED_MS`], except in pools whose bill it hardly changes. For example, a
 /// machine that was switched off spreads its first few lines over the days of its absence.
-fn significant_changes(state: &State) -> Vec<&Counted> {
+fn significant_changes(state: &State) -> Vec<&CountedUsage> {
     let listed = state.now.minus_ms(LISTED_MS)..=state.now;
-    let mut by_pool: BTreeMap<Option<PoolUid>, Vec<&Counted>> = BTreeMap::new();
+    let mut by_pool: BTreeMap<Option<PoolUid>, Vec<&CountedUsage>> = BTreeMap::new();
     for late in late_usage::counted(state, Day(0), state.calendar.today).filter(|late| listed.contains(&late.at)) {
         by_pool.entry(late.target.pool).or_default().push(late);
     }
@@ -137,7 +137,7 @@ fn significant_changes(state: &State) -> Vec<&Counted> {
     significant
 }
 
-fn total_bytes(changes: &[&Counted]) -> u64 {
+fn total_bytes(changes: &[&CountedUsage]) -> u64 {
     changes.iter().map(|late| late.bytes.unsigned_abs()).fold(0, u64::saturating_add)
 }
 

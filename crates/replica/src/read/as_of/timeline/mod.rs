@@ -9,7 +9,7 @@
 mod runs;
 
 use quartermaster_core::domain::command::CommandKind;
-use quartermaster_core::domain::engine::record::{Outcome, Record, Stored};
+use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::time::Moment;
 
@@ -130,6 +130,6 @@ fn record(archive: &impl Archive, seq: u64) -> Result<Record, AsOfError> {
     Ok(decode(stored)?)
 }
 
-fn decode(stored: &Stored) -> Result<Record, JournalError> {
+fn decode(stored: &StoredRecord) -> Result<Record, JournalError> {
     Record::decode(&stored.bytes).map_err(|_malformed| JournalError::Row(stored.seq))
 }

@@ -16,13 +16,13 @@ use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features
 use quartermaster_core::projection::verdict;
 
 use super::super::period::count;
-use super::{Past, daily_percentiles, known_bytes};
+use super::{PastDemand, daily_percentiles, known_bytes};
 use crate::native::handlers::source::watched;
 use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
 
 /// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
 /// that it granted is still missing.
-pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+pub(super) fn expiring(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let mut all = of_cluster(past, horizon);
     all.extend(of_sources(past, horizon));
     all.sort_by(|one, other| (one.expires, &one.label).cmp(&(other.expires, &other.label)));
@@ -30,7 +30,7 @@ pub(super) fn expiring(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense>
 }
 
 /// Summarizes the features among these licenses by date and source.
-pub(super) fn contracts(past: &Past<'_>, licenses: &[ExpiringLicense]) -> Vec<ExpiringContract> {
+pub(super) fn contracts(past: &PastDemand<'_>, licenses: &[ExpiringLicense]) -> Vec<ExpiringContract> {
     let waited_ms = |seat_type: &Name| {
         past.seats.get(seat_type).into_iter().flatten().map(|day| day.waited_ms).fold(0, u64::saturating_add)
     };
@@ -77,7 +77,7 @@ fn worst<'a>(verdicts: impl Iterator<Item = &'a Verdict>) -> Option<Verdict> {
 }
 
 /// Returns the expiring licenses that are installed in this cluster.
-fn of_cluster(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     let coverage = Coverage::new(state);
     let levels = LazyCell::new(|| usage::levels(state));
@@ -103,8 +103,8 @@ fn of_cluster(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     listed.collect()
 }
 
-fn own_loss(past: &Past<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
-    let Loss { of: allowance, before, after } = loss;
+fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
+    let Loss { allowance, before, after } = loss;
     let [kind, name] = allowance.labels();
     let mut loss = new_loss(kind, name, allowance.to_string(), before, after);
 
@@ -125,7 +125,7 @@ fn own_loss(past: &Past<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> Exp
 }
 
 /// Returns the expiring licenses of sources. A license that several sources have is listed once, with a loss for each.
-fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
+fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     // Only the licenses whose expiry lowers a limit cause a loss.
     let lowering_ids: BTreeMap<&Name, BTreeSet<&Name>> = state
@@ -160,7 +160,7 @@ fn of_sources(past: &Past<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
 
 /// Returns the loss on the source `name`. `of_meter` holds all of the source's licenses for the same meter.
 fn source_loss(
-    past: &Past<'_>,
+    past: &PastDemand<'_>,
     name: &str,
     source: &Source,
     license: &SourceLicense,

@@ -10,7 +10,7 @@ use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::demand::{Past, StackDay, percentile};
+use quartermaster_core::projection::demand::{PastDemand, StackDay, percentile};
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::{self, has_unmet_demand};
 
@@ -35,7 +35,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         return Err(bad("within", format!("must be at most {MAX_WITHIN_DAYS} days")));
     }
 
-    let past = Past::new(state, period);
+    let past = PastDemand::new(state, period);
     let types: BTreeSet<Name> = past.seats.keys().copied().cloned().chain(past.seat_time.types(state)).collect();
     let mut gaps = CoverageNotes::new(state, period);
     let licenses = licenses::expiring(&past, state.now.plus_ms(u64::from(within_days) * 86_400_000));
@@ -91,7 +91,7 @@ fn known_bytes(days: &[StackDay]) -> Vec<u64> {
     days.iter().filter(|day| day.is_known && !day.predates_stack).map(|day| day.bytes).collect()
 }
 
-fn volume_demand(past: &Past<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand {
+fn volume_demand(past: &PastDemand<'_>, id: &Name, days: &[StackDay]) -> VolumeDemand {
     let quota_bytes = past.state.licensing.stacks.get(id).map_or(0, |stack| stack.quota_bytes);
     let known = known_bytes(days);
     VolumeDemand {
@@ -120,7 +120,7 @@ fn cumulative_levels(levels: &[(u64, u64)]) -> Vec<SeatLevel> {
     cumulative
 }
 
-fn seat_demand(past: &Past<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
+fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> SeatDemand {
     let days = past.seats.get(name).map_or(&[][..], Vec::as_slice);
     let sum = |field: fn(&SeatDay) -> u64| days.iter().map(|day| field(day)).fold(0, u64::saturating_add);
     let (count, workers) =
