@@ -1,5 +1,9 @@
 //! A strict reader for the tar archives that Quartermaster writes: regular files with short names. Unlike the `tar`
 //! crate, it checks every byte and rejects extended headers, whose size is unbounded.
+//!
+//! Backups and signed reports are such archives. Each file is a 512-byte header, its content, and zeros up to the next
+//! multiple of 512. Unexpected padding, or a header that differs from what the caller expects, does not stop the
+//! reading. It is remembered, and [`Reader::finish`] reports it.
 
 use std::io::{self, ErrorKind, Read};
 
@@ -12,6 +16,7 @@ pub const END: [u8; 2 * BLOCK] = [0; 2 * BLOCK];
 
 /// Returns the padding that follows a file of this size.
 pub fn padding(bytes: u64) -> &'static [u8] {
+    // Negating the size gives its distance to the next multiple of `BLOCK`. `END` only serves as a source of zeros.
     &END[..(bytes.wrapping_neg() % BLOCK as u64) as usize]
 }
 

@@ -86,6 +86,7 @@ impl Eq for CodedText<'_> {}
 /// Writes fields sequentially.
 pub struct Writer<'a, 'b> {
     to: &'b mut Vec<u8>,
+    /// The dictionary: the strings that were written in full, in order.
     texts: Vec<&'a str>,
     /// Maps a hash to the index of the most recent string with that hash.
     slots: Vec<u16>,
@@ -128,9 +129,11 @@ impl<'a, 'b> Writer<'a, 'b> {
             return self.number(EMPTY);
         }
 
+        // The table has 2^bits slots. A writer without a table skips this step.
         if let Some(bits) = self.slots.len().checked_ilog2() {
             let index = self.slot_index(coded, bits);
             let slot = &mut self.slots[index];
+            // The slot may be unused or belong to another string, so the text must be compared.
             let candidate = self.texts.get(usize::from(*slot));
             if candidate.is_some_and(|known| std::ptr::eq(*known, coded.text) || **known == *coded) {
                 let number = u64::from(*slot);

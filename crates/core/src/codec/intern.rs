@@ -2,6 +2,9 @@
 //!
 //! A string that is too long to be stored inline shares its allocation with an earlier equal string. The module can be
 //! used with `#[serde(with = "…")]`, and does not change the encoding.
+//!
+//! Each thread has a table of fixed size, in which a string's hash selects one slot. If the slot holds an equal string,
+//! that string is shared. Otherwise the new string replaces it, so the table needs neither a lock nor any cleanup.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -75,6 +78,7 @@ fn slot_index(text: &str) -> usize {
 /// requires a new format number.
 #[must_use]
 pub fn text_hash(text: &str) -> u64 {
+    // This is 2^64 divided by the golden ratio, the usual factor in multiplicative hashing.
     const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
     let mix = |sum: u64, word: u64| (sum ^ word).wrapping_mul(SPREAD).rotate_left(29);
     let text = text.as_bytes();

@@ -1,4 +1,8 @@
-//! Finds the display name of a record's subject, for use in record lists and searches.
+//! Finds the name that a list of journal records shows next to each record, such as `shop` for the creation of pool
+//! `shop`.
+//!
+//! A record holds the outcome of one write: its events, a batch of usage reports, a refusal, or a reference to the
+//! earlier write that it repeats. Licenses and slaves are recorded by id, and are shown by their label (display name).
 
 use super::slaves::label;
 use crate::domain::command::CommandKind;
@@ -13,7 +17,7 @@ use crate::domain::state::State;
 #[must_use]
 pub fn subject_name(record: &Record, state: &State) -> Option<String> {
     match &record.outcome {
-        // A move ends with the pool that the slaves go to.
+        // Moving slaves can edit several pools. The last event is about the destination, which is the one to show.
         Outcome::Done(events) if record.kind == CommandKind::MoveSlaves => event_subject(events.last()?, state),
         Outcome::Done(events) => events.iter().find_map(|event| event_subject(event, state)),
         Outcome::Counted(batch) => batch.reports().first().map(|counted| label(state, counted.report.slave).to_owned()),
@@ -35,6 +39,8 @@ fn license_name(state: &State, id: &LicenseId) -> String {
     state.licensing.licenses.get(id).map_or_else(|| hex(&id[..6]), |license| license.label.to_string())
 }
 
+/// Returns the name of an event's main object. An event lists the objects that it concerns, and its main object, if it
+/// has one, comes first.
 fn event_subject(event: &Event, state: &State) -> Option<String> {
     let (relation, object) = *event.objects().first()?;
     if relation != Relation::Main {

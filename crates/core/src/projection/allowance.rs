@@ -11,21 +11,21 @@ pub enum Allowance<'a> {
     Quota(&'a str),
     /// Seats of a type.
     Seats(&'a str),
-    /// Workers of a seat type.
+    /// Workers of a seat type, which are the tasks that its sessions may run in parallel.
     Workers(&'a str),
     /// Concurrent users of a seat type.
     Users(&'a str),
-    /// Legal holds of a seat type.
+    /// Concurrent legal holds of a seat type. A legal hold is a kind of job that licenses limit separately.
     Holds(&'a str),
-    /// Bytes that audited jobs of a seat type read in a day.
+    /// Bytes that the jobs of a seat type read in a day, if its license audits (meters) them.
     Audited(&'a str),
-    /// Accounts, without soft seats.
+    /// User accounts, without the extra ones that a license merely tolerates.
     Accounts,
-    /// A level that slaves report, such as `shards`.
+    /// A current count that slaves report, such as their number of `shards`.
     Level(&'a str),
     /// A feature.
     Feature(&'a str),
-    /// Bytes a day of sourcetypes that no license of their stack lists.
+    /// Bytes a day of sourcetypes (kinds of data, such as `nginx`) that no license of their stack lists.
     OtherSourcetypes,
 }
 

@@ -3,6 +3,12 @@
 //! The figures come from two places. Days within the retention period are *retained* with all their details. Older days
 //! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks also include *adjustments*, which
 //! correct a day's usage after it was reported.
+//!
+//! A *dimension* is a field by which slaves itemize their usage: sourcetype (the kind of data), host, source or index.
+//! Only a limited number of names is kept for a day, and the rest share one row, [`OTHER`]. A pool's `uid` is a number
+//! that is never reused, so one pool name has several if the pool was deleted and created again.
+//!
+//! Callers first get a day's [`Breakdown::totals`], and then pass them to [`Breakdown::rows`].
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -124,7 +130,9 @@ impl<'a> Breakdown<'a> {
             return retained;
         }
 
-        // A map of thousands of pools for each day of a year is slow to build, so it has only those that are needed.
+        // The day is in the archive. Building a map of thousands of pools for each day of a year is slow, so the pools
+        // that get no row are dropped after the total is taken. An adjusted day keeps them all, because `totals` adds
+        // them up again.
         let mut volume = volume::on(self.state, day)?;
         let bytes = volume.bytes();
         if !self.is_adjusted(day) {
@@ -252,6 +260,7 @@ impl<'a> Breakdown<'a> {
     #[must_use]
     pub fn kept_from(self) -> Day {
         if self.split_pools().is_some() {
+            // If counting by pool has not begun, no day is kept, which is expressed as "from tomorrow".
             return self.usage.pools.since().unwrap_or(Day(self.state.calendar.today.0 + 1));
         }
 

@@ -1,4 +1,8 @@
-//! Whether the figures of a day are unknown, provisional or final. An unknown day may still have a part of its figures.
+//! Decides how far the figures of a license day can be relied on.
+//!
+//! A day is *unknown* if some or all of its data is missing, for example because a restore or a long outage lost it.
+//! Otherwise it is *provisional* while its figures can still grow, and then *final*. Most figures are final at
+//! midnight, but volume stays provisional for three more days, in which slaves may still report it.
 
 use quartermaster_types::api::DayState;
 
@@ -10,8 +14,10 @@ use crate::domain::time::Day;
 /// Returns the state of a day's volume, which late reports can still add to.
 #[must_use]
 pub fn of_volume(state: &State, day: Day) -> DayState {
+    // The volume is incomplete if the cluster has no totals for the day, or has refused a late report for it.
     let is_whole = volume::exists(state, day) && !late_usage::has_refusal(state, day);
     match of_measured(state, day, is_whole) {
+        // `oldest` is the oldest day that still accepts late reports.
         DayState::Final if day >= state.calendar.oldest() => DayState::Provisional,
         other => other,
     }

@@ -1,4 +1,11 @@
 //! How much of what is licensed was needed in a period, as a basis for renewals.
+//!
+//! [`PastDemand`] gathers the daily volume of each stack and the daily use of each seat type, from which the `verdict`
+//! module decides whether an amount would have been enough. Use alone understates demand, so the cluster also stores a
+//! `DayDemand` for each day, with facts such as reserved seats and denied users. [`Records`] holds those.
+//!
+//! An *adjustment* is a later correction of a day's reported volume. The *active group* is the set of stacks that are
+//! in use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +46,8 @@ impl Records {
         self.0.get(&day).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the state of a day for a series. `is_whole` says whether an entry covers that series.
+    /// Returns whether a day's figures for one subject, such as a seat type, are unknown, provisional or final.
+    /// `is_whole` must return true if the subject was measured for all of the time that an entry covers.
     pub fn state(&self, state: &State, day: Day, is_whole: impl Fn(&DayDemand) -> bool) -> DayState {
         let entries = self.on(day);
         day_state::of_measured(state, day, !entries.is_empty() && entries.iter().all(|entry| is_whole(entry)))
@@ -93,14 +101,15 @@ impl<'a> PastDemand<'a> {
         PastDemand { state, period, records, stacks, seats: seat_days(state, period), seat_time, missing_data }
     }
 
-    /// Returns the milliseconds at each number of held seats.
+    /// Returns pairs of a number of seats and the milliseconds for which exactly that many were held. Days that lost
+    /// data in a restore or an outage are left out.
     #[must_use]
     pub fn levels(&self, seat_type: &str) -> Vec<(u64, u64)> {
         self.seat_time.without_lost(self.state).levels(seat_type)
     }
 
-    /// Returns a type's peaks on its active days, followed by 0 for the idle ones. The list is empty if the type was
-    /// neither held nor measured, because that does not show that its seats are not needed.
+    /// Returns a type's peak on each day with activity, followed by a single 0 that stands for all idle days. Returns
+    /// an empty list if the type was neither held nor measured, because a 0 would claim that no seats were needed.
     #[must_use]
     pub fn peaks(&self, seat_type: &str, peak: fn(&SeatDay) -> u64) -> Vec<u64> {
         let days = self.seats.get(&Name::from(seat_type)).map_or(&[][..], Vec::as_slice);
@@ -157,8 +166,8 @@ fn stacks(state: &State, period: Period) -> BTreeMap<Name, Vec<StackDay>> {
     stacks
 }
 
-/// Returns the day on which the oldest of a stack's licenses and pools was added. The stack is older if all of them have
-/// been replaced, which only its usage shows.
+/// Estimates when a stack was created, as the day on which the oldest of its current licenses and pools was added. The
+/// estimate is too late if all of them have been replaced, so the caller also looks for earlier usage.
 fn creation_day(state: &State, stack: &Name) -> Option<Day> {
     let licenses =
         state.licensing.licenses.values().filter(|license| license.meters().any(|meter| meter.stack == *stack));

@@ -1,5 +1,8 @@
-//! Usage that exceeds a license limit other than the daily quota. The rules cannot prevent this, because gauges are
-//! merely reported, and existing seats and accounts are kept when licenses shrink.
+//! Finds usage that exceeds a license limit other than the daily quota.
+//!
+//! The cluster cannot prevent such usage. Sessions and accounts are kept when licenses shrink. Slaves only report
+//! afterwards which sourcetypes (kinds of data) they have processed, and what their *levels* are. A level is a current
+//! count, such as a number of shards. [`Allowance`] describes each limit.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +43,7 @@ pub fn exceeded(state: &State) -> impl Iterator<Item = Excess<'_>> {
         .chain(disallowed_volume(state))
 }
 
-/// Returns the levels that are above their limit, and the features that are used without a license. A level is a gauge
-/// that slaves report, such as their number of shards.
+/// Returns the levels that are above their limit, and the features that are used without a license.
 fn exceeded_levels(state: &State) -> Vec<Excess<'_>> {
     let all = state.licensing.licenses.values().map(AsRef::as_ref);
     let valid: Vec<&License> =
@@ -56,6 +58,7 @@ fn exceeded_levels(state: &State) -> Vec<Excess<'_>> {
 
     let used = usage::levels(state);
     let levels = valid.iter().flat_map(|license| license.levels()).filter_map(|term| {
+        // Slaves may report RAM and flash shards instead of a total, in which case `shards` adds them up.
         let used = if term.level == "shards" { shards(&used) } else { *used.get(&*term.level)? };
         excess(Allowance::Level(&term.level), used, term.limit)
     });
@@ -72,6 +75,7 @@ fn exceeded_levels(state: &State) -> Vec<Excess<'_>> {
 }
 
 fn exceeded_seat_limits(state: &State) -> impl Iterator<Item = Excess<'_>> {
+    // Types whose seats come from another license server have no licenses here, and so no limits.
     let own = state.seats.types.iter().filter(|(name, _)| !state.seats.bindings.is_external(name));
     let types = own.flat_map(|(name, seat_type)| {
         let tally = state.seats.tally(name);
@@ -79,7 +83,8 @@ fn exceeded_seat_limits(state: &State) -> impl Iterator<Item = Excess<'_>> {
         let holds = state.jobs.holds.get(name).copied().unwrap_or(0);
 
         let limits = state.jobs.limits.get(name);
-        // Fixed shares have no limit, because each is at least one worker, even if there are fewer workers than seats.
+        // Workers (parallel tasks) are only limited if clients choose how many to take. Otherwise every seat gets an
+        // equal share of at least one, which may rightly add up to more than the licensed number.
         let worker_limit = seat_type.can_choose_workers.then_some(seat_type.workers);
         let has_threshold = seat_type.audited && seat_type.audit_threshold_bytes > 0;
         let threshold = has_threshold.then_some(seat_type.audit_threshold_bytes);

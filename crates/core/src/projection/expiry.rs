@@ -86,6 +86,7 @@ impl<'a> Coverage<'a> {
         let losses = granted(self.state, license).into_keys().filter_map(|allowance| {
             let before = self.amount_at(allowance, ends.minus_ms(1));
             let after = self.amount_at(allowance, ends);
+            // A drop is no longer a loss once a later license has restored the earlier amount.
             let is_lost = after < before && self.highest_since(allowance, ends) < before;
             is_lost.then_some(Loss { allowance, before, after })
         });
@@ -119,7 +120,8 @@ impl<'a> Coverage<'a> {
         starts.iter().filter(|(at, _)| *at >= since).map(|(_, sum)| *sum).max().unwrap_or(0)
     }
 
-    /// Returns the licensed amount at a time. A feature is either 0 or 1, and quotas add up only in the poolable group.
+    /// Returns the licensed amount at a time. A feature is either 0 or 1. Quotas add up only if the license group in
+    /// use is `POOLABLE_GROUP`; in any other group, the largest license counts.
     fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
         let grants = self.timelines.get(&allowance).map_or(&[][..], |timeline| &timeline.grants);
         let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
@@ -140,6 +142,7 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
 
     let mut amounts = BTreeMap::new();
     let mut add = |allowance, amount: u64| {
+        // `RESET_FEATURE` only marks a license that clears warnings, so nothing is lost when it ends.
         if amount > 0 && allowance != Allowance::Feature(RESET_FEATURE) {
             amounts.entry(allowance).and_modify(|sum: &mut u64| *sum = sum.saturating_add(amount)).or_insert(amount);
         }
@@ -160,6 +163,7 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
                 let switches = accounts.features.iter().chain(&accounts.handlers);
                 switches.for_each(|(name, on)| add(Allowance::Feature(name), (*on).into()));
             }
+            // `u64::MAX` stands for "unlimited".
             Term::Level(level) => add(Allowance::Level(&level.level), level.limit.unwrap_or(u64::MAX)),
             Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
             Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => {}

@@ -1,5 +1,10 @@
 //! Forecasts of when quotas, warnings, seats and licenses run out if current trends continue. See
 //! `docs/reference/forecast.md` for the definitions.
+//!
+//! A quota runs out when the rate of the current and the previous hour would use up the rest of it before midnight. For
+//! example, with 70 of 100 GB used at 10 GB an hour, it runs out in three hours. A pool runs out of warnings when it
+//! gets as many as its stack allows within a window of days, which is called a *violation*. Seats run out when their
+//! weekly peak grows to the licensed number, and a license when it expires without a replacement.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -151,6 +156,7 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
         let (stack, stack_quota) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
         let bytes_per_hour = match usage.pool_hours.recent(pool, state) {
+            // A closed gate means that agents have stopped the pool's logs, so its usage no longer grows.
             _ if state_of(state, pool) == GateState::Closed => 0,
             Some((bytes, since)) => pace(bytes, since, state),
             // Without hourly data, the pool gets its share of the stack's rate.
@@ -214,7 +220,8 @@ fn warnings<'a>(state: &State, pool: &'a Pool, stack: &Stack, quota: Quota) -> O
 
     let is_over_today = quota.used_bytes > quota.quota_bytes || quota.runs_out(state).is_some();
     let trend = if is_over_today && was_over_yesterday(state, pool) {
-        // A reset also cancels the warning of its own day.
+        // Assume a warning on every day from today on. Days up to and including `stack.reset`, the day on which the
+        // stack's warnings were last cleared, do not count.
         let further_days = (today.0..=today.0 + HORIZON_DAYS).map(Day);
         over.extend(further_days.filter(|day| Some(*day) > stack.reset));
         Trend::Daily
@@ -291,7 +298,8 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
         let count = seat_type.count;
         let tally = state.seats.tally(name);
 
-        // Idle reservations are intended, so they are a shortage only if somebody waits.
+        // If all idle seats are reserved (`held_back`), none is available. The operator intended that, so it only
+        // counts as a shortage if somebody is waiting.
         let idle = count.saturating_sub(tally.held);
         let is_set_aside = idle > 0 && tally.held_back >= idle && tally.waiting == 0;
         if available(&state.seats, seat_type, state.now) == 0 && !is_set_aside {

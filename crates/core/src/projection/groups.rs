@@ -1,4 +1,5 @@
-//! License groups and their stacks.
+//! Views of license groups. A license group is a set of stacks. Every cluster has the same groups, and only the stacks
+//! of the one *active* group are used.
 
 use crate::domain::license::stack::{GROUPS, find_group};
 use crate::domain::name::Name;

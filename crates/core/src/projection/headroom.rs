@@ -30,10 +30,12 @@ impl<'a> Headroom<'a> {
     /// Returns the pools of these slaves and of all patterns, as far as the user's scope allows.
     #[must_use]
     pub fn of(state: &'a State, user: &str, slaves: Vec<String>) -> Headroom<'a> {
-        // An account without a scope is treated like one with the pattern `*`, whose prefix is empty.
+        // `scope_prefix` is `web-` for the scope `web-*`, empty for an unrestricted account, and `None` if the scope is
+        // not a pattern.
         let user_scope = scope::own_slave(state, user);
         let scope_prefix = user_scope.as_deref().map_or(Some(""), pattern::prefix);
-        // An account that is limited to one slave gets that slave's pool without asking for it.
+        // An account that is limited to one slave gets that slave's pool without asking for it. An empty id means that
+        // the account may report for no slave at all.
         let only_slave = user_scope.as_ref().filter(|id| scope_prefix.is_none() && !id.is_empty());
 
         let mut headroom = Headroom::default();
@@ -47,6 +49,8 @@ impl<'a> Headroom<'a> {
             headroom.slaves.insert(name, pool_of(state, &id, requested));
         }
 
+        // Add the pool of the scope's own pattern, and of each narrower one that a pool lists, such as `web-eu-*`. If
+        // no pool matches a pattern, its slaves fall to the pool that accepts all slaves.
         if let Some(scope_prefix) = scope_prefix {
             let narrower = state.pools.patterns.within(scope_prefix).map(Name::as_str);
             for prefix in std::iter::once(scope_prefix).chain(narrower) {

@@ -3,6 +3,8 @@
 //!
 //! For example, if the day's counter stood at 40 GB before the first record after 10:00, and at 55 GB before the first
 //! record after 11:00, the hour from 10:00 had 15 GB.
+//!
+//! A record is one entry of the journal. There is no timer: the first record of a new hour or day triggers the sample.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -72,8 +74,8 @@ impl Volume {
     }
 }
 
-/// Usage of the last hours. It is counted since rules version 6: older checkpoints cannot hold it, so a node that
-/// restarted would know less than the others.
+/// Usage of the last hours, or `None` until the cluster has been upgraded to rules version 6. Under earlier versions,
+/// nodes could not save this data, so a node that restarted would know less than the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hours(Option<Arc<Samples>>);
 
@@ -137,8 +139,8 @@ impl Hours {
             hours.entry(previous.open.hour).or_default().add_gain(&previous.reading, final_reading);
         }
 
-        // Hours in the future come from a wrong clock. Old hours are dropped by count, so that a wrong clock cannot
-        // delete them.
+        // Drop hours in the future, which are left over after the time was set back. Of the rest, keep the latest
+        // `HOURS` regardless of their age, so that a clock that jumps ahead cannot delete them.
         let kept = hours.into_iter().rev().filter(|(start, _)| *start <= open.hour).take(HOURS as usize);
         self.0 = Some(Arc::new(Samples { since, open, reading, hours: kept.collect() }));
     }

@@ -1,7 +1,9 @@
-//! The list of slaves with missing data, which statements, verdicts, `status` and the metrics share.
+//! Lists the slaves whose usage is incomplete in a period, so that bills, renewal advice, `status` and the metrics all
+//! name the same ones.
 //!
-//! Silence follows from a slave's last report, so it ends as soon as the slave returns. All other entries are the days of
-//! an agent's [notice] that no operator has settled.
+//! There are two causes. A slave is *silent* if it has stopped reporting, and is no longer listed once it reports
+//! again. Or its agent has sent a [notice], which says that it could not count a log on certain days. Such a day is
+//! listed until it is *settled*, which means that an operator has corrected the usage of the slave's pool for that day.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,7 +62,8 @@ pub const fn recent_period(state: &State) -> Period {
     Period { from: today.back(RECENT_DAYS), to: today }
 }
 
-/// Returns the bytes that a new state directory may have counted a second time, by day and slave.
+/// Returns the bytes that may have been counted twice, by day and slave. This happens when an agent starts with a new
+/// state directory, and so counts existing log content without knowing what was already reported.
 #[must_use]
 pub fn overlaps(state: &State, period: Period) -> BTreeMap<(Day, &SlaveId), u64> {
     let mut sums = BTreeMap::new();

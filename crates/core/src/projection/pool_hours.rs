@@ -1,5 +1,10 @@
-//! Each pool's usage in the current and the previous hour, used for forecasts. As in [`super::hours`], counters are
-//! sampled when an hour or a day ends. The state machine never reads this data.
+//! Each pool's usage in the current and the previous hour, from which forecasts compute its rate. It has no effect on
+//! the outcome of writes.
+//!
+//! The state only has a counter of each pool's bytes today. The first journal record of a new hour or day triggers a
+//! sample (`reading`) of these counters, and the time between two samples is an *interval*. For example, if a counter
+//! was 40 GB at 10:00 and 55 GB at 11:00, and is 58 GB now, the recent usage is 15 + 3 GB. [`super::hours`] does the
+//! same for stacks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +21,8 @@ use crate::domain::time::Moment;
 
 type BytesByPool = BTreeMap<PoolUid, u64>;
 
-/// Recent usage by pool. It is counted since rules version 7, because older checkpoints cannot hold it.
+/// Recent usage by pool, or `None` until the cluster has been upgraded to rules version 7, under which nodes can save
+/// it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHours(Option<Arc<Samples>>);
 

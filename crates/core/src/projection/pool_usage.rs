@@ -3,6 +3,11 @@
 //!
 //! Small entries are dropped to limit memory use. Their combined usage can still be computed by subtracting the
 //! remaining entries from the pool's total.
+//!
+//! A sourcetype is a kind of data, such as `nginx`, and a *name* here is a sourcetype or a slave's id. The current day
+//! is *open*, and sums up sourcetypes as reports arrive. At midnight it is *closed*: the largest sourcetypes are kept,
+//! and the largest slaves are copied from their own counters. *Late* reports can add to a closed day for three more
+//! days.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -77,7 +82,8 @@ impl TopNames {
         TopNames { bytes: kept.collect(), room }
     }
 
-    /// Adds late usage. A new name is only added to a pool that has dropped none, so that its sum is complete.
+    /// Adds late usage. An unknown name is only added if its pool has room. In a full pool, the name may have been
+    /// dropped earlier, and the late bytes alone would be mistaken for its total.
     fn add_late(&mut self, pool: PoolUid, name: &str, bytes: u64) {
         let key = (pool, Name::from(name));
         if let Some(sum) = self.bytes.get_mut(&key) {
@@ -141,7 +147,8 @@ impl PoolUsage {
                 }
                 Event::DayClosed(closed) if self.is_counted() => self.close(closed.day, state),
                 Event::TimeSet { wrong: Some(_), .. } if self.is_counted() => {
-                    // Some of these days were redated.
+                    // The time was set back, so some days were closed under wrong dates. Start again instead of moving
+                    // them.
                     *self = PoolUsage { since: Some(today), ..PoolUsage::default() };
                 }
                 _other => {}
@@ -170,7 +177,8 @@ impl PoolUsage {
         };
         self.closed.insert(day, ClosedDay { sourcetypes, slaves });
 
-        // Days that an outage skipped take late reports, too.
+        // If the cluster was down for whole days, those are never closed. They get empty entries for their late
+        // reports.
         for (skipped, ..) in state.calendar.late_days().filter(|(late, ..)| *late > day) {
             let empty = TopNames { room, ..TopNames::default() };
             self.closed.insert(skipped, ClosedDay { sourcetypes: empty.clone(), slaves: empty });

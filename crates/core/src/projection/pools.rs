@@ -1,4 +1,7 @@
 //! Views of pools: their quotas, their usage, and the slaves that use them.
+//!
+//! A pool is *in violation* if it was over its quota on too many days within its stack's *window*, by default 5 of the
+//! last 30. The *active group* is the set of stacks that are in use, and a GUID is a slave's id.
 
 use std::cmp::Reverse;
 use std::ops::Bound;
@@ -61,6 +64,7 @@ pub fn pool<'a>(state: &'a State, name: &str) -> Option<PoolView<'a>> {
     Some(view(state, pool, &pool::sized_sums(state), warning::of_pool(state, pool)))
 }
 
+/// Builds a pool's view. `sized` has the sum of the fixed quotas in each stack, from which a `MAX` quota follows.
 fn view<'a>(state: &'a State, pool: &'a Pool, sized: &Map<Name, u64>, warnings: PoolWarnings) -> PoolView<'a> {
     let over = warning::pool_days(state, pool.uid);
     let stack = state.licensing.stacks.get(&pool.stack);
@@ -96,6 +100,8 @@ pub(super) fn slaves_used_of<'a>(
     pool: PoolUid,
     after: Option<&str>,
 ) -> impl Iterator<Item = (&'a SlaveId, u64)> + use<'a> {
+    // `pool_users` is a sorted set of (pool, slave) pairs, where the pool `None` stands for usage outside any pool. It
+    // describes each slave's latest day with usage, which need not be today.
     let uid = Some(pool);
     // No slave has an empty id, so without `after` the range begins before all slaves.
     let after = SlaveKey::from(SlaveId::from(after.unwrap_or_default()));

@@ -1,4 +1,8 @@
 //! Views of seat types, sessions and queues. All data in one response comes from one state.
+//!
+//! Most types get their seats from licenses. A session then holds one seat, and possibly some *workers*, which are
+//! tasks that it may run in parallel. A *bound* type instead queues jobs for the seats of another license server, which
+//! an agent reads periodically. There, a session's `workers` is the number of that server's seats that it needs.
 
 use super::statement::Period;
 use crate::domain::license::entitlement::Entitlement;
@@ -83,6 +87,7 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
         return view;
     }
 
+    // For a bound type, show the other server's seats, which are counted as workers.
     let free = state.seats.free_bound_workers(&seat_type.name, state.now);
     TypeView { used: tally.workers, free, free_workers: free, ..view }
 }
@@ -115,6 +120,7 @@ pub fn reservations<'a>(state: &'a State, seat_type: &Name) -> impl Iterator<Ite
 /// which the type was licensed but not used.
 pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl Iterator<Item = (Day, SeatDay)> + 'a {
     period.recent_days(state).filter_map(move |day| {
+        // Statistics are only stored for days with activity. An idle day gets an entry with only its licensed count.
         let active = state.seats.days.get(&(day, seat_type.clone())).copied();
         let idle = |count| (count > 0).then_some(SeatDay { count, ..SeatDay::default() });
 
@@ -122,7 +128,8 @@ pub fn days<'a>(state: &'a State, seat_type: &'a Name, period: Period) -> impl I
             // The seats of a bound type belong to another license server, so it has no licensed count.
             active
         } else if day == state.calendar.today && state.rules.covers_last_day() {
-            // Today is not archived yet, so its count comes from the licenses.
+            // Today's count is not stored until midnight, so it comes from the licenses. Since rules version 7
+            // (`covers_last_day`), that includes those that expired earlier today.
             let count = Entitlement::today(state).seats().remove(seat_type).unwrap_or(0);
             match active {
                 Some(statistics) => Some(SeatDay { count, ..statistics }),

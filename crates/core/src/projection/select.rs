@@ -55,5 +55,6 @@ pub fn smallest<T: Ord>(items: impl IntoIterator<Item = T>, limit: usize) -> Vec
 #[must_use]
 pub fn fullness(used: u64, limit: u64) -> u128 {
     let without_limit = if used > 0 { u128::MAX } else { 0 };
+    // This is `used / limit` as a fixed-point number with 64 fractional bits.
     (u128::from(used) << u64::BITS).checked_div(limit.into()).unwrap_or(without_limit)
 }

@@ -5,6 +5,9 @@
 //!
 //! A search may visit all slaves, so it avoids lookups per slave. It walks them in GUID order, which lets it step
 //! through other sorted maps alongside, and it computes warnings once for all slaves with the same history of pools.
+//!
+//! A slave is *silent* if it has stopped reporting, an *orphan* if no pool of a stack in use takes it, and *violating*
+//! if it has too many warnings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -211,34 +214,29 @@ fn with_status<'a>(state: &'a State, name: &str, slaves: impl Iterator<Item = &'
     }
 }
 
-/// Returns a predicate that is true for a GUID if at least one relevant pool lists that very GUID. Patterns and
-/// catch-all membership do not count.
+/// Returns a predicate that is true for a GUID if a pool that passes `is_relevant` lists exactly that GUID. The
+/// predicate must be called with strictly ascending GUIDs.
 ///
-/// `state.pools.by_slave` maps each listed GUID to the pools that list it. Instead of searching that map on every call,
-/// the predicate keeps a cursor in it that only moves forward. It must therefore be called with strictly ascending
-/// GUIDs, and returns false for a GUID that the cursor has passed.
+/// `state.pools.by_slave` is a sorted map from each member, a GUID or a pattern, to the pools that list it. Instead of
+/// searching it on every call, the predicate moves a cursor forward through it. Patterns are compared as plain text, so
+/// the cursor passes over them, and callers must match them separately.
 ///
-/// For example, if only pool `web` is relevant, and the map is `a: {web}, b: {lab}, d: {lab, web}`:
-///
-/// ```text
-/// call  result  reason
-/// b     false   The cursor skips a. Only lab lists b.
-/// c     false   No pool lists c. The cursor stays before d.
-/// d     true    One of the pools that list d is web.
-/// a     false   The call is out of order. As the first call, it would have returned true.
-/// ```
+/// For example, let the map be `a: {lab}, b*: {web}, c: {lab, web}`, and only pool `web` be relevant. The result is
+/// false for `a`, which only `lab` lists, false for `b1`, which has no entry of its own, and true for `c`.
 fn listed_by<'a>(state: &'a State, is_relevant: impl Fn(&Pool) -> bool + 'a) -> impl FnMut(&Name) -> bool + 'a {
-    let irrelevant = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty() && !is_relevant(pool));
-    let irrelevant: BTreeSet<&Name> = irrelevant.map(|pool| &pool.name).collect();
+    // Usually all pools are relevant, and there may be thousands. It is therefore cheaper to remember the exceptions.
+    let listing_pools = state.pools.by_name.values().filter(|pool| !pool.members.named.is_empty());
+    let ignored_pools: BTreeSet<&Name> =
+        listing_pools.filter(|pool| !is_relevant(pool)).map(|pool| &pool.name).collect();
     let mut cursor = state.pools.by_slave.iter().peekable();
 
     move |id| {
-        // Skip all smaller GUIDs, and then take the entry of this one.
+        // Skip all smaller keys, and then take the entry of this GUID.
         while cursor.next_if(|(listed, _)| *listed < id).is_some() {}
         let Some((_, pools)) = cursor.next_if(|(listed, _)| *listed == id) else { return false };
 
-        // If the GUID has more pools than there are irrelevant ones, one must be relevant, and no names are compared.
-        pools.len() > irrelevant.len() || pools.iter().any(|pool| !irrelevant.contains(pool))
+        // An entry has at least one pool, so its names only need to be checked if some pools are ignored.
+        ignored_pools.is_empty() || pools.iter().any(|pool| !ignored_pools.contains(pool))
     }
 }
 
@@ -270,6 +268,7 @@ struct SharedWarnings {
 /// example, with limits of 3 and 5, only the slaves with 3 or 4 warnings need the lookup.
 fn violation_predicate(state: &State) -> impl FnMut(&Slave) -> bool + '_ {
     let stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
+    // A stack that is over its quota today, and has a pool in violation, puts all of its slaves in violation.
     let stacks: Vec<_> = stacks.map(|stack| (stack, warning::affects_all(state, stack))).collect();
     let mut by_history: BTreeMap<u64, SharedWarnings> = BTreeMap::new();
 

@@ -1,5 +1,8 @@
 //! Per-slave usage for closed days. A slave stores only its most recent day's usage, so that value is copied here when
 //! the day closes. The state machine never reads the copy.
+//!
+//! A day *closes* at midnight, but accepts *late* reports for three more days. A day is either kept with all of its
+//! bytes or not at all, because a partial list would look complete.
 
 use std::cmp::Reverse;
 
@@ -28,6 +31,8 @@ pub struct SlaveDays(Map<Day, Map<SlaveId, u64>>);
 impl SlaveDays {
     /// Copies each slave's usage of the day that has just closed, and keeps only the latest `max_days` days.
     pub fn close(&mut self, day: Day, state: &State, max_days: usize) {
+        // Since rules version 7, only the slaves with usage count toward the day's limit, so a larger table is
+        // searched. Earlier versions skip the day as soon as the cluster knows too many slaves.
         let max_slaves = if state.rules.ignores_idle_slaves() { MAX_SEARCHED_SLAVES } else { MAX_SLAVES_PER_DAY };
         if state.slaves.len() <= max_slaves {
             // One slave beyond the limit is enough to show that the day has too many.
@@ -116,7 +121,8 @@ fn combine_smallest(state: &State, day: Day) -> Option<Map<SlaveId, u64>> {
     let ranked = active().map(|slave| (is_transient(state, slave), Reverse(slave.used.on(day)), &slave.id));
     let mut kept = smallest(ranked, MAX_SLAVES_PER_DAY);
 
-    // The last slave makes room for the combined entry, so it has to be transient too.
+    // The lowest-ranked slave gives up its place to the combined entry. Permanent slaves are never combined, so if it
+    // is one of them, the day cannot be kept.
     let (is_last_transient, ..) = kept.pop()?;
     if !is_last_transient {
         return None;

@@ -4,6 +4,10 @@
 //! limits. If one license is installed on several servers, each of them reports a *copy* of it. For example, two
 //! servers that use 6 and 7 nodes of the same license for 10 each appear to be within the limit, but together they
 //! exceed it.
+//!
+//! Some sources instead have a license for each of thousands of *features* (licensed programs). Those that expire on
+//! the same date are taken to be one *contract*. Copies and contracts are both marked in the list of expiries, so that
+//! one expiry causes only one alert.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,7 +124,8 @@ impl<'a> Sharing<'a> {
                 continue;
             }
 
-            // A meter with another limit has further licenses, so its usage cannot be attributed to this one.
+            // Count a source only if its meter's limit equals this license's amount. Otherwise the meter has further
+            // licenses, and its usage cannot be attributed to this one.
             let in_use = |(name, source, own): LicenseCopy<'a>| {
                 let meter = meter_named(source, &own.meter).filter(|meter| meter.limit == Some(limit))?;
                 Some((name, source, meter))

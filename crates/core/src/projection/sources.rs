@@ -2,6 +2,9 @@
 //!
 //! A source is another vendor's license server that an agent reads. A meter is one of its measured quantities, such as
 //! the volume of a stack or the seats of a feature. Each license adds to the limit of one meter.
+//!
+//! A *reading* is the result of one poll. It includes the source's *verdict*, which is what the server says about
+//! itself: whether it is unlicensed, or in violation of its license.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -151,7 +154,8 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
     let timelines: BTreeMap<&str, Timeline> =
         in_use.map(|(meter, all)| (meter.as_str(), Timeline::new(&all))).collect();
 
-    // A license file keeps the lines of features that were dropped on purpose, so only the file's last expiry matters.
+    // An old expiry is only reported if it was the last one of its meter. A source with features often still lists
+    // those that were dropped on purpose, so there it must be the last one of the whole source.
     let last_of_all =
         if has_features(source) { timelines.values().map(|timeline| timeline.last_expiry).max() } else { None };
 
@@ -163,11 +167,13 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
             return false;
         }
 
+        // Nothing is lost if the limit is back at its old value a day after the expiry, or by now if that is later.
         let remaining = timeline.limit_at(license.expires.plus_ms(RENEWAL_MS).max(now));
         if remaining >= timeline.limit_at(license.expires.minus_ms(1)) {
             return false;
         }
 
+        // The limit drops. Check whether it only returns to what it was before an early renewal began.
         let before_overlap = timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts));
         let is_renewed = remaining >= before_overlap
             && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)));
@@ -192,6 +198,7 @@ impl Timeline {
     fn new(licenses: &[&SourceLicense]) -> Timeline {
         let mut steps = Vec::new();
         for license in licenses.iter().filter(|license| license.starts < license.expires) {
+            // A license without an amount is unlimited. `i128` can hold the sum of several of those.
             let amount = i128::from(license.amount.unwrap_or(u64::MAX));
             steps.extend([(license.starts, amount), (license.expires, -amount)]);
         }

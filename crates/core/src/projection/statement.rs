@@ -1,4 +1,11 @@
-//! Volume and seat time, summed over a period of license days.
+//! Sums up who used how much in a period of license days, for statements that split a cost.
+//!
+//! Volume is summed by pool or by index (the destination that a usage report names). It is given both as reported and
+//! with *adjustments*, which are later corrections. *Seat time* is the number of seats multiplied by how long they were
+//! held, and is summed by user and by user group. *Worker time* is the same for a session's parallel tasks.
+//!
+//! A day is *observed* if the cluster has all of its data. A seat type is *bound* if its seats belong to another
+//! license server.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,7 +185,7 @@ pub fn indexes(state: &State, usage: &UsageHistory, period: Period) -> Vec<(Name
     rows
 }
 
-/// The seat time or worker time of a period.
+/// The seat time or worker time of a period, in order of days. A day can have several entries if the time was set back.
 pub struct SeatDays(Vec<(Day, Arc<SeatTime>)>);
 
 /// The seat time of one type, in milliseconds. Both lists add up to the same time, and begin with the largest item.
@@ -251,7 +258,8 @@ impl SeatDays {
                 continue;
             }
 
-            // A binding may have been removed since. A closed day that had seats without a license still reveals it.
+            // No license covered this day. The type counts as bound on it if it is bound now, or if it had seats all
+            // the same, which can only have come from another server.
             let statistics = state.seats.days.get(&(day, seat_type.clone())).copied().unwrap_or_default();
             if is_bound_now || (day < state.calendar.today && statistics.count > 0) {
                 *expired.get_or_insert(0) += statistics.lease_ended;
@@ -260,7 +268,8 @@ impl SeatDays {
         expired
     }
 
-    /// Leaves out the days of which a part was lost. Their sessions seem to last all through the gap.
+    /// Leaves out the days that lost data in a restore or a long outage. Their seat time is too high, because sessions
+    /// seem to last all through the gap.
     #[must_use]
     pub fn without_lost(&self, state: &State) -> SeatDays {
         SeatDays(self.0.iter().filter(|(day, _)| !is_lost(state, *day)).cloned().collect())

@@ -1,4 +1,8 @@
 //! Matches records against the name of an object, for searches of the journal.
+//!
+//! The user gives only a name, as in `journal tail --object shop`, and not what kind of object it is. Records often
+//! refer to objects by an id or a number instead. [`Subject::new`] therefore looks up everything that the name could
+//! stand for, and a record matches if it refers to any of that.
 
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
@@ -17,7 +21,8 @@ pub struct Subject {
     name: Name,
     /// The name in the spelling that the cluster uses for the slave.
     slave: Name,
-    /// True for a pattern or a slave that has reported. Other objects must not match the patterns of pools.
+    /// True if the name is a known slave, or a pattern such as `web-*`. Only then is it compared with the patterns that
+    /// pools list, so that a search for the user `web-admin` does not find the pool of `web-*`.
     is_slave: bool,
     /// The name as the number of a session.
     session: Option<u64>,
@@ -91,6 +96,7 @@ impl Subject {
             return self.is_in_report(&report.slave, report.pool, &report.stack);
         }
 
+        // A `Context` object is only background for the event's explanation, so it does not count as a match.
         event.objects().iter().any(|(relation, object)| *relation != Relation::Context && self.is_object(*object))
     }
 

@@ -1,4 +1,8 @@
 //! The largest consumers on a given day, compared with their typical usage.
+//!
+//! A consumer is a name in a [`Breakdown`], such as a pool, a slave or a host. A day keeps only a limited number of
+//! names, and sums up the rest in the row [`OTHER`]. A name that is absent from such a day may still have had usage, so
+//! that day is left out of its average.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,7 @@
-//! Rebuilds past state from the audit records alone. These are kept forever, so this works for any day in the past.
+//! Rebuilds a past state by replaying the journal's *audit records*, such as edits, logins and checkouts. These are
+//! kept forever, so this works for any day in the past.
 //!
-//! The journal's other records are *bulk* records, such as usage reports and lease renewals. They are deleted after a
+//! The journal's other records are *bulk records*, such as usage reports and lease renewals. They are deleted after a
 //! while, so whatever depends on them is left out here.
 
 use crate::domain::engine::record::{Outcome, Record};
@@ -24,7 +25,8 @@ impl Trail {
         for event in record.outcome.events().iter() {
             observe(&self.state, event);
 
-            // Bulk records create slaves, and end tokens and lockouts, so none of these can be tracked here.
+            // Skip the events that only make sense together with bulk records. Without those, an edited slave would
+            // never have been created, and a token or a lockout would never expire.
             let needs_bulk = matches!(
                 event,
                 Event::SlaveEdited { .. }
@@ -36,7 +38,9 @@ impl Trail {
                 evolve(&mut self.state, event);
             }
 
-            // This event summarizes refusals that the full state has already counted from their bulk records.
+            // Once an account has had too many refusals in a day, further ones only get bulk records, and this event
+            // later gives their number. `evolve` does not add them to the seat statistics, because a node has already
+            // counted each one. This replay has not seen them, so it adds them here.
             if let Event::RefusalsCounted(counted) = event {
                 history::count_refusals(&mut self.state, counted.kind, &counted.refusal, counted.count);
             }

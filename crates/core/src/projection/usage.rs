@@ -3,6 +3,13 @@
 //!
 //! Updating the history's persistent maps for every row of every report would be slow. The rows of the records that are
 //! applied together are therefore collected in [`Sums`] first, which is then added to the history.
+//!
+//! A usage report consists of *rows*, each with a number of bytes and a *name* in each of the four dimensions, such as
+//! the sourcetype (kind of data) `nginx`. A journal record stores each name once, in a dictionary, and its rows refer
+//! to the name by number. The current day is *open*. Earlier days are *closed*, but late reports can still add to them.
+//!
+//! For each record, a node calls [`UsageHistory::fold_record`] and then [`UsageHistory::read_counters`]. After the last
+//! record of a batch, it calls [`UsageHistory::add`].
 
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -26,10 +33,9 @@ use crate::domain::time::{Day, WrongDays};
 use crate::domain::usage::report::{CountedReport, RowRef};
 use crate::domain::usage::{self, day};
 
-/// Maximum number of names that one day keeps of one dimension; the rest is summed up as [`OTHER`]. This is also how
-/// many tuples a report may have before it is squashed.
+/// Maximum number of names that one day keeps of one dimension. The rest is summed up as [`OTHER`].
 pub const MAX_NAMES_PER_DAY: usize = 2_000;
-/// Slots of the lookup cache for names within one apply.
+/// Slots of the lookup cache for names within one batch of records.
 const SLOTS: usize = 1_024;
 /// With fewer names than this, there is no lookup cache.
 const TABLE_THRESHOLD: usize = 4;
@@ -132,7 +138,7 @@ impl UsageHistory {
         self.add(&mut sums);
     }
 
-    /// Adds a record, except for bytes of the current day. These go to `sums`, because most reports of one apply share
+    /// Adds a record, except for bytes of the current day. These go to `sums`, because most reports of one batch share
     /// their names, and must be [added](UsageHistory::add) after the last record. `decoded` has the record's
     /// [reports](Outcome::reports) if they are decoded already; if it is empty, they are read from the record.
     pub fn fold_record(&mut self, record: &Record, decoded: &[CountedReport<'_>], sums: &mut Sums) {
@@ -191,6 +197,7 @@ impl UsageHistory {
         }
 
         if let [Event::DayClosed(closed)] | [Event::DayClosed(closed), Event::DaySettled { .. }, ..] = &events[..] {
+            // Since rules version 7, `keep_days_of` below drops the old days, so `close` gets no limit of its own.
             let max_days =
                 if state.rules.keeps_slave_usage_with_totals() { usize::MAX } else { self.retention_days as usize };
             self.slaves.close(closed.day, state, max_days);
@@ -217,10 +224,10 @@ impl UsageHistory {
 
     /// Corrects the dates of days that were closed under a wrong clock.
     fn redate(&mut self, wrong: WrongDays) {
-        // A day that was closed under the date of the newly opened day is wrongly dated too.
+        // Usage that was stored under today's date came from the wrong clock too, so it must move with the rest.
         self.store_open_day();
         if let Some(archive) = &mut self.archived_indexes {
-            // These days are about to be merged, which happens among the retained ones.
+            // The loop below only works on `self.days`, so the affected days are first taken back out of the archive.
             for (day, names) in archive.clone().range(wrong.right_date(wrong.from)..) {
                 self.days.insert((*day, Dimension::Index), names.clone());
                 archive.remove(day);
@@ -243,7 +250,8 @@ impl UsageHistory {
         self.open = Dimension::ALL.map(|dimension| self.days.remove(&(today, dimension)).unwrap_or_default());
 
         let oldest = today.back(self.retention_days);
-        // Also keep a minimum number of days, so that a clock that jumps ahead cannot delete the history.
+        // Drop an old day only while more than `retention_days` days are stored, so that a clock that jumps ahead
+        // cannot delete the history. A day has a key for each dimension, so counting one dimension counts the days.
         let kept = self.days.keys().filter(|(_, dimension)| *dimension == Dimension::Sourcetype).count();
         let surplus = kept.saturating_sub(self.retention_days as usize);
         let keys = self.days.keys().copied().take_while(|(day, _)| *day < oldest).take(surplus * Dimension::ALL.len());
@@ -412,7 +420,7 @@ pub fn totals_on(state: &State, date: Day) -> Option<DayTotals> {
     if date == state.calendar.today { Some(day::totals(state)) } else { state.usage.days.get(&date).cloned() }
 }
 
-/// Returns the gauges of all slaves that are not silent, summed by name.
+/// Returns the levels (current counts, such as shards) of all slaves that are still reporting, summed by name.
 #[must_use]
 pub fn levels(state: &State) -> Vec<(Name, u64)> {
     usage::levels(state).into_iter().map(|(name, value)| (name.into(), value)).collect()

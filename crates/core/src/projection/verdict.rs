@@ -2,6 +2,13 @@
 //!
 //! Granted use is only a lower bound of demand. One day above the amount therefore proves that it is short, but it is
 //! enough only if every day was observed, and nothing suggests that demand was held back.
+//!
+//! Anything that does suggest it is called a *doubt*, and turns "enough" into "unknown". Examples are a job that had to
+//! wait, or a closed *gate*, with which agents stop the logs of a pool that has spent its budget. With a peak of 80 GB,
+//! a quota of 70 GB is short. One of 100 GB is enough, unless there is a doubt or a day lacks data.
+//!
+//! Three kinds of amounts are judged: a stack's quota, a type's seats and workers (parallel tasks), and the limit of a
+//! *meter*, which is a quantity measured by another license server (a *source*).
 
 use std::cmp::Reverse;
 
@@ -95,6 +102,8 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     findings.peak = format!("The busiest day needed {}", at_least(peak));
 
     let mut doubts = Vec::new();
+    // Usage outside any pool may belong to this stack. It is a doubt if it would not have fit, and is otherwise
+    // mentioned if it changes the rounded figure (`at_least` formats a size, rounding up).
     let with_unpooled = days.iter().map(|day| day.bytes.saturating_add(day.unpooled)).max().unwrap_or(0);
     if with_unpooled > quota.max(peak) {
         doubts.push(format!("With the slaves that were in no pool, {} was needed", at_least(with_unpooled)));
@@ -182,6 +191,7 @@ pub fn of_seats(past: &PastDemand<'_>, seat_type: &Name, seats: u64, workers: u6
         findings.observed_days += u32::from(day_state != DayState::Unknown);
 
         let used = state.seats.days.get(&(day, seat_type.clone())).copied().unwrap_or_default();
+        // A bound type queues jobs for another license server, and counts that server's seats as workers.
         let mut needed = if is_bound { used.peak_workers } else { used.peak_held };
         for demand in past.records.on(day).iter().filter_map(|record| record.types.get(seat_type)) {
             needed = needed.max(demand.seats);
@@ -195,6 +205,8 @@ pub fn of_seats(past: &PastDemand<'_>, seat_type: &Name, seats: u64, workers: u6
         peak_seats = peak_seats.max(needed);
         peak_workers = peak_workers.max(needed_workers);
 
+        // A day is short if it needed more than the amount, or all of it while further requests were refused or waited.
+        // `max(1)` keeps a type without workers from always counting as exhausted.
         let is_exhausted = needed >= seats || needed_workers >= workers.max(1);
         if needed > seats || needed_workers > workers || (is_exhausted && has_unmet_demand(&used)) {
             findings.short_days += 1;
@@ -252,6 +264,7 @@ pub fn of_meter(
     }
     findings.peak = format!("The highest reading was {}", needed_text(peak, &license.unit));
 
+    // Readings leave out the seats that the server reserves, and the jobs that wait for it in this cluster's queue.
     let reserved =
         holders_of(&source.survey.holders, &license.meter).filter(|(holder, _)| holder.holding == Holding::Reserved);
     let with_reserved = reserved.map(|(_, seats)| seats).fold(peak, u64::saturating_add);

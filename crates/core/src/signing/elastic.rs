@@ -7,6 +7,9 @@
 //! All integers are big-endian. The signature is RSASSA-PKCS1-v1_5 with SHA-512 over [`Spec::canonical`]; the magic is
 //! random and ignored. Since version 4, the fingerprint is the SHA-256 of the key's SubjectPublicKeyInfo. Earlier
 //! fingerprints are ignored, and every trusted RSA key is tried.
+//!
+//! "The product" is Elasticsearch, whose parsing and error messages this module follows. Licenses that Elastic itself
+//! has signed are only recognized, in order to explain why they cannot be installed.
 
 use std::sync::Arc;
 
@@ -127,6 +130,7 @@ impl Envelope {
             i32::MIN..0 => None,
             1.. => Some(parts(rest).ok_or_else(|| malformed(&uid))?),
         };
+        // A self-generated license gets version 0 and an empty signature, so it can be parsed but never verifies.
         let (fingerprint, signature) = layout.unwrap_or_default();
         let version = u32::try_from(version).unwrap_or(0);
         Ok(Envelope { spec: Spec::parse(map, version)?, fingerprint, signature, encoded })

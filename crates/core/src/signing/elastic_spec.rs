@@ -1,5 +1,8 @@
 //! The fields of an Elasticsearch license. They are parsed and validated the same way as in Elasticsearch, and written
 //! in a canonical form for signing.
+//!
+//! "The product" is Elasticsearch. Fields come either from a signed document, or from the *claims* that an issuer wants
+//! to sign, which are checked more strictly. The format has several versions, and later ones sign more fields.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
 use serde_json::{Map, Value};
@@ -67,6 +70,7 @@ impl Spec {
     /// Parses the fields of a license. A start date that the version does not sign is treated as absent.
     pub(super) fn parse(map: Map<String, Value>, version: u32) -> Result<Spec, LicenseError> {
         let fields = Fields(map);
+        // The last argument of `date` is true only for the expiry, where a plain date means the end of that day.
         let start_ms = match fields.date("start_date", "start", false)? {
             Some(ms) if version >= START_DATE_VERSION => ms,
             _ => ABSENT,
@@ -195,6 +199,7 @@ impl Spec {
     pub(super) fn document(&self, signature: &str) -> String {
         let mut members = self.members();
         members.retain(|(name, _)| *name != "max_resource_units" || self.version >= ENTERPRISE_VERSION);
+        // The signature goes before the last member, which is the start date.
         members.insert(members.len() - 1, ("signature", json_string(signature)));
         format!("{{\"license\":{}}}", json_object(members.iter()))
     }

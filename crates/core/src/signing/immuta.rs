@@ -1,4 +1,7 @@
 //! Immuta license keys, which grant account seats and features and can carry notices. Claim names match Immuta's.
+//!
+//! A claim is a field of the license. A seat here is the right to one user account, and *soft* seats are extra accounts
+//! that are tolerated. This module converts the claims, and `compact` encodes and signs them.
 
 use serde_json::{Map, Value, json};
 
@@ -31,6 +34,7 @@ pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, Licens
         starts: claims.created,
         expires: claims.expires,
         terms: vec![Term::Accounts(claims.grant)],
+        // The cluster sets this when it installs the license.
         installed: Moment(0),
         expired: false,
     })

@@ -11,6 +11,10 @@
 //!
 //! The payload is a JSON object of claims. The Ed25519 signature covers the payload's bytes exactly as received. Only
 //! those bytes are parsed, and only after they have been verified.
+//!
+//! A *claim* is a field of the license. Parsing turns the claims into *terms*, which are what the license grants or
+//! restricts: a daily volume (`Meter`), seats or features. Licenses with the same `id` claim form a *series*, in which
+//! the `issue` claim numbers the revisions, and a later revision replaces the earlier ones.
 
 use std::sync::Arc;
 
@@ -164,6 +168,7 @@ impl Envelope {
             label: claims.label,
             owner: claims.owner,
             kind: claims.kind,
+            // This field is the issuer's id for the license. The `issue` claim becomes a term below.
             issue: claims.id,
             created: claims.issued,
             starts: claims.starts,
@@ -214,6 +219,7 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
 
+    // Parsing consumes the map, so look for such a claim now, but let a parse error take precedence.
     let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
     let payload = Claims::parse(map)?.payload();
     if let Some(claim) = unused {

@@ -1,4 +1,8 @@
-//! The claims in a native license that restrict the use of a vendor's own program.
+//! Parses and writes the claims (license fields) with which a vendor restricts the use of its own program.
+//!
+//! `sites` lists the clusters that may install the license, each by the hash of its CA's public key. The other claims
+//! require it. `releases_until` is the latest release date that the license covers, `grace` is how long the program may
+//! keep running after its lease was not renewed, and `borrow_for` is how long a seat may be taken offline.
 
 use quartermaster_types::duration;
 use serde_json::Value;

@@ -208,6 +208,7 @@ impl Claims {
     }
 
     fn terms(&self) -> Vec<Term> {
+        // A level is a count that slaves report. A limit of `None` means unlimited.
         let level = |name: &str, limit: Option<u64>| Term::Level(LevelLimit { level: name.into(), limit });
         let mut terms = vec![
             level("shards", self.all_shards()),
@@ -216,6 +217,8 @@ impl Claims {
             Term::Features(self.features.clone()),
         ];
         terms.extend(self.cluster.clone().map(Term::Cluster));
+        // `issue` is a revision number, and a higher one supersedes a lower one. This format does not name its series
+        // of revisions, so the name is empty.
         let order = |number: u32| Term::Issue(IssueOrder { series: "".into(), number: u64::from(number) });
         terms.extend(self.issue.map(order));
         terms

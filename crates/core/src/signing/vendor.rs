@@ -1,5 +1,8 @@
 //! Detection of license files that were signed by a vendor. They cannot be verified here, but detecting them lets us
 //! show their terms and tell the user what to do.
+//!
+//! Our own licenses imitate the vendors' formats, so the two are told apart by their signatures. An operator can also
+//! convert a vendor's license to *claims*, the input of `license sign`, and sign the same terms with their own key.
 
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};
@@ -11,7 +14,7 @@ use super::{LicenseError, MAX_DOCUMENT_BYTES, json, redis};
 use crate::domain::license::Format;
 use crate::domain::time::Moment;
 
-/// Our signatures of Splunk licenses have 88 characters, and Splunk's 344.
+/// A longer signature is taken to be Splunk's. Ours have 88 characters, and Splunk's have 344.
 const OWN_SIGNATURE_CHARS: usize = 100;
 /// The fields that `license sign` takes.
 const SPLUNK_CLAIMS: &str = "type group_id stack_id quota max_violations window_period creation_time label expiration_time features sourcetypes guid";
@@ -89,7 +92,8 @@ fn merge_expiries(fields: &mut Map<String, Value>, now: Moment) -> Result<(), Li
     {
         let Some(value) = fields.remove(name).filter(|value| value != "") else { continue };
         let seconds = value.as_u64().ok_or_else(|| bad(name, "expected a number of seconds"))?;
-        // Zero means that there is no such limit.
+        // In the other two fields, zero means that there is no such limit. `PERPETUAL` is a date in 2038 that stands
+        // for "never", so any real limit replaces it, even a later one.
         if seconds > 0 || name == "expiration_time" {
             let limit = counted_from.saturating_add(seconds);
             end = if end == PERPETUAL { limit } else { end.min(limit) };

@@ -1,4 +1,12 @@
 //! Messages for operators. They are computed from the state, and have the same ids on every node.
+//!
+//! Messages are not stored. Each request scans the state for their *causes*, such as a pool that is over its quota, and
+//! builds a text for those that it returns. An id is a hash of what the message is about, so it can serve as a cursor
+//! for paging.
+//!
+//! A slave is *in violation* if it has too many warnings, and an *orphan* if it is in no pool. A pool's *gate* is
+//! closed when agents stop its logs because its budget is spent. An *allowance* is anything of which licenses grant an
+//! amount.
 
 mod ranking;
 
@@ -164,7 +172,8 @@ enum Cause<'a> {
 
 /// Returns the causes in these categories, in the order of [`messages`].
 fn causes<'a>(state: &'a State, categories: &'a [Category]) -> impl Iterator<Item = Cause<'a>> {
-    // Each part is computed only when the iterator reaches it, because a page may be full before then.
+    // Each part is computed only when the iterator reaches it, because a page may be full before then. `if_requested`
+    // yields the state once or not at all, so that `flat_map` defers or skips the scan.
     let if_requested = |category: Category| categories.contains(&category).then_some(state).into_iter();
     let closed = if_requested(Category::LicenseWindow).flat_map(closed_days);
     let current = std::iter::once(state)
@@ -224,6 +233,7 @@ impl<'a> Cause<'a> {
         } else {
             let day = match self {
                 Cause::Warned(_, day) => *day,
+                // A fixed day keeps the id the same for as long as the slave is an orphan.
                 Cause::Orphan(_) => Day(0),
                 _of_today => state.calendar.today,
             };

@@ -1,4 +1,8 @@
 //! Selects the most urgent messages, without building the others.
+//!
+//! A `Cause` is the fact behind a message, such as a pool that is over its quota, and is much cheaper than the
+//! message's text. Causes are ranked by category, and then by a measure that suits the category, such as the share of
+//! the quota that is used (`fullness`). Only the best of them are turned into messages.
 
 use std::cmp::Reverse;
 
@@ -85,6 +89,7 @@ impl Cause<'_> {
             Cause::PoolOver { pool, quota } => fullness(pool.used.on(today), *quota),
             Cause::StackOver(stack) => fullness(stack.used.on(today), stack.quota_bytes),
             Cause::Exceeded(excess) => fullness(excess.used, excess.limit),
+            // The subtraction reverses the order, so that the earliest expiry is the most urgent.
             Cause::Expiring(license, _) | Cause::Expired(license, _) => (u64::MAX - license.expires.0).into(),
             Cause::Warnings { pool, warnings } => {
                 match state.licensing.stacks.get(&pool.stack).map(|stack| stack.max_violations) {

@@ -6,6 +6,9 @@
 //! The replay follows the actual history, and subtracts the sessions that it has refused. For example, A, B and C take
 //! a seat in turn, A returns its seat, and D takes one. With only two seats, C is refused. D is not, because of the two
 //! seats that are actually held by then, only that of B counts.
+//!
+//! The history comes from the journal's *audit records*, which are kept forever and include every checkout. `Trail`
+//! rebuilds the actual state from them. Workers are the parallel tasks of a session, which licenses limit separately.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -140,7 +143,8 @@ impl SeatReplay {
 
         self.refused.drain(..self.refused.len().saturating_sub(MAX_LISTED_REFUSALS));
 
-        // A session also ends with its token or its user, and no event names it then.
+        // Revoking a token or deleting a user ends sessions without an `Ended` event. If the number of sessions is not
+        // what the events explain, that has happened, so forget the refused sessions that no longer exist.
         let sessions = &self.trail.state.seats.sessions;
         if sessions.len() != expected_sessions {
             for reduced in self.types.values_mut() {

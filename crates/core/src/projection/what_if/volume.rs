@@ -92,7 +92,8 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
     replayed
 }
 
-/// Returns the first of a pool's days on which its warnings would have been enough for a violation.
+/// Returns the first day on which a pool would have been in violation, which takes `max_violations` warnings within
+/// `window_days`. Warnings up to `stack.reset`, the day on which they were last cleared, do not count.
 #[must_use]
 pub fn violation(state: &State, pool: &str, days: &[OverDay]) -> Option<Day> {
     let stack = state.licensing.stacks.get(&state.pools.by_name.get(pool)?.stack)?;
