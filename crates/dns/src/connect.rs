@@ -71,7 +71,7 @@ impl Resolver {
         let connected = first_success(&addresses, attempt).await;
 
         let Some(host) = host_name(address) else {
-            // The caller already knows the only address.
+            // An IP address had only one attempt, so its error is returned as it is, without the address in front.
             return connected.map(|(_, value)| value).map_err(|Failures(mut failures)| failures.remove(0).1);
         };
 

@@ -6,6 +6,10 @@
 //!
 //! An answer can also be wrong. The last address at which a host proved its identity therefore remains a candidate
 //! until another one does.
+//!
+//! Callers report such an address with [`Resolver::confirm`], and one that has failed with [`Resolver::demote`]. If a
+//! lookup returns A and B, and C was confirmed earlier, they are tried in the order A, B, C. After A is demoted, the
+//! order is B, C, A. Each name's entry is held in a `watch` channel, so that callers can wait for its lookup to end.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
@@ -136,7 +140,8 @@ impl Resolver {
 
         if let Some(began) = running_since {
             let ended = async { drop(entry.wait_for(|entry| entry.running_since != running_since).await) };
-            // Either way, the result is whatever is known by then.
+            // With earlier addresses to fall back on, wait only briefly, counted from the start of the lookup. A
+            // timeout is not an error here, because the code below uses whatever is known by then.
             let _in_time = if is_known {
                 timeout_at(began + FRESH_ANSWER_TIMEOUT.min(max_wait), ended).await
             } else {

@@ -2,8 +2,9 @@
 
 /// The prefix of every token, which lets secret scanners recognize a leaked one.
 pub const TOKEN_PREFIX: &str = "qm_";
-/// The prefix of the random passwords that the command line sends for accounts without one. Unlike a new field, this
-/// works with every version of the API.
+/// Marks a new account as having no password. The API requires one, so the command line sends this prefix and a random
+/// value that it then discards. A current cluster recognizes the prefix and stores no password. An older one stores a
+/// password that nobody knows.
 pub const DISCARDED: &str = "quartermaster-no-password-";
 /// Minimum password length in bytes.
 pub const MIN_PASSWORD_BYTES: usize = 8;

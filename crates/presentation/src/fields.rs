@@ -1,4 +1,7 @@
 //! Compiler-checked names of response fields, for tables and forms that work on untyped JSON.
+//!
+//! Each macro expands to plain strings. It also puts `offset_of!` for the field into an unused constant, so that a
+//! misspelled or removed field fails to compile.
 
 /// A field's name in JSON: `name!(Pool.used_bytes)` is `"used_bytes"`.
 #[macro_export]

@@ -1,5 +1,9 @@
 //! Decides which vendors' groups, features, policies and permissions appear in tables and screens.
 //! JSON and CSV have all of them.
+//!
+//! Every cluster has some objects that only matter for one vendor's API, such as Splunk's license groups (sets of
+//! stacks), or a *policy*, which is a setting that selects how one of these APIs behaves. They would confuse somebody
+//! who does not use that vendor, so they are hidden until they are in use.
 
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_core::domain::license::Format;
@@ -19,6 +23,7 @@ fn dialect_of(license: &License) -> &str {
         return &license.format;
     }
 
+    // A built-in license, such as a trial, does not name its vendor. Only Splunk's have a daily volume.
     let has_volume = license.terms.iter().any(|term| matches!(term, Term::Volume { .. }));
     format_name(if has_volume { Format::Splunk } else { Format::Elastic })
 }
@@ -31,6 +36,7 @@ pub fn is_policy_used(name: &str, choice: &str, licenses: &[License]) -> bool {
         Policy::SignedBasic => Format::Elastic,
         Policy::WorkersBeyondFree => Format::Nuix,
     };
+    // A policy's first choice is its default.
     choice != policy.choices()[0].name() || is_used(format_name(vendor), licenses)
 }
 

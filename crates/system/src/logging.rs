@@ -1,4 +1,8 @@
 //! Logging to standard error: readable text on a terminal, otherwise one JSON object per line.
+//!
+//! The `--log` filter is a list of *directives* such as `info,openraft=warn`, each with a level and optionally a
+//! *target*, which is a module path. Operators keep filters in their configuration, while modules move between
+//! releases. Most of this file therefore rewrites old paths to current ones before the filter is parsed.
 
 use std::io::{self, IsTerminal as _};
 

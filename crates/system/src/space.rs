@@ -1,6 +1,10 @@
 //! The size of a file system, and the space that a node keeps free on it.
 //!
 //! A *merge* compacts several of the journal's table files into one, and needs room for the new file while it runs.
+//!
+//! There are two thresholds. The *reserve* is what a node tries to keep free at all times. A merge may use part of it,
+//! but must leave the smaller *spare* space for the Raft log and RocksDB's other writes. On a 100 GB disk, the reserve
+//! is 512 MB, and a merge of 200 MB needs 200 + 20 + 64 MB to be free.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -56,7 +60,10 @@ impl Space {
         RESERVE_BYTES.min(self.total / 8)
     }
 
-    /// Adds the space that [`Space::needed_for`] sets aside for a running node, so that a merge can use it.
+    /// Returns the space that a merge may plan with while nothing else is writing, such as at startup.
+    ///
+    /// [`Space::needed_for`] always includes the spare space, which is not needed then. To cancel it out, this
+    /// overstates the free space by that amount, less the minimum that RocksDB itself needs.
     pub fn without_other_writers(self) -> Space {
         Space { free: self.free.saturating_add(self.needed_for(0)).saturating_sub(MIN_SPARE_BYTES), ..self }
     }

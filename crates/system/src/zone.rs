@@ -1,7 +1,8 @@
 //! Looks up time zones by name. Zone rules change several times a year, so the system's data is preferred. The
 //! built-in data is used if it is newer or the system has none.
 //!
-//! Nodes may have different time zone data. This is safe, because only the leader's data is used to stamp a batch.
+//! Nodes may have different time zone data. This is safe, because only the leader computes when license days begin and
+//! end, and it replicates the result with each batch of writes.
 
 use std::path::{Path, PathBuf};
 

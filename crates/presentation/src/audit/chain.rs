@@ -1,4 +1,8 @@
 //! Recomputes the audit chain from the bytes of its records.
+//!
+//! *Audit records* are the journal records that are kept forever, such as edits and logins. Each is hashed together
+//! with the previous hash, so the latest hash, the *head* of the chain, changes if any of them is altered. The exact
+//! formula depends on the *rules version*, the version of the cluster's logic, which an upgrade raises.
 
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::command::Class;
@@ -34,6 +38,7 @@ impl Chain {
             }
         }
 
+        // `Heads` also tracks the chain of the journal's other records, which is not needed here.
         let heads = Heads { audit: self.head, ..Heads::default() };
         self.head = heads.after(self.rules, Class::Audit, &stored.bytes).audit;
         self.seq = stored.seq;

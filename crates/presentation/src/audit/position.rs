@@ -1,5 +1,9 @@
 //! Signed positions. A node signs the current head of the journal, and anyone who keeps the signature can later detect
 //! whether the records up to that point were rewritten.
+//!
+//! A position has two hashes. The head of the *audit chain* covers the records that are kept forever, such as edits and
+//! logins. The *digest* also covers usage records, which are deleted after a while. The text is a `Note`: lines of
+//! names and values, followed by the node's signature and certificate.
 
 use chrono::{DateTime, Utc};
 use quartermaster_core::codec::sha256::Hash;
@@ -64,10 +68,10 @@ impl Position {
     /// Parses and verifies a signed position. Changed line endings and whitespace around lines are tolerated.
     ///
     /// # Errors
-    /// Fails if the text was modified, or was not signed by a node of the CA `authority` (PEM).
-    pub fn verify(text: &str, authority: &str) -> Result<Position, VerifyError> {
+    /// Fails if the text was modified, or was not signed by a node of the CA in `ca_pem`.
+    pub fn verify(text: &str, ca_pem: &str) -> Result<Position, VerifyError> {
         let text: String = text.trim_ascii().lines().flat_map(|line| [line.trim_ascii(), "\n"]).collect();
-        Ok(Position::signed_in(&Note::parse(TITLE, &text)?, authority)?.0)
+        Ok(Position::signed_in(&Note::parse(TITLE, &text)?, ca_pem)?.0)
     }
 
     /// Compares the position with a journal's hashes at the same record. `hashes` is `None` if the journal is shorter.
@@ -96,8 +100,9 @@ impl Position {
         ]
     }
 
-    /// Checks a note's signature. Returns its position, and the node that signed it.
-    pub(super) fn signed_in(note: &Note, authority: &str) -> Result<(Position, u64), VerifyError> {
+    /// Checks a note's signature against the CA certificate `ca_pem`. Returns its position, and the node that signed
+    /// it.
+    pub(super) fn signed_in(note: &Note, ca_pem: &str) -> Result<(Position, u64), VerifyError> {
         let time = note.field::<DateTime<Utc>>("time")?.timestamp_millis();
         let position = Position {
             cluster: note.field("cluster")?,
@@ -108,7 +113,7 @@ impl Position {
             audit: note.hash("audit")?,
         };
 
-        let signer = note.signer(authority, position.time.seconds())?;
+        let signer = note.signer(ca_pem, position.time.seconds())?;
         if *signer.cluster != *position.authority {
             return Err(invalid("the cluster id does not match the signing certificate"));
         }

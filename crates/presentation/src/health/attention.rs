@@ -1,4 +1,9 @@
 //! Attention items about a cluster's nodes and backups, each with a next step.
+//!
+//! An *attention item* is a problem as `status` and the console list it. All items here are derived from the status
+//! response of one node, the *responding node*. A *voter* is a member that counts toward the majority, and a *learner*
+//! is one that does not. A node is *rejected* if it has a valid certificate, but cannot be the member that it claims to
+//! be.
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration;
@@ -272,6 +277,7 @@ fn two_voters(cluster: &Cluster) -> Option<AttentionItem> {
 fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
     let voters: Vec<&Member> = cluster.members.iter().filter(|member| member.role != MemberRole::Learner).collect();
     let machines = || voters.iter().filter_map(|voter| voter.machine.as_deref());
+    // Find the machine with the most voters.
     let (count, machine) = machines().map(|name| (machines().filter(|other| *other == name).count(), name)).max()?;
     if count < 2 || count * 2 < voters.len() {
         return None;

@@ -16,7 +16,8 @@ const WARNING_DAYS: u64 = 30;
 pub(super) fn are_dead(member: &Member, now: Timestamp) -> bool {
     let has_expired = member.certificates_end.is_some_and(|end| end.millis() < now.millis());
 
-    // An error alone can also be about files that the node has not loaded, and old versions report no site.
+    // A node that does not trust its own CA reports an error and no site. Neither is enough alone: the error may be
+    // about new files that are not in use yet, and old versions never report a site.
     let has_no_ca = member.certificates_error.is_some() && member.certificates_site.is_none();
     has_expired || has_no_ca
 }

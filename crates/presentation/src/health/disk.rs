@@ -1,4 +1,9 @@
-//! Attention items about a node's disk.
+//! Builds the warnings about a node's disk that `status` and the console show. Each has a next step and a suggested
+//! command.
+//!
+//! The journal has *usage records*, such as reports and heartbeats, and *audit records*, such as edits. Usage records
+//! are deleted after the *retention period*, or earlier if the journal reaches its size limit or the disk fills up.
+//! Audit records are kept forever.
 
 use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::quantity::human;
@@ -60,7 +65,8 @@ fn short_history(member: &Member) -> Option<AttentionItem> {
     let keeps = format!("{} keeps only {} of {} days of history", member.name, past.days, past.retention_days);
     if past.dropped_for_room {
         let text = format!("{keeps}: older usage records were dropped because a disk was nearly full");
-        // Once the disk has been enlarged, the history grows back without further action.
+        // A forecast means that the disk is still too small. Without one, the history grows back by itself, so the item
+        // is only informational.
         return Some(if member.disk_forecast.is_some() {
             warning("dropped_for_room", text).next(MAKE_ROOM, SET_LIMIT).offer(Remedy::EditSettings, "")
         } else {

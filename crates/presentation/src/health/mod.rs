@@ -1,4 +1,8 @@
 //! Derives a cluster's health from its status response. The API, the `status` command and the console share this code.
+//!
+//! A *voter* is a member that counts toward the majority, and a *learner* is one that does not. *Cluster time* is the
+//! time that all nodes agree on, which can differ from their own clocks. An *attention item* is a problem with a
+//! recommended next step.
 
 mod attention;
 mod certificates;
@@ -39,7 +43,8 @@ impl Voters {
         let mut working = working_voters(cluster);
         working.retain(|member| !certificates::are_dead(member, cluster.time));
 
-        // Two voters that cannot reach each other both work through the leader, but could not replace it together.
+        // Two voters that cannot reach each other both work while the leader is up, but could not elect a new one
+        // together. Drop the worst-connected voter until all that remain can reach each other.
         while let Some(worst) = least_connected(&working) {
             working.retain(|member| member.id != worst);
         }
@@ -152,7 +157,8 @@ pub fn to_cluster_time(ahead_ms: i64) -> String {
     }
 }
 
-/// Returns the next step of an upgrade in progress.
+/// Returns the next step of an upgrade in progress. A node counts as upgraded if its binary supports a newer version of
+/// the rules than the cluster uses.
 pub fn next_upgrade_step(cluster: &Cluster) -> Option<String> {
     let (upgraded, outdated): (Vec<_>, Vec<_>) =
         cluster.members.iter().partition(|member| member.newest_rules > Some(cluster.rules));

@@ -1,4 +1,8 @@
 //! Ranks attention items by how soon and how much they hurt, and selects those that an overview shows.
+//!
+//! An *attention item* is a problem as `status` and the console list it. Items are sorted by `Urgency`, and then by
+//! deadline. The overview (`Digest`) puts the items about one object, such as a pool, into one row. It stops at
+//! `MAX_ROWS` rows, but always has room for errors and for warnings that are due soon.
 
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 
@@ -100,6 +104,7 @@ impl<'a> Digest<'a> {
         let mut digest = Digest { rows: Vec::new(), omitted: 0 };
         let mut is_full = false;
         for item in items {
+            // An item such as "12 more pools" gets no row, and only adds to the count.
             if let Some(count) = item.summarizes {
                 digest.omitted += count;
                 continue;
@@ -107,7 +112,8 @@ impl<'a> Digest<'a> {
 
             // Once an item is omitted, all later ones are too, even those that could join a row.
             let row = digest.rows.iter().position(|row| row.is_about_same_object(item));
-            is_full |= row.is_none() && digest.rows.len() >= MAX_ROWS && Urgency::of(item, now) > Urgency::DueSoon;
+            let can_wait = Urgency::of(item, now) > Urgency::DueSoon;
+            is_full |= row.is_none() && digest.rows.len() >= MAX_ROWS && can_wait;
             match row {
                 _ if is_full => digest.omitted += 1,
                 Some(row) => digest.rows[row].others.push(item),

@@ -2,6 +2,9 @@
 //!
 //! The refusal names a field of the API, and counts in that field's unit, such as milliseconds. It is stored in the
 //! journal and read by programs, so only its display changes.
+//!
+//! For example, a write that was refused because `lease_ms` was 7200000 is shown as "the lease must be between …, not
+//! 2h". The command line says `--lease` instead of "the lease".
 
 use quartermaster_types::api::Percent;
 use quartermaster_types::{duration, quantity};
@@ -20,7 +23,7 @@ enum Unit {
 
 /// A value whose range is checked.
 struct Quantity {
-    /// The name in the refusal.
+    /// The exact name in the refusal. Some refusals have a whole phrase there.
     field: &'static str,
     /// The name in the console, in configuration files and in the journal.
     label: &'static str,

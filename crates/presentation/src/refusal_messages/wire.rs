@@ -1,4 +1,7 @@
 //! Converts a refusal from its stored form in the journal to its public form: a code, with numbers and names.
+//!
+//! A refusal is the cluster's decision not to carry out a write. Nearly every variant maps to the public one of the
+//! same meaning.
 
 use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::name::hex;
@@ -86,7 +89,9 @@ pub(super) fn to_wire(refusal: &Refusal) -> Wire {
         Refusal::SeatsPerUser { seat_type, user, limit } => {
             Wire::SeatsPerUser { r#type: truncate(seat_type), user: truncate(user), limit: *limit, limit_of: None }
         }
-        // Released clients exit with 75 only for codes that they know. They never retry the first of these.
+        // `TokenLimit` is an operator's limit on the seats of a user or group. It has no public code of its own,
+        // because released clients only treat the codes that they know as a lack of seats (exit status 75). A request
+        // that can never fit becomes `NoWorkersLeft`, which they do not retry. Any other becomes `SeatsPerUser`.
         Refusal::TokenLimit { seat_type, principal, limit, held, asked, .. } if asked > limit => Wire::NoWorkersLeft {
             r#type: truncate(seat_type),
             asked: *asked,

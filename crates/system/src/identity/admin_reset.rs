@@ -1,5 +1,7 @@
-//! A request to restore administrator access, stored as a file signed by the cluster's CA. A node proposes it at
-//! startup, and the cluster accepts each request only once.
+//! A request to restore administrator access after the password was lost.
+//!
+//! The operator signs it with the key of the cluster's certificate authority (CA), and puts the file into a node's data
+//! directory. The node submits it as a write when it starts, and the cluster accepts each request only once.
 
 use std::path::Path;
 

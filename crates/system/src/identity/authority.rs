@@ -1,5 +1,9 @@
 //! The cluster's certificate authority (CA). Its key belongs to the operator and is only written to the operator's
 //! directory.
+//!
+//! The CA issues two certificates for each node: one for its peers, and one for API clients. A cluster that is restored
+//! from a backup gets a new id, but can keep its CA. While a CA is being replaced, `ca.pem` has the new certificate
+//! first, followed by the old ones.
 
 use std::path::Path;
 
@@ -88,7 +92,8 @@ impl ClusterCa {
         hash_of(self.issuer.key().serialize_pem().as_bytes())
     }
 
-    /// Removes the files of the unused CA with this [`ClusterCa::key_hash`]. Any other CA is left alone.
+    /// Cleans up after an interrupted attempt to create a cluster, by removing the files of the CA with this
+    /// [`ClusterCa::key_hash`]. Any other CA is left alone.
     ///
     /// # Errors
     /// Fails if a file cannot be removed.
@@ -263,6 +268,7 @@ pub(super) fn verify_by_authority(authorities: &str, message: &[u8], signature: 
     Err(IdentityError::unusable("signature", "it was not signed by this cluster's CA"))
 }
 
+/// Returns true if a host is empty, or is in the domain of the names by which nodes identify each other.
 fn is_reserved(host: &str) -> bool {
     let host = host.trim_end_matches('.').to_ascii_lowercase();
     host.is_empty() || host == SUFFIX || host.ends_with(&format!(".{SUFFIX}"))

@@ -1,4 +1,8 @@
 //! Parses a certificate to extract the peer's identity, the public key and the expiry time.
+//!
+//! Each node has a peer certificate, which names its cluster and its id, and an API certificate, which names its hosts.
+//! Both come from the cluster's certificate authority (CA). A *site* id identifies that CA, and lets a vendor tie a
+//! license to one cluster.
 
 use std::net::IpAddr;
 
@@ -156,6 +160,7 @@ fn hosts_of(certificate: &X509Certificate<'_>) -> Result<Vec<String>, IdentityEr
 pub fn is_older_authority(new: &str, in_use: &str) -> Result<bool, IdentityError> {
     let new_ca = first_certificate(new)?;
     let current_ca = first_certificate(in_use)?;
+    // A successor's file still lists the CA that it replaces. Otherwise, only the start dates can tell.
     if certificates(new)?.contains(&current_ca) {
         return Ok(false);
     }

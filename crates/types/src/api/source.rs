@@ -1,4 +1,8 @@
 //! Sources, which are license servers of other products that an agent monitors.
+//!
+//! An agent polls each source, and sends the result as a *reading*. It has the source's licenses and its *meters*,
+//! which are the quantities that the source measures against a limit, such as bytes a day or seats. It may also have a
+//! *verdict*, which is what the server says about its own compliance.
 
 use serde::{Deserialize, Serialize};
 

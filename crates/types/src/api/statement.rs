@@ -1,4 +1,8 @@
 //! Statements, which show who used how much in a period.
+//!
+//! Volume is listed by pool and by *index*, the destination that a usage report names. It includes *adjustments*, which
+//! are an operator's corrections. *Seat time* is the number of seats multiplied by how long they were held. A cost can
+//! be split in proportion to the use.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,7 +32,8 @@ impl FromStr for Cents {
     fn from_str(text: &str) -> Result<Cents, CentsError> {
         let (units, cents) = text.trim().split_once('.').unwrap_or((text.trim(), "0"));
 
-        // Without a decimal point, a comma may itself be the decimal separator.
+        // Commas are only accepted as thousands separators if there is also a decimal point, as in `1,200.50`. In
+        // `1,200`, the comma could itself be the decimal separator, so it stays and is rejected below.
         let is_grouped =
             text.contains('.') && !units.starts_with(',') && units.split(',').skip(1).all(|group| group.len() == 3);
         let units = if is_grouped { &units.replace(',', "") } else { units };

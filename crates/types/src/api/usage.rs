@@ -1,4 +1,8 @@
 //! Usage history.
+//!
+//! Usage is grouped by a *dimension*: pool, stack, slave, or a field of the usage reports, such as the sourcetype (the
+//! kind of data). An *adjustment* is an operator's correction of a day's usage, and *late usage* arrived after its day
+//! had become final. Both are stored beside the reported totals, and not every dimension includes them.
 
 use std::collections::BTreeMap;
 

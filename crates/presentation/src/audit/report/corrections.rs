@@ -1,5 +1,10 @@
-//! Finds days for which rules versions before 7 recorded a different quota than the licenses granted. The recorded
-//! values are left unchanged, and the report lists the differences.
+//! Finds the days whose recorded quota or seat count differs from what the licenses granted, for a true-up report (a
+//! signed usage summary for a vendor).
+//!
+//! Before version 7 of the cluster's rules, a license did not count on the day on which it expired. A 100 GB license
+//! that ended at noon could thus leave that day with a recorded quota of 0. While the report replays the journal, this
+//! module computes each day's amounts again. The recorded values are left unchanged, and the report lists the
+//! differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,7 +45,9 @@ impl Corrections {
                 self.removed_today.extend(kept);
             }
             Event::DayClosed(closed) => {
-                // Before rules version 7, a new time zone moved the day's end without an audit record.
+                // Find when the day really ended. Before rules version 7, a change of time zone could move the end
+                // without a record that this replay sees. The event has the start and end of the last few days
+                // (`late_days`).
                 let mut ends = state.calendar.ends;
                 for (day, _, recorded_end) in closed.calendar.late_days() {
                     if day == closed.day {
@@ -51,7 +58,7 @@ impl Corrections {
                     self.add(state, closed.day, state.calendar.starts[0], ends);
                 }
 
-                // Days that an outage skipped are never closed themselves.
+                // If the cluster was down for whole days, those get no `DayClosed` event of their own.
                 for (day, starts, ends) in closed.calendar.late_days() {
                     if day > closed.day && scope.has(day) {
                         self.add(state, day, starts, ends);
@@ -59,7 +66,8 @@ impl Corrections {
                 }
                 self.removed_today.clear();
             }
-            // Days with a wrong time get a separate note.
+            // The time was set back. Forget the days that the wrong clock affected, which the report mentions
+            // elsewhere.
             Event::TimeSet { wrong: Some(wrong), .. } => self.days.retain(|day, _| *day < wrong.right_date(wrong.from)),
             _other => {}
         }

@@ -3,6 +3,11 @@
 //! A day's totals are recorded when the day is *closed* at midnight, and can be recorded again when it is *settled*,
 //! after the last late report. Each row cites the record that has its totals, so that an auditor can check it. The most
 //! recent days may have changed since their last record, and are taken from the state at the end.
+//!
+//! The report is a signed usage summary for a vendor, and *audit records* are the journal records that are kept
+//! forever. They are replayed in order: `Days::before` sees each event, `Days::after` the state after each record, and
+//! `Days::finish` returns the result. A cited record is included in the report in full, so totals only cite the records
+//! that close a day.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -32,7 +37,7 @@ pub(super) enum Status {
     Provisional,
     /// The day accepts no more reports.
     Final,
-    /// The day's late reports, if any, were dropped before it became final.
+    /// Only the totals at midnight are known, so any late reports are missing.
     #[default]
     AsClosed,
 }
@@ -55,8 +60,11 @@ pub(super) struct SeatUse {
     pub(super) peak_held: u64,
     peak_workers: u64,
     granted: u64,
+    /// Requests that got a seat after waiting. Those in `granted` got one at once.
     served: u64,
+    /// Requests that never got a seat, other than those in `by_rule`.
     true_denials: u64,
+    /// Requests that an allow list, a deny list or an operator's limit refused.
     by_rule: u64,
 }
 
@@ -167,6 +175,7 @@ impl Days {
 
     /// Processes an event, given the state before it.
     pub(super) fn before(&mut self, state: &State, seq: u64, event: &Event) {
+        // This is the status of the totals in the event, if it has any. They are stored after the `match`.
         let mut status = Status::Final;
         match event {
             Event::PoolCreated { uid, name, stack, .. } => {
@@ -180,6 +189,7 @@ impl Days {
                 if std::mem::take(&mut self.restored_at) >= state.calendar.ends {
                     self.period.lost.push(closed.day..closed.calendar.today);
                 }
+                // The day still accepts late reports. Settling it, or `finish`, will replace this status.
                 if closed.day >= closed.calendar.oldest() {
                     status = Status::AsClosed;
                 }
@@ -194,7 +204,9 @@ impl Days {
 
         if let Some((day, totals)) = totals_in(event).filter(|(day, _)| *day >= self.from) {
             let facts = self.period.days.entry(day).or_default();
-            // An upgrade settles days, too. Its record names a person, so a report cannot show it.
+            // Days are normally settled by the record that closes a later day, which can be cited. An upgrade settles
+            // days too, but its record names a person. The earlier citation then stays, provided that it has the same
+            // totals.
             if seq == self.closed_by {
                 facts.record = Some(seq);
             } else if facts.totals != *totals {

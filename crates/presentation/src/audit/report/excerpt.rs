@@ -7,6 +7,10 @@
 //!
 //! Each record changes the head to `blake3(head, blake3(record))`. The hash of an omitted record is therefore enough to
 //! recompute the chain, without revealing that record.
+//!
+//! The report is a signed usage summary for a vendor. The *audit chain* is a running hash over the journal records that
+//! are kept forever, and its *head* is the latest hash. The report's *position* is the last record at the time when it
+//! was made. With the excerpt, an auditor can check the report's rows against the records that they cite.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -25,8 +29,10 @@ pub(super) const FILE: &str = "journal.txt";
 /// Writes the excerpt.
 #[derive(Default)]
 pub(super) struct Excerpt {
+    /// The file so far, or `None` before its first record.
     draft: Option<Draft>,
-    /// The last record of the period that older rules chained by its bytes, so that it cannot be left out.
+    /// The last record that should have been shown, but precedes rules version 6. Until then, the chain hashed each
+    /// record's bytes directly, so no record could be replaced by its hash. The excerpt only starts after such records.
     too_old: Option<u64>,
     /// The end of the excerpt, if it is before the report's position.
     end: Option<Chain>,
@@ -47,7 +53,7 @@ impl Excerpt {
             return;
         }
         if !after.rules.chains_record_hashes() {
-            // Every cluster begins under older rules, but no row cites those first records.
+            // Even a new cluster starts with a few such records, so a note is only due if one was to be shown.
             if is_shown {
                 self.too_old = Some(after.seq);
             }

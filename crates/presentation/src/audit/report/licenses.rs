@@ -1,4 +1,8 @@
 //! The license table of a report: the periods during which each license was valid.
+//!
+//! The report is a signed usage summary for a vendor, and is built by replaying the journal. Whenever an event may have
+//! changed a license's status, its `Span` is opened or ended. A license can have several, for example if it was removed
+//! and installed again.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +46,8 @@ impl Licenses {
         for event in record.outcome.events().iter() {
             match event {
                 Event::LicenseInstalled { license } => self.update(state, license.id, state.now),
-                // After an outage it may have expired already, which a later record says.
+                // Use the license's own start time. After an outage, this event may come so late that the license has
+                // already expired, and it would get no span at all.
                 Event::LicenseStarted { license } => {
                     let starts = state.licensing.licenses.get(license).map_or(state.now, |license| license.starts);
                     self.update(state, *license, starts);
@@ -51,6 +56,7 @@ impl Licenses {
                     self.update(state, *license, state.now);
                 }
                 Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
+                    // The state is only earlier than its record if that record has set the time back.
                     if state.now < record.at {
                         self.rewind(state);
                     }
@@ -89,6 +95,7 @@ impl Licenses {
                 return;
             }
             Some((license, LicenseStatus::Expired)) => {
+                // A license that expires exactly at midnight ends on the day before.
                 day = day_of(&state.calendar, license.expires.minus_ms(1));
                 (license.expires, "expired")
             }
@@ -131,7 +138,8 @@ impl Licenses {
     }
 }
 
-/// Returns the license day of a moment. During a long outage, days are assumed to have 24 hours.
+/// Returns the license day of a moment. The calendar only has the last few days, so earlier ones are assumed to have 24
+/// hours.
 fn day_of(calendar: &Calendar, at: Moment) -> Day {
     calendar.day_of(at).unwrap_or_else(|| {
         let days = (calendar.starts[MAX_LATE_DAYS].0 - at.0).div_ceil(86_400_000);

@@ -1,6 +1,11 @@
 //! Report files with one line per record, which can be of any size. The signature comes first in the archive and needs
 //! their hashes, so they are generated twice: once to hash them and once to send them. Only one bit per record is kept
 //! in memory.
+//!
+//! The report is a signed usage summary for a vendor, built from the journal's permanent (audit) records. Two of its
+//! files are of this kind: the excerpt of the journal, and the list of refused requests. In the first pass, `Draft`
+//! hashes each line, and notes in a bit whether the record is *shown*, that is, disclosed. In the second, `Lines` gets
+//! the same records again, and reproduces the lines from those bits.
 
 use quartermaster_core::codec::sha256::Hasher;
 use quartermaster_core::domain::engine::record::StoredRecord;
@@ -85,7 +90,7 @@ impl Draft {
     pub(super) fn add(&mut self, seq: u64, is_shown: bool, line: &str) {
         let lines = &mut self.lines;
         if lines.last == 0 {
-            // The second pass can skip everything before the first line.
+            // No record has had a line yet, so move the start of the second pass up to this one.
             lines.after = seq - 1;
             lines.next_bit = 0;
         }

@@ -3,6 +3,13 @@
 //!
 //! [`Report::add`] replays the records one by one, and shows each event and the rebuilt state to the collectors for
 //! days, licenses and corrections. [`Report::finish`] turns what they have collected into files, and signs them.
+//!
+//! A customer gives such a report to a vendor. Its *position* is the last journal record at the time when it is made.
+//! The *chain* is a running hash over the audit records, and the *excerpt* is the part of it with which an auditor can
+//! check the tables. It shows the records that rows cite, and only the hashes of all others.
+//!
+//! A refused request normally has its own audit record, and can be listed. Beyond an account's daily limit, only the
+//! number of its refusals is recorded, so those are counted but not listed.
 
 mod archive;
 mod columns;
@@ -145,13 +152,14 @@ impl Report {
         self.trail.apply(&record, |state, event| {
             self.days.before(state, record.seq, event);
             self.corrections.before(&self.scope, state, event);
-            // Setting the time closes a day, too, but that record names a person.
+            // Setting the time can also close a day. That record names a person, so only `CloseDay` is shown.
             is_shown |= record.kind == CommandKind::CloseDay
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
             self.notes.extend(remark(&self.scope, state, record.seq, event, &mut self.zone_noted));
         });
 
-        // Later days matter only while a record that sets the time back may still move them into the period.
+        // Days after the period are kept only because setting the time back could move them into it. Once the replay
+        // has passed the last change of the time, they can be dropped.
         if record.kind == CommandKind::CloseDay && self.trail.state.times_set == self.times_set {
             self.days.forget_after(self.scope.to);
         }
@@ -296,8 +304,9 @@ fn refusal_cells(record: &Record) -> Vec<String> {
     ]
 }
 
-/// Lists the period's adjustments. They are notes, because released verifiers check every figure against the reported
-/// totals. Their reasons are left out, because they may name people.
+/// Lists the period's adjustments, which are an operator's corrections of reported usage. They cannot go into the
+/// tables, which must match the journal's totals to pass verification. Their reasons are left out, because they may
+/// name people.
 fn adjustment_notes(scope: &Scope, state: &State) -> Vec<String> {
     let mut all = adjustment::between(state, scope.from, scope.to);
     let mut notes = Vec::new();
@@ -335,7 +344,8 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
     let calendar = state.calendar;
     let is_period_unsettled = calendar.oldest() <= scope.to;
     match event {
-        // Its record has the time of the backup. The gap after that may reach into the period.
+        // The data between the backup (`now`) and the restore (`restored.now`) is lost. Mention that if the gap may
+        // reach into the period. The restore's day is computed in UTC, so one day is added for the time zone.
         Event::ClusterRestored(restored)
             if is_period_unsettled && restored.now.seconds() / 86_400 + 1 >= u64::from(scope.from.0) =>
         {
@@ -353,7 +363,8 @@ fn remark(scope: &Scope, state: &State, seq: u64, event: &Event, zone_noted: &mu
         }
         Event::SettingsChanged { settings } if settings.zone != state.settings.zone && calendar.today >= scope.from => {
             let until = if state.rules.defers_zone_changes() { calendar.ends } else { now };
-            // A zone that is replaced before it takes effect never ended a day.
+            // If the zone is changed again before the first change takes effect, `until` is the same. No day ended in
+            // the zone in between, so it gets no note.
             let is_new = std::mem::replace(zone_noted, until) != until;
             is_new.then(|| {
                 format!(

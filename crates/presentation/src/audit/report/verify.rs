@@ -4,6 +4,10 @@
 //! are read side by side, in the order of these numbers. Each record that the excerpt shows in full is turned into rows
 //! again, and a row that cites it must start with the same cells. Such a row is *proved*. A row that cites no record,
 //! or one outside the excerpt, is only *signed*. Any other row fails the verification.
+//!
+//! The report is a signed usage summary for a vendor, and its *excerpt* lists a range of journal records, each in full
+//! or as a hash. The *head* is the running hash up to a record. A *position* is a record number with its head, signed
+//! by a node. An auditor who kept an earlier position can use it to detect that the journal was rewritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read, Seek};
@@ -178,17 +182,20 @@ impl<'a> Rows<'a> {
     /// Checks the rows up to record `seq`. That record proves the rows that start with the cells in `proved`.
     fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), VerifyError> {
         let own = proved.iter().filter(|(file, _)| *file == self.file);
+        // Each prefix ends with a comma, so that a last cell of `10` does not match `100`.
         let mut prefixes: BTreeSet<String> = own.map(|(_, cells)| csv::line(cells).replace('\n', ",")).collect();
 
         let is_later = |row: &Row| matches!(row, Ok((cited, _)) if *cited > seq);
         while let Some(row) = self.rest.next_if(|row| !is_later(row)) {
             let (cited, row) = row?;
+            // The row cites no record (0), or one from before the excerpt.
             if cited <= start {
                 self.signed += 1;
                 continue;
             }
 
-            // A row's prefix sorts directly before it. It is removed, because it proves only one row.
+            // If one of the prefixes starts this row, it is the greatest one that does not sort after the row. It is
+            // then removed, so that a duplicate of the row fails.
             let nearest = prefixes.range::<String, _>(..=&row).next_back();
             let Some(prefix) = nearest.filter(|prefix| row.starts_with(*prefix)).cloned() else {
                 return Err(self.disagrees(cited));
