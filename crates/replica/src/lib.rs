@@ -1,6 +1,8 @@
 //! The replicated log. Any node accepts intents, and every node applies the committed ones, which produces records.
 //! This is the only crate that uses openraft and RocksDB.
 //!
+//! An *intent* is a command and who requested it. A *record* is its outcome, as it is stored in the journal.
+//!
 //! The modules form three layers:
 //!
 //! - `node` starts and stops a replica and connects its parts. [`Replica`] is the interface for other crates.

@@ -40,8 +40,8 @@ impl BackupLimit {
         }
         tracing::warn!("cancelled a backup because the disk is nearly full");
 
-        // One small file stays. A reader that is listing the directory right now then fails to open it under the old
-        // path, instead of signing an empty backup.
+        // RocksDB's small `CURRENT` file stays, so that the directory is never empty. A reader that is listing it right
+        // now then fails to open that file under the old path, instead of producing an empty backup.
         for file in fs::read_dir(&cancelled).into_iter().flatten().flatten() {
             if file.file_name() != "CURRENT" {
                 crate::ignore(fs::remove_file(file.path()));
@@ -97,6 +97,7 @@ async fn copy_files(shared: Arc<Shared>) -> Result<BackupFiles, Unavailable> {
     let position = shared.flusher.snapshot(dir.clone()).await.map_err(|error| failed(&error))?;
     *shared.backups.latest.lock() = Some(dir.clone());
 
+    // Create the value before its digest is known, so that an error below drops it and removes the directory.
     let mut files = BackupFiles { dir, seq: position.seq, digest: Hash::default(), _permit: permit };
     let last = shared.journal.fetch(position.seq).await.map_err(|error| failed(&error))?;
     files.digest = last.ok_or_else(|| failed(&"the journal's last record is missing"))?.digest;

@@ -1,5 +1,13 @@
 //! The flusher: a thread that writes applied records to the state database many times a second, flushes it every few
 //! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed starting at the last flush.
+//!
+//! New records wait in memory, in the journal's *tail*. A *write* moves them to the database, and a *flush* makes them
+//! durable. A *snapshot* is a copy of the whole database. A *checkpoint* is a file with the state as of one record,
+//! from which later records can be replayed. There are three occasions for one:
+//!
+//! - Regular checkpoints limit the replay after a restart.
+//! - Extra checkpoints of a small state speed up as-of queries, which rebuild an earlier state.
+//! - The first state of each day is saved, because replay must start there once earlier days are dropped.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -275,7 +283,8 @@ impl Worker {
 
     /// Writes new records, then flushes the database and begins a checkpoint if these are due.
     fn tick(&mut self) {
-        // After a crash, the node needs its peers and its cluster's first record to check its history before it votes.
+        // A membership change is flushed at once. After a crash, the node compares its journal with its peers' before
+        // it votes, and for that the database must already have the members and the first record.
         let has_new_members = *self.shared.journal.position().membership.log_id() != self.flushed_membership;
         let is_flush_due = has_new_members || self.last_flush.elapsed() >= self.flush_policy.flush;
         let written = if is_flush_due { self.flush().map(drop) } else { self.write() };
@@ -392,7 +401,8 @@ impl Worker {
 /// Writes a checkpoint of the published state.
 fn write_newest(shared: &Shared) -> Result<(), JournalError> {
     let newest = shared.published.newest();
-    // Earlier days come first, because a restart only finds the missing ones after the newest checkpoint.
+    // Write the waiting day starts first. A restart only replays the records after the newest checkpoint, so it could
+    // not recover a day start that precedes it.
     write_day_starts(shared)?;
     write_checkpoint(shared, &newest)
 }

@@ -1,4 +1,8 @@
 //! The journal: the records in the database, followed by a tail of newer records that are only in memory.
+//!
+//! A record's position in the journal is its `seq`, which differs from the index of the Raft log entry that produced
+//! it. A *row* is a record as the database stores it. A record's *class* is either audit (kept forever) or bulk (for
+//! example, usage reports). Old bulk records are dropped, which leaves gaps between the positions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -188,6 +192,7 @@ pub(crate) struct Journal {
     writing: Mutex<()>,
     /// Held while [`Journal::fetch`] reads, so that a hung disk cannot use up the blocking threads.
     fetching: Arc<tokio::sync::Mutex<()>>,
+    /// Records in the data directory which version of the decision rules is needed to read these records.
     pub rules: RulesMark,
 }
 
@@ -276,6 +281,7 @@ impl Journal {
             let from_tail: Vec<_> = tail.rows_from(after + 1).take(limit).cloned().collect();
             (tail.first().unwrap_or(u64::MAX), from_tail)
         };
+        // An empty tail starts at `u64::MAX`, so the whole page then comes from the database.
         if after + 1 >= tail_start {
             return Ok(from_tail);
         }

@@ -1,5 +1,7 @@
 //! Maintenance of the state database. After each flush, small tables are merged and a few files are scrubbed (read in
 //! full to verify their checksums).
+//!
+//! Tables are RocksDB's data files, and each flush adds some. A full scrub is spread over many flushes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,7 +77,7 @@ impl Maintenance {
 /// Runs maintenance until the task is aborted. The first scrub begins at startup.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut flushed = shared.flusher.flushed.subscribe();
-    // This is `None` between two full scrubs.
+    // The journal position at which the scrub continues, or `None` between two full scrubs.
     let mut scrub_from = Some(0);
     let mut last_scrub = Instant::now();
 
@@ -99,7 +101,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let lacked_room = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
         match result {
             Ok(()) | Err(JournalError::Closed) => {}
-            // Do not pause: smaller merges can still succeed, including the one that frees dropped rows.
+            // A lack of space is logged only when it begins, and causes no delay: smaller merges can still succeed,
+            // including the one that frees dropped rows.
             Err(_) if lacks_room && lacked_room => {}
             Err(error) if lacks_room => tracing::warn!(%error, "not enough disk space to merge the journal's files"),
             Err(error) => {

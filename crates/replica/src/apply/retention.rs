@@ -1,5 +1,10 @@
-//! Retention of bulk records. Once they exceed the configured age or size, whole days are dropped. Each day's chain
-//! head remains in the audit chain, so a copy of its records can still be verified.
+//! Drops (deletes) old records from the journal. *Bulk* records, such as usage reports and heartbeats, are dropped in
+//! whole days once they exceed the configured age or size. *Audit* records are kept forever. They include the final
+//! hash of each day's bulk records (its chain head), so a copy of a dropped day can still be verified.
+//!
+//! A day's *end* is the journal position at which it was closed, and `dropped` is the end of the last dropped day. For
+//! example, if days ended at 100, 250 and 400 and `dropped` is 100, the next drop goes up to 250. It has to wait until
+//! there is a checkpoint (a saved copy of the state) at 250 or later.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;
@@ -90,7 +95,7 @@ pub(super) fn drop_upto(
         meta.push((DROPPED_FOR_ROOM_KEY, &end[..]));
     }
 
-    // Start at 0, so that a table shared with an earlier day is deleted too.
+    // Start at 0 instead of at the last drop, so that a database file which spans both drops is deleted too.
     db.drop_range(Retention::Bulk, 0, upto, &meta)?;
     kept_checkpoints::thin_out(db, &position.days, settings)?;
     Ok(true)

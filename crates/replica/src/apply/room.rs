@@ -1,5 +1,9 @@
 //! Keeps the disk from filling up. Warns if the retention settings require more space than the disk has, and as a last
 //! resort drops the oldest days of usage records early. Each node does this independently for its own disk.
+//!
+//! Usage (or bulk) records are dropped a day at a time, whereas audit records are kept forever. The disk is *nearly
+//! full* when it lacks the *reserve*, the free space that a node needs under full load. The *ballast* is a placeholder
+//! file that holds the space which a deletion needs. `last_resort` decides how many days to drop.
 
 use std::time::Duration;
 
@@ -112,6 +116,7 @@ impl DiskWatcher {
     fn make_room(&mut self, shared: &Shared, ballast: &Ballast, inputs: &RetentionInputs) -> Result<(), JournalError> {
         let measure = || shared.journal.with_db(|db| DiskBudget::measure(db, ballast));
         let mut disk = measure()?;
+        // Snapshots and backups hold space only until they end, so that space must not cause a drop.
         let mut outgoing = 0;
         if !disk.has(Goal::Reserve) {
             shared.snapshots.release();
@@ -123,8 +128,9 @@ impl DiskWatcher {
         }
 
         let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, inputs, disk))?;
-        // Hard links keep deleted files on disk. A transfer that holds little may continue, because it would otherwise
-        // never finish on a disk that is always nearly full.
+        // Outgoing snapshots and backups are hard links, which keep deleted files on disk. Cancel them after a drop, or
+        // if they hold more than half as much as is free. Smaller ones may continue, because they would otherwise never
+        // finish on a disk that is always nearly full.
         if outcome == Outcome::Dropped || outgoing > disk.space.free / 2 {
             shared.snapshots.release();
             shared.peers.cancel_snapshots();
@@ -213,6 +219,7 @@ fn growth(db: &StateDb, inputs: &RetentionInputs) -> Result<Growth, StoreError> 
     // Each rate is the size of the records since the start of a window, divided by the age of that start.
     for days in MEASURED_DAYS {
         let from = starts[starts.len().saturating_sub(days + 1)];
+        // Read the record at `from` for its time. A byte limit of 0 still returns one row.
         let record =
             db.audit_range(from - 1, 1, 0)?.pop().and_then(|row| Record::decode(&stored(row).ok()?.bytes).ok());
         // A record's timestamp can be in the future if cluster time was set back.

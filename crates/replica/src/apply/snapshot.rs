@@ -1,4 +1,8 @@
 //! Raft snapshots. A snapshot is a hard-linked copy of the state database, and is installed by swapping directories.
+//!
+//! openraft has a snapshot built before it purges (deletes) old log entries, and sends one to a follower that needs
+//! purged entries. Only the snapshot's log index has to be remembered, so the files are soon removed, and a new
+//! snapshot is taken when a follower needs one.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -113,6 +117,7 @@ async fn build(shared: &Shared) -> Result<Arc<LocalSnapshot>, io::Error> {
 /// Fails on an I/O error.
 pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeConfig, SnapshotFiles>>, io::Error> {
     let purged = shared.raft().and_then(|raft| raft.metrics().borrow_watched().purged.map(|log| log.index));
+    // The existing snapshot is only useful if the log still has all entries after it.
     let mut current = {
         let current = shared.snapshots.current.lock();
         if shared.snapshots.index() >= purged { current.clone() } else { None }
@@ -163,6 +168,7 @@ pub(crate) async fn verify(shared: &Shared, dir: PathBuf) -> io::Result<()> {
     let continues_journal = move || {
         StateDb::verify_files(&dir)?;
         let db = StateDb::open_read_only(&dir)?;
+        // The snapshot must have this node's last record with the same digest, unless the sender has dropped it.
         match db.get(heads.seq)? {
             Some(row) => Ok(row.bytes.starts_with(&heads.digest())),
             None => Ok(heads.seq <= retention::dropped(&db)?),
@@ -197,7 +203,8 @@ pub(crate) fn install(
         let db = StateDb::open(&files.dir)?;
         let LoadedState { applied_state: loaded, position, .. } =
             state::load_with_day_starts(&db, |_, _| {}, |start| day_starts.push(start))?;
-        // Replaying a record verifies the checkpoint before it, but there may have been none to replay.
+        // Loading reads a saved state and replays the later records, which checks their digests. There may have been no
+        // later records, so compare the state with the last record here.
         if db.get(position.seq)?.is_some_and(|row| !row.bytes.starts_with(&loaded.ledger.state.journal_digest())) {
             return Err(LoadError::Damaged("the snapshot's state does not match its last record".to_owned()));
         }

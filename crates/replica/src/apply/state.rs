@@ -1,5 +1,11 @@
 //! The applied state, which consists of the ledger and its projections. They are updated, checkpointed and loaded
 //! together.
+//!
+//! The *ledger* holds the replicated state, and turns each *intent* (a command and who requested it) into a journal
+//! record. The *projections* are usage totals that are derived from those records. A *checkpoint* saves both as a
+//! series of chunks, each of which begins with a tag byte. Loading reads a checkpoint and replays the later records.
+//!
+//! For speed, usage is first collected in `Sums`, and added to the projections once for many records.
 
 use std::sync::Arc;
 
@@ -154,8 +160,8 @@ impl AppliedState {
             return Err(ReplayError::BrokenChain(stored.seq));
         }
 
-        // The record may hold the request's original rows, which can contain more distinct names than the usage history
-        // tracks.
+        // The record may hold the reports as they were sent. `squash` removes the host and source from those with too
+        // many distinct rows, as happened when the record was first applied.
         squash(&mut reports, self.ledger.state.settings.squash_threshold);
         self.usage.fold_record(&record, &reports, sums);
         self.usage.read_counters(&record, &self.ledger.state);

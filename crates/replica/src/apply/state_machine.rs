@@ -1,4 +1,8 @@
 //! The openraft state machine: applies log entries in order, publishes the new state and wakes the waiting callers.
+//!
+//! A log entry holds a batch of *intents* (commands and who requested them) and a *stamp* (the leader's time). The
+//! ledger decides each intent, which produces a journal *record*. The results of several entries are collected and then
+//! *published* together: the records enter the journal, and readers get an immutable copy of the new state.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -53,7 +57,8 @@ struct Replies {
 struct PendingOutput {
     rows: Vec<StoredRecord>,
     own_records: Vec<Record>,
-    /// The position of an [`Event::StateMarked`] in the entry that is being applied.
+    /// The position of an [`Event::StateMarked`] in the entry that is being applied. That event asks every node to
+    /// compute a digest of its state.
     mark_seq: Option<u64>,
     /// The position of the last [`Event::StateMarked`], and the state after the log entry that contains it. All nodes
     /// compare their digests of this state.
@@ -63,6 +68,7 @@ struct PendingOutput {
     log_bytes: u64,
     /// True if the settings, and therefore possibly the time zone, have changed.
     settings_changed: bool,
+    /// The jobs that may have left a seat queue, and whose waiting requests must be woken.
     departures: Departures,
 }
 
@@ -315,7 +321,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 let rules = self.applied_state.ledger.state.rules;
                 let Replies { own_records, published } = self.apply_until_publish(&mut chunk)?;
                 if published.state.rules != rules {
-                    // Once an upgrade is acknowledged, the previous version must no longer start here.
+                    // These entries upgraded the rules. Record that on disk before any caller is told, so that an older
+                    // binary refuses to start on this data.
                     self.store_rules().await?;
                 }
                 self.shared.waiters.complete(own_records, &published);

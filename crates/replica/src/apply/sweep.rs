@@ -1,4 +1,6 @@
-//! The task that frees disk space.
+//! The task that frees disk space. It checks the free space every two seconds. Once a minute it also *sweeps*: it
+//! deletes expired bulk records (such as usage reports), the files of the last Raft snapshot, and unused states that
+//! were cached for queries about the past (as-of queries).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,6 +49,7 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
         };
         watch = updated_watch;
 
+        // Errors are only logged with a sweep, which limits the warning to once a minute.
         if is_due && let Err(error) = result {
             tracing::warn!(%error, "cannot drop expired bulk records or measure free disk space; will retry");
         }

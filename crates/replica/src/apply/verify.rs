@@ -1,6 +1,9 @@
 //! Verifies a stopped node's journal: recomputes both hash chains from the stored bytes, and compares them with the
 //! stored digests and with the chain head recorded at the end of each day.
 //!
+//! In a hash chain, each record is hashed together with the previous hash, and the latest hash is the chain's *head*.
+//! *Audit* records are kept forever, whereas *bulk* records, such as usage reports, are dropped after some days.
+//!
 //! Audit records form one chain that never ends. Bulk records form another, which starts again each day, and the audit
 //! record that closes a day contains its head. The journal's digest combines both heads. For example, if the bulk
 //! records 2 to 4 were dropped and record 6 closes their day, the digest of audit record 5 cannot be checked. But
@@ -175,7 +178,8 @@ impl Chains {
         self.heads.seq
     }
 
-    /// Returns [`StoredRecord::follows`] for the next record, which has the position `seq`.
+    /// Returns the heads that precede the next record, `seq`, for [`StoredRecord::follows`]. Returns `None` if they are
+    /// unknown, or if the rules version requires the record's digest to be stored in full.
     pub(super) fn heads_before(&self, seq: u64) -> Option<Heads> {
         let are_known = self.bulk_head_known && self.heads.seq + 1 == seq;
         (are_known && self.rules.computes_bulk_digests()).then_some(self.heads)

@@ -124,6 +124,7 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
                 || Command::RestoreCluster(Box::new(RestoreCluster { now: clock::wall(), ..restore.clone() }));
             propose_until(shared, |state| state.cluster_id == restore.cluster_id, command).await?;
 
+            // Cluster time was frozen at the old cluster's last record until the restore was applied.
             shared.clock.release();
             forget_old_cluster(shared, raft).await?;
             tracing::warn!(from = %restore.from, cluster = %restore.cluster_id, "cluster restored");
@@ -136,8 +137,8 @@ pub(crate) async fn begin(shared: &Arc<Shared>, raft: &Raft, first: FirstCommand
         return Ok(());
     }
 
-    // Sync the removal. If the file reappeared after a power failure, a later version would adopt its own rules without
-    // consulting the other members.
+    // Sync the removal. If the file reappeared after a power failure, a newer binary would repeat the steps above, and
+    // upgrade the rules version without checking that the other members support it.
     let path = file.clone();
     let root = shared.dirs.root.clone();
     let removed = host::file_io(move || std::fs::remove_file(path).and_then(|()| durable::sync_dir(&root))).await;

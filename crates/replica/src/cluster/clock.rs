@@ -2,6 +2,9 @@
 //! wall clock. It never goes backward, and only takes a large step forward if a majority of the voters' clocks agree.
 //! Only this file reads the wall clock.
 //!
+//! A *stamp* is the time that the leader writes into a log entry (a batch of writes). To *slew* is to correct the time
+//! gradually by running faster or slower, and to *step* is to jump. `clock_sync` polls the voters' clocks.
+//!
 //! Each stamp starts from the *natural* time, which is the last stamp plus the monotonic time since then, and moves
 //! toward the wall clock. For example, one second after a stamp of 100 s:
 //!
@@ -281,7 +284,8 @@ impl ClockState {
 
     fn note(&mut self, clocks: Clocks, when: Reading) {
         let is_first = self.last_poll.replace((clocks, when)).is_none();
-        // Even after a short downtime, reads must not use the time of the last record.
+        // After a restart, cluster time resumes at the last record, so it lags by the downtime. A lag that is too small
+        // to count as a pending step is added here, or reads would use the old time.
         let lag = self.lag_ms(when);
         if is_first && !self.held && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
             self.last = self.last.plus_ms(lag);

@@ -1,5 +1,9 @@
 //! Synchronizes cluster time with the voters' wall clocks before requests depend on it. Every node polls the clocks
 //! itself, because its leader may run an earlier release that serves requests before it corrects cluster time.
+//!
+//! Cluster time is the time that the leader writes into each log entry (its *stamp*). If it is far behind a majority's
+//! clocks, as after a long shutdown, requests wait until it has jumped forward (a *step*). Only a new stamp can do
+//! that, so a leader proposes an empty entry (a *tick*), and a follower asks the leader to write a record.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,7 +49,8 @@ pub(crate) fn allows_reads(shared: &Shared) -> bool {
 /// Returns true if the encoded intent must be rejected until cluster time is set, because it would be counted toward
 /// the wrong day.
 pub(crate) fn needs_correct_time(intent: &[u8]) -> bool {
-    // A new cluster grants itself its built-in licenses before anybody can set its time.
+    // The cluster's own commands are exempt, because a new cluster grants itself its built-in licenses before anybody
+    // can set its time.
     Intent::decode(intent).is_ok_and(|intent| intent.command.spec().needs_correct_time && intent.actor != system())
 }
 
@@ -59,6 +64,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let reading = Reading::now();
         let (clocks, is_final) = poll_clocks(&shared, reading).await;
         let previous = shared.clock.clocks();
+        // The wait for missing responses only counts while this node has a quorum but no usable result.
         if previous.is_some() || stats::quorum_lost(&shared).is_some() {
             waiting_since = Instant::now();
         }
@@ -150,6 +156,7 @@ async fn clock_ahead_ms(shared: &Shared, node: u64, reading: Reading) -> Option<
 /// Makes the leader write a record, which reveals its time. An idle cluster would otherwise write none for an hour.
 async fn ask_for_stamp(shared: &Shared, leader: u64) {
     let rules = shared.published.newest().state.rules;
+    // `Command::Mark` serves as a harmless write: it only makes the nodes compute a digest of their state.
     let mark = Intent::encode_parts(rules, shared.waiters.next_id(), &system(), None, &Command::Mark, None);
     ignore(shared.peers.call(leader, PeerCall::Propose { intents: vec![mark] }, Instant::now() + TIMEOUT).await);
 }

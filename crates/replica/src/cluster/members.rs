@@ -1,5 +1,9 @@
 //! Membership changes: adding a learner, promoting it to a voter, removing a node, and transferring leadership.
 //! Any node accepts such a request, and the leader carries it out.
+//!
+//! A *voter* counts toward majorities, whereas a *learner* only receives the log. A new node joins as a learner with a
+//! *ticket*, a secret that was issued for its id. Members are recorded twice: in openraft's membership, and in the
+//! replicated state, which also remembers tickets and removed ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,6 +50,7 @@ pub(crate) fn system() -> Actor {
 /// # Errors
 /// Fails if the change is not possible, or no leader carries it out before `deadline`.
 pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: Instant) -> Result<(), Unavailable> {
+    // True if any attempt may have taken effect. It decides which error a timeout returns.
     let mut may_be_applied = false;
     let mut leadership = shared.leadership.subscribe();
     let work = async {
@@ -61,7 +66,8 @@ pub(crate) async fn change(shared: &Arc<Shared>, change: MembersCall, deadline: 
                 }
             };
 
-            // If the deadline ends this attempt, it may still take effect.
+            // The deadline can cancel this attempt at any point, so set the flag first. It gets its earlier value back
+            // if the attempt definitely did nothing.
             let earlier_may_be_applied = std::mem::replace(&mut may_be_applied, true);
             let result = host::select! {
                 result = attempt => result,
@@ -439,6 +445,7 @@ async fn add_or_update_learner(raft: &Raft, node: u64, member: Member) -> Result
             raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await,
         );
     }
+    // `false` means not to wait until the learner has caught up.
     change_result(raft.add_learner(node, member, false).await)
 }
 

@@ -1,6 +1,9 @@
 //! Detects outages, so that the leader can flag the first batch that follows an outage. Every node tracks outages,
 //! because any node may become the next leader. A restart counts as an outage, since the node cannot know whether the
 //! others kept running.
+//!
+//! Clients cannot send heartbeats during an outage, so the flag on that batch (a log entry) extends the leases of their
+//! seats. An outage is *unrecorded* until such an entry is committed, and is identified by the time of its detection.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The last report of each peer.
+//! The last report of each peer. Every node polls its peers about once a second for a report of their position, clock
+//! and health, including which members they can reach. The status and the choice of a new leader rely on these.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

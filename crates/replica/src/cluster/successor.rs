@@ -53,7 +53,7 @@ pub(crate) struct Transfer {
 /// Returns the best successor that can win an election now, or `None` if there is none. This writes a log entry to find
 /// out which voters are up to date.
 pub(crate) async fn find(shared: &Shared, raft: &Raft, reason: Reason) -> Option<u64> {
-    // Write no probe if no voter would be suitable even with an up-to-date log.
+    // The probe below writes a log entry. Skip it if no voter would be suitable even if all were up to date.
     let voters = voters(shared);
     choose(shared, raft, reason, &voters)?;
 
@@ -135,6 +135,7 @@ fn is_cut_off(shared: &Shared, node: u64, report: &NodeReport) -> bool {
 /// Returns the candidate with the least serious flaws, if it is good enough for `reason`.
 fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candidate>) -> Option<u64> {
     let best = candidates.into_iter().min_by_key(|candidate| {
+        // A node that can connect to this leader while most cannot may be just as unreachable for them.
         let may_share_firewall = reason == Reason::Unreachable && candidate.reaches_leader;
         // Equal candidates take turns, so that two nodes do not keep passing leadership to each other.
         let turn = (candidate.node < leader, candidate.node);

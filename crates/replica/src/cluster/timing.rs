@@ -1,4 +1,7 @@
 //! Election timers, and the timeouts that are derived from those timers and from measured latencies.
+//!
+//! A *lease* here is the short time after a leader's message during which a follower votes for nobody else. A *read
+//! barrier* is the exchange in which a majority confirms the leader before a linearizable read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -129,6 +132,7 @@ impl Timing {
             // This crate decides when to take snapshots and how much of the log to purge.
             install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
             snapshot_policy: SnapshotPolicy::Never,
+            // This is so large that openraft never purges on its own.
             max_in_snapshot_log_to_keep: u64::MAX / 2,
             // Otherwise a restarted leader would campaign at once, without a pre-vote or the check for a lost disk.
             enable_leader_restore: Some(false),

@@ -1,6 +1,9 @@
 //! An in-memory cache of the newest log entries. It holds every entry that exists only in the WAL, plus older entries
 //! up to a size limit. Replication and apply mostly read what was just appended, so they need no database read and no
 //! decoding.
+//!
+//! New entries are written to the write-ahead log (WAL), which is only read at startup. Later they are either moved to
+//! the log database or *purged* (deleted, because a snapshot covers them). Only then may they be evicted.
 
 use std::collections::VecDeque;
 
@@ -89,6 +92,7 @@ impl Cache {
     /// 100 MB at once is slow and new entries could not reuse that memory.
     pub(super) fn purge(&mut self, index: u64) {
         self.first_unpurged = index + 1;
+        // If everything is purged, the next entry may not follow the cached ones, so they must go now.
         if self.last().is_none_or(|last| last.index <= index) {
             self.truncate(None);
         }

@@ -1,6 +1,9 @@
 //! Recovery at startup: reads the write-ahead log (WAL) and checks that the log holds everything this node
 //! acknowledged. The node may vote only after this check.
 //!
+//! For example, if the entries up to 10 were purged (deleted, because a snapshot covers them) and the WAL holds 51 to
+//! 60, the database must hold 11 to 50. The result is a `View`, the log's state in memory.
+//!
 //! The newest entries exist only in the WAL, and are loaded back into the cache. The database must hold all earlier
 //! entries.
 
@@ -75,6 +78,7 @@ pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), St
     let last_record = replay(db, wal, &mut view)?;
     check_vote(db, view.vote, &last_record)?;
     check_database(db, &mut view, &last_record)?;
+    // Let the WAL reuse the space of the entries that it no longer has to hold.
     wal.release(view.cache.first_unwritten());
     Ok((view, last_record))
 }

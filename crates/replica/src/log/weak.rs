@@ -22,6 +22,8 @@ impl WeakLog {
     pub(crate) fn end(&self) -> Option<LogEnd> {
         let shared = self.0.upgrade()?;
         let view = shared.view();
+        // A vote is `committed` once a majority has granted it. `vote_sync` is only set once this process has saved a
+        // vote, so a leader from before a restart does not count.
         let elected = match view.vote {
             Some(vote) if vote.committed && view.vote_sync.is_some() => Some(vote.leader_id.node_id),
             Some(_) | None => None,

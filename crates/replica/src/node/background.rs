@@ -1,4 +1,8 @@
 //! A node's background tasks, which track the leader, advance cluster time and give up leadership.
+//!
+//! Cluster time only advances with log entries. When a deadline such as the end of a lease passes in an idle cluster,
+//! the leader therefore proposes a *tick*: an empty batch of writes that only carries the time. The first entry after
+//! an outage also extends the seats' leases, which clients could not renew meanwhile.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -152,7 +156,8 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
         };
         let now = shared.clock.now();
 
-        // No lease can be renewed until an administrator sets the time, and every batch would record another outage.
+        // Propose no ticks while an administrator has to set the time. No lease can be renewed until then, so each tick
+        // would count as another outage.
         let awaits_admin = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
         let must_record_outage = || has_leases && shared.outages.unrecorded().is_some();
         if shared.leads() && !awaits_admin && (due <= now || must_record_outage()) {
@@ -167,7 +172,7 @@ pub(crate) async fn advance_time(shared: Arc<Shared>) {
     }
 }
 
-/// On the leader, proposes an hourly mark at which all nodes compute a digest of their state.
+/// On the leader, proposes `Command::Mark` every hour, which makes all nodes compute a digest of their state.
 pub(crate) async fn request_state_digests(shared: Arc<Shared>) {
     loop {
         sleep(DIGEST_INTERVAL).await;

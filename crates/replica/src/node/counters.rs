@@ -1,4 +1,7 @@
 //! A replica's counters, and the sizes of recent log entries.
+//!
+//! An *intent* is a submitted command, and a *record* is its outcome in the journal. An *apply* is a group of log
+//! entries that were applied together. Their sizes tell how many old entries can be purged (deleted) from the log.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -114,7 +117,8 @@ impl Counters {
     pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
         let mut sizes = self.sizes.lock();
         if sizes.total <= keep {
-            // Entries that are older than the remembered groups are purged first.
+            // All remembered groups must stay. The log may also have older entries, for example from before a restart.
+            // Their individual sizes are unknown, so they are purged together once they exceed `keep`.
             let older_bytes = live.saturating_sub(sizes.total);
             if older_bytes <= keep {
                 return None;
@@ -122,6 +126,7 @@ impl Counters {
             return sizes.applies.front().map(|(index, _)| index.saturating_sub(1));
         }
 
+        // Forget the oldest groups until the rest fits. A later call does not return their indexes again.
         let mut last = None;
         while sizes.total > keep
             && let Some((index, bytes)) = sizes.applies.pop_front()

@@ -56,6 +56,7 @@ pub async fn make_log(data_dir: &Path, node: u64) -> Result<(), StartError> {
     let mut log = LogStore::open(&dirs.log(), &dirs.wal(), LogOptions::default())?;
     // Continue from the term of the last entry.
     log.save_vote(&Vote::new(last.leader_id.term, node)).await.map_err(StartError::other)?;
+    // Purging an empty log makes it continue after `last`, as it does when a snapshot is installed.
     log.purge(last).await.map_err(StartError::other)
 }
 

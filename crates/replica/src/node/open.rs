@@ -1,4 +1,7 @@
 //! Opens the files in a node's data directory, and checks that they belong to this node.
+//!
+//! The state is loaded from a checkpoint (a saved copy), and the journal's later records are replayed. This must also
+//! work on a full disk, so space is freed before the Raft log is opened.
 
 use std::sync::Arc;
 
@@ -28,9 +31,11 @@ pub(super) struct NodeData {
     pub journal: Journal,
     pub applied_state: AppliedState,
     pub position: Position,
+    /// The number of records that were replayed after the checkpoint.
     pub replayed: u64,
     /// The first state of each day that still needs its checkpoint.
     pub day_starts: Vec<FrozenState>,
+    /// The command that creates or restores the cluster, if that is still to be done.
     pub first: Option<FirstCommand>,
     pub known_addresses: KnownAddresses,
 }
@@ -40,7 +45,8 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     let dirs = Dirs { root: options.dir.clone() };
     let first = FirstCommand::read(&dirs, &options.cluster)?;
     if first.as_ref().is_some_and(FirstCommand::restores) {
-        // A rescued node starts a new cluster, to which the old cluster's verdict does not apply.
+        // The conflict file keeps a node from starting after its peers have rejected its data. A restore or rescue
+        // founds a new cluster on that data, so the rejection no longer applies.
         crate::ignore(std::fs::remove_file(dirs.conflict()));
     }
     history::check_no_conflict(&dirs)?;
@@ -49,6 +55,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     let known_addresses = known_addresses::recall(&options.dir);
 
     remove_leftovers(&dirs)?;
+    // Opening the database writes files. The ballast is a placeholder file that lends its space if the disk is full.
     let ballast = Ballast::of(&dirs.root);
     let db = ballast.lend(|| StateDb::open(&dirs.state()))?;
 
@@ -86,6 +93,7 @@ fn open(options: &Options, phase: &watch::Sender<Phase>) -> Result<NodeData, Sta
     )?;
     snapshot::clear(&dirs.snapshots()).map_err(StartError::other)?;
 
+    // Record the data's rules version in the directory, so that an older binary refuses to open it.
     let rules = RulesMark::new(options.on_rules.clone());
     rules.require(applied_state.ledger.state.rules);
     rules.store().map_err(StartError::other)?;

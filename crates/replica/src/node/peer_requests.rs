@@ -54,6 +54,7 @@ impl PeerRequests {
         PeerReply::NotLeader { leader: self.shared.leadership.borrow().leader }
     }
 
+    /// Tells a follower which log index it must apply before it serves a linearizable read. `follows` is its leader.
     async fn read_index(&self, from: u64, follows: LeaderId) -> PeerReply {
         if !clock_sync::allows_reads(&self.shared) {
             return PeerReply::Busy;
@@ -67,6 +68,7 @@ impl PeerRequests {
         }
     }
 
+    /// Commits the encoded commands that a follower has forwarded.
     async fn propose(&self, from: u64, intents: Vec<Bytes>) -> PeerReply {
         if !self.shared.leads() {
             return self.not_leader();
@@ -106,6 +108,7 @@ impl RequestHandler for PeerRequests {
         if state.nodes.by_id.get(&node).is_some_and(|node| node.removed.is_some()) {
             return false;
         }
+        // A ticket is the permission for a new node to join under this id.
         if matches!(purpose, Purpose::Join) {
             return state.nodes.tickets.contains_key(&node) || state.nodes.by_id.contains_key(&node);
         }
@@ -118,7 +121,8 @@ impl RequestHandler for PeerRequests {
     }
 
     fn followed_leader(&self) -> Option<LeaderId> {
-        // A node that is still checking its disk must not confirm a read, just as it does not vote.
+        // A leader counts this response as a confirmation for its reads. openraft is only set once the startup check
+        // for lost data has passed, and until then this node must confirm nothing.
         self.shared.raft()?;
         self.log.voted_leader()
     }
@@ -135,6 +139,7 @@ impl RequestHandler for PeerRequests {
 
         let shared = Arc::clone(&self.shared);
         let log = self.log.clone();
+        // End the stream at the first request that contradicts an entry which this node has applied.
         let requests = requests.take_while(move |request| {
             shared.succession.note_leader(request.vote.leader_id.term);
             let entries = request.prev_log_id.into_iter().chain(request.entries.iter().map(|entry| entry.log_id));
@@ -220,6 +225,7 @@ impl RequestHandler for PeerRequests {
             PeerCall::Includes(theirs) => {
                 PeerReply::Includes(history::includes(&self.shared, &self.log, *theirs).await)
             }
+            // Older versions request the report in these four parts.
             PeerCall::Build => PeerReply::Build(report::own(&self.shared).into()),
             PeerCall::Health => PeerReply::Health(report::own(&self.shared).into()),
             PeerCall::Obstacles => PeerReply::Obstacles(report::own(&self.shared).into()),

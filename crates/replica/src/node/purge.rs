@@ -1,4 +1,14 @@
 //! Keeps the Raft log within its size limit, however slow a follower is.
+//!
+//! A purge deletes the oldest log entries. The newest `keep_bytes` stay, so that a lagging follower can catch up from
+//! the log instead of needing a snapshot. For example, with `keep_bytes` at 64 MB:
+//!
+//! - Up to 128 MB, nothing is purged.
+//! - Above 128 MB, a target is chosen: the index after which about 64 MB remain. The purge then waits for followers
+//!   that are still receiving older entries or an older snapshot.
+//! - Above 192 MB, the hard limit, it no longer waits. Such a follower is interrupted and gets a new snapshot.
+//!
+//! The number of entries is limited in the same way, at two and three times `MAX_KEPT_ENTRIES`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +30,11 @@ const MAX_KEPT_ENTRIES: u64 = 500_000;
 /// Time to wait for a snapshot before postponing the purge that depends on it.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Purges the log whenever it holds twice as many bytes or entries as should be kept for lagging followers.
+/// Checks the size of the log periodically, and purges it when needed.
 ///
-/// The purge waits for followers that are receiving the entries, or a snapshot that precedes them, but only until the
-/// log holds three times as much. Such a follower then gets an incremental snapshot.
+/// All positions here are indexes of log entries.
 pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_bytes: u64) {
+    // The last entry to purge. The purge is pending while `purged < target`, which can last for several rounds.
     let mut target = 0;
     loop {
         sleep(CHECK_INTERVAL).await;
@@ -33,7 +43,8 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_by
         let applied = *shared.published.applied().borrow();
         let is_at_limit = live_bytes > keep_bytes.saturating_mul(3) || applied > purged + 3 * MAX_KEPT_ENTRIES;
 
-        // A pending purge keeps its target, because every new target needs a new snapshot.
+        // Choose a new target only once the last one is reached, or at the hard limit. A target that moved in every
+        // round would need a new snapshot in every round.
         if target <= purged || is_at_limit {
             if live_bytes > keep_bytes.saturating_mul(2) {
                 target = target.max(shared.counters.purge_to(keep_bytes, live_bytes).unwrap_or(0));
@@ -43,6 +54,7 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_by
             }
         }
 
+        // A follower that is receiving a snapshot will need the entries after it, so this round stops there.
         let upto = match shared.peers.oldest_snapshot_in_flight() {
             Some(index) if !is_at_limit => target.min(index),
             Some(_) | None => target,
@@ -51,12 +63,13 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_by
             continue;
         }
 
+        // openraft only purges entries that its newest snapshot includes.
         let snapshot = raft.metrics().borrow_watched().snapshot.map(|log| log.index);
         if snapshot < Some(upto) && !renew_snapshot(&shared, &raft).await {
             continue;
         }
 
-        // Never purge beyond the flushed position: after a crash, later records are rebuilt from the log.
+        // Keep the entries whose results are not flushed to the state database yet: a crash would need them.
         let flushed = *shared.flusher.flushed.borrow();
         if raft.trigger().purge_log(upto.min(flushed)).await.is_err() {
             return;
@@ -67,7 +80,8 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle, keep_by
     }
 }
 
-/// Ends the streams that keep openraft from purging the log up to `upto`.
+/// Ends the replication streams of the followers that have not reached `upto`. openraft postpones a purge for as long
+/// as a stream still has to send the entries.
 async fn interrupt_slow_followers(shared: &Shared, raft: &Raft, upto: u64) {
     // Wait until openraft has seen the purge, or it would restart the streams from the same entries.
     crate::ignore(undocumented::wait_for_triggers(raft).await);
@@ -80,7 +94,7 @@ async fn interrupt_slow_followers(shared: &Shared, raft: &Raft, upto: u64) {
     }
 }
 
-/// Takes a new snapshot so that the log can be purged. Returns false on timeout.
+/// Takes a snapshot of everything that has been applied. Returns false on timeout, or if openraft has stopped.
 pub(crate) async fn renew_snapshot(shared: &Shared, raft: &Raft) -> bool {
     let applied = *shared.published.applied().borrow();
     // openraft ignores the trigger while it is building an older snapshot, so repeat it. It also ignores a purge beyond

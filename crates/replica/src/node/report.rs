@@ -1,4 +1,6 @@
 //! Builds this node's report, and polls those of its peers.
+//!
+//! A report describes a node's version, position, clock and health. It has nothing to do with usage reports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +27,7 @@ pub(crate) fn own(shared: &Shared) -> NodeReport {
     let findings = shared.maintenance.findings().clone();
     let disk = *shared.disk.lock();
     let certificates = shared.certificates.lock().clone();
+    // A peer stays in `reaches` for a few seconds after its last report. `just_lost` has those that are already silent.
     let mut reaches = shared.peer_reports.live();
     reaches.retain(|&node| shared.peers.history().allows_raft(node).is_ok());
     let responds = |node: u64| shared.peers.is_connected(node) && shared.peer_reports.answered_last_poll(node);

@@ -164,6 +164,7 @@ pub(crate) async fn start(
     let opened = open_in_background(options.clone(), Arc::clone(&phase)).await?;
     let NodeData { mut log, journal, applied_state, position, replayed, day_starts, first, known_addresses } = opened;
     let handle = log.handle();
+    // During a restore, the stored members belong to the old cluster. This node leads alone and contacts none of them.
     let restores = is_restore_pending(first.as_ref(), &applied_state.ledger.state.cluster_id, &options);
     if restores && handle.last().is_some() {
         bootstrap::make_only_member(&mut log, options.node, &options.member).await.map_err(StartError::other)?;
@@ -336,7 +337,8 @@ async fn become_ready(shared: Arc<Shared>, raft: Raft, first: Option<FirstComman
         return;
     }
 
-    // One read barrier covers everything committed before this start, and also waits for the clock sync.
+    // A linearizable read only succeeds once this node has applied everything that was committed before it, and has
+    // checked cluster time against the peers' clocks.
     while shared.reads.fresh(&shared, Instant::now() + ATTEMPT_TIMEOUT).await.is_err() {
         if !shared.phase.borrow().runs() {
             return;

@@ -1,5 +1,11 @@
 //! The sending side of append streams. Requests are pipelined, responses arrive in order, and one connection serves
 //! many sessions. Each heartbeat is a session with a single request, so starting a session must be cheap.
+//!
+//! An append request carries Raft log entries from the leader to a follower. A *session* is one stream of such requests
+//! from openraft. It can end before all responses have arrived, so each message has its session's number.
+//!
+//! There are two kinds of conflict. `AppendError::Conflict` is Raft's normal response if the follower lacks the
+//! preceding entry. `LinkError::Conflict` means that a node has lost or changed its data, and closes the connection.
 
 use std::collections::VecDeque;
 use std::future::Future as _;
@@ -35,6 +41,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 struct SentRequest {
     session: u64,
     vote: Vote,
+    /// The entry that precedes those in the request.
     previous: Option<LogId>,
     /// The last entry that the peer was known to have when the request was sent.
     known: Option<LogId>,
@@ -194,6 +201,7 @@ impl SentRequest {
     /// Records the peer's acknowledgement. Returns true if the peer has lost entries that it acknowledged earlier.
     fn reveals_loss(&self, peer: &Peer, result: &AppendResult) -> bool {
         let mut guard = peer.rollback_guard.lock();
+        // Find an entry that the peer lacks according to this response.
         let missing = match result {
             Ok(stored) if *stored < self.previous => self.previous,
             Ok(stored) => {

@@ -1,5 +1,8 @@
 //! The RPC connection to a peer. Requests are multiplexed, and responses may arrive in any order. The connection is
 //! opened on demand and reopened after a failure. Pings detect a dead peer and measure the round-trip time.
+//!
+//! A *message set* is a version of the peer protocol, on which both sides agree when they connect. A request from a
+//! newer set fails without being sent.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -89,6 +92,7 @@ impl Peers {
 
     /// Passes the job to the open connection, or to a new one.
     fn enqueue(&self, peer: &Arc<Peer>, job: Job) -> Result<(), LinkError> {
+        // A peer whose data conflicts with this node's only gets requests for its status and for comparisons.
         if !job.body.is_diagnostic() {
             peer.history.allows_raft(peer.node)?;
         }

@@ -1,4 +1,9 @@
 //! The client side of the peer transport: per-peer state and outgoing connections.
+//!
+//! Each peer has one connection for *calls* (small requests), and others for log entries and snapshots. A connection
+//! begins with a *greeting*, in which the nodes agree on a *message set* (a protocol version) and compare their
+//! *histories* (what they have applied) to detect a rolled-back disk. A peer's *announced* address is the one in the
+//! membership, where it may not have moved yet.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -170,7 +175,8 @@ pub(crate) struct Peer {
     pub(super) awaits_commit: Arc<Notify>,
     /// See [`Peers::interrupt_entries`].
     pub(super) entries_interrupted: Notify,
-    /// The log index of the snapshot that is being sent. The transfer owns the value.
+    /// The log index of the snapshot that is being sent. The transfer holds the only strong reference, so the value
+    /// disappears however the transfer ends.
     pub(super) snapshot_in_flight: Mutex<Weak<u64>>,
     pub(super) history: Arc<HistoryCheck>,
     pause: Mutex<Backoff>,
@@ -279,7 +285,7 @@ impl Peers {
 
     /// Asks a member of any version for its report. Returns `None` if it does not respond before `deadline`.
     pub async fn report(&self, node: u64, deadline: Instant) -> Option<NodeReport> {
-        // The peer's version is only known once a call has opened a connection.
+        // Try the current call first, because the peer's version is only known once a connection is open.
         match self.call(node, PeerCall::Report, deadline).await {
             Ok(PeerReply::Report(report)) => Some(*report),
             Err(failed) if failed.surely_not_sent() && self.messages(node)? < compat::REPORT_MESSAGES => {

@@ -1,5 +1,9 @@
 //! Opens a connection to a peer: resolves its name, then runs the TCP, TLS and greeting handshakes at each of its
 //! addresses until one succeeds.
+//!
+//! The *greeting* is the first exchange on a connection. It names the cluster, both nodes and the protocol version.
+//! Attempts overlap at two levels: `connect_any` tries each `host:port` that is known for the peer, and `connect` tries
+//! each IP address of one host.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -46,6 +50,7 @@ pub(super) async fn connect_any<'a>(
             running.push(attempt(index));
         }
 
+        // The outer `Err` means that the head start is over, and `Ok(None)` that all attempts have failed.
         let finished =
             if untried.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
         match finished {
@@ -89,7 +94,8 @@ pub(super) async fn connect(
     Ok(link)
 }
 
-/// Returns the response of `node` to the greeting. Fails if that node is not at this address.
+/// Greets `node` at one IP address. The outer error means that the node was not found there, so other addresses are
+/// worth trying. The inner error means that it was found, but rejected the connection.
 async fn reach(
     local: &LocalNode,
     node: u64,

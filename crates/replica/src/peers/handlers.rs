@@ -1,5 +1,9 @@
 //! Serves established connections. On an append stream, responses are sent in request order. Responses to calls are
 //! sent as soon as they are ready.
+//!
+//! An append connection carries Raft log entries, which are passed to openraft as a stream. The leader sends requests
+//! without waiting, and labels each series with a *session* number. Once a request fails, the rest of its session is
+//! answered with errors, and the next session gets a new stream. *Calls* are all small requests, such as votes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -171,7 +175,8 @@ pub(super) async fn serve_calls<I: RequestHandler>(
             let responses = responses.clone();
             let id = request.id;
 
-            // A ping is refused too, because its response would confirm the peer's leadership.
+            // A peer whose data conflicts with this node's may only ask for status and comparisons. Even a ping is
+            // refused, because its response would confirm the peer's leadership.
             if !request.body.is_diagnostic()
                 && let Err(conflict) = state.peers.history().allows_raft(from)
             {

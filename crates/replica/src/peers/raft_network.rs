@@ -194,6 +194,8 @@ impl NetStreamAppend<TypeConfig> for Network {
                 return Ok(stream::iter([response]).boxed());
             }
 
+            // This client sends entries. Requests that only announce a commit are merged into the next one, and the
+            // stream is interrupted if a slow peer keeps the log from being purged for too long.
             let input = commit_notices::coalesce(input, Arc::clone(&self.peer.awaits_commit)).boxed();
             let mut interrupted = Box::pin(self.peer.entries_interrupted.notified());
             let mut session = self.appender.session(input).await.map_err(unreachable)?;

@@ -1,5 +1,9 @@
 //! Receives snapshots. Each snapshot is written to a new directory, which is verified and synced before use, or removed
 //! if the transfer does not complete.
+//!
+//! A full snapshot consists of all files of the leader's state database. An incremental one (a *delta*) has only what
+//! follows the *base*, the end of this node's journal. The receiver sends its base, receives either kind, installs it,
+//! and sends the result. Meanwhile it sends `Working` every second, so that the sender does not time out.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -161,7 +165,8 @@ impl SnapshotReceiver<'_> {
     ) -> Result<SnapshotFiles, Refusal> {
         let (stream, chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let forward = async move {
-            // The stream marks its own end. After any error, the handler finds it incomplete.
+            // Errors can be ignored here. They close the channel, and the handler then fails because the end marker
+            // within the data is missing.
             while let Ok(SnapshotPart::Chunk(chunk)) = self.next(reader).await {
                 self.progress.add_bytes(chunk.len());
                 if stream.send(chunk).await.is_err() {

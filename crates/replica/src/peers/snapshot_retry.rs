@@ -37,6 +37,8 @@ impl Retries {
         if !matches!(error, SendError::Connect(_)) {
             tracing::warn!(node = self.peer.node, %error, retry_in = ?self.pause, "cannot send a snapshot to a peer; will retry");
             *self.peer.snapshot_error.lock() = Some(error.to_string());
+            // The first part of the pause always applies. The rest is skipped if commits stall, since they may need
+            // this peer.
             sleep(FIRST_PAUSE).await;
             ignore(timeout(self.pause.saturating_sub(FIRST_PAUSE), peers.snapshots_needed()).await);
             self.pause = (self.pause * 2).min(MAX_PAUSE);

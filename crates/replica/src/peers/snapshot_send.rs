@@ -1,5 +1,8 @@
 //! Sends snapshots in chunks over a dedicated connection: only what the peer lacks if it has data, and otherwise all
 //! files. The transfer has no overall time limit, but fails if it stalls.
+//!
+//! The peer first sends its *base*, the end of its journal. What follows the base is an incremental snapshot, or
+//! *delta*. Peers with an older *message set* (protocol version) send no base, and always get all files.
 
 use std::fs::{self, File};
 use std::future::poll_fn;
@@ -76,7 +79,8 @@ impl Peers {
         let Link { mut reader, writer, messages } =
             peer.connect(self.local().clone(), Purpose::Snapshot).await.map_err(SendError::Connect)?;
 
-        // The peer will need the log entries that follow the snapshot.
+        // The peer will need the log entries that follow the snapshot. Purges of the log try to keep them for as long
+        // as `in_flight` exists, which is until this function returns.
         let last = meta.last_log_id;
         let in_flight = Arc::new(last.map_or(0, |last| last.index));
         *peer.snapshot_in_flight.lock() = Arc::downgrade(&in_flight);
@@ -113,7 +117,8 @@ impl Peers {
             () = stalled(&progress) => return Err(LinkError::Slow("sending a snapshot").into()),
         };
 
-        // A peer that has seen a newer leader responds without installing the snapshot.
+        // Remember what the peer now has, so that a later loss can be detected. The exception is a peer that has seen a
+        // newer leader, which responds without installing the snapshot.
         if response.vote.leader_id <= vote.leader_id
             && let Some(last) = last
         {

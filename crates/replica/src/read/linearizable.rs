@@ -1,5 +1,9 @@
-//! Linearizable reads. All waiting requests share one read barrier. A request can only join a barrier that has not
-//! started yet, because an earlier read index could miss a write that was acknowledged just before the request.
+//! Linearizable reads, which see every write that was acknowledged before they began. Such a read waits for a
+//! *barrier*: this node asks the leader for a log index that covers those writes (the *read index*), and applies the
+//! log up to it.
+//!
+//! All waiting requests share one barrier. A request can only join a barrier that has not started yet, because an
+//! earlier read index could miss a write that was acknowledged just before the request.
 
 use std::sync::Arc;
 

@@ -77,6 +77,7 @@ impl PublishedState {
             Readers::OtherThreads => None,
             Readers::SameThread => {
                 let mut held = self.newest.write();
+                // Drop the published reference. No reader sees the placeholder while the lock is held.
                 *held = Arc::default();
                 Some(held)
             }

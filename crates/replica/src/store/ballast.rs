@@ -1,4 +1,5 @@
-//! A file that holds disk space for the node, because deleting records requires writing first.
+//! The ballast: a placeholder file that reserves disk space. Deleting records requires writing first, so a node on a
+//! full disk could otherwise not free any space.
 //!
 //! The space is only released for a moment. Otherwise, the program that filled the disk would take it too.
 

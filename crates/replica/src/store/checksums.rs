@@ -1,6 +1,10 @@
 //! Verifies the checksums of the `state` database's tables and checkpoints, and remembers which files are damaged.
 //! RocksDB verifies only the blocks that it happens to read.
 //!
+//! *Tables* are RocksDB's data files, and a `Run` is a group of them that covers one range of the journal's rows.
+//! *Checkpoints* are our own files with copies of the state. A *scrub* reads both kinds in journal order, a few per
+//! call.
+//!
 //! The open database's caches would hide new damage, so its tables are read through a hard-linked copy. RocksDB leaves
 //! the behavior of a read-only instance next to a writer undefined. A secondary instance is allowed, but if it
 //! encounters a damaged table, it silently falls back to a state without that table.
@@ -72,6 +76,7 @@ impl Checksums {
     fn read_tables(&self, run: &Run) -> Result<(), rocksdb::Error> {
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(row_key(run.retention, run.first));
+        // The upper bound is exclusive. Appending a zero byte gives the smallest key after the last one.
         options.set_iterate_upper_bound([&row_key(run.retention, run.last)[..], &[0]].concat());
         self.read(run.retention.family(), options)
     }

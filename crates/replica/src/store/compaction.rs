@@ -1,5 +1,11 @@
 //! Merges small tables, so that the number of files grows with the data rather than with the number of flushes.
 //!
+//! *Tables* are RocksDB's data files, and a *merge* (or compaction) rewrites several as one. A `Run` is a group of
+//! tables that covers one range of the journal's rows, and is *new* if one of them comes straight from a flush. It
+//! normally has a single table. Dropping old rows writes a table with a deletion marker that overlaps theirs, so a run
+//! with several files has space to free. The two *retention classes*, audit rows (kept forever) and bulk rows (dropped
+//! after some days), have separate tables.
+//!
 //! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits
 //! a damaged table or fills the disk makes RocksDB reject all further writes. Rows are therefore only compacted from
 //! here, after the tables' checksums have been verified and only if there is enough free space.
@@ -127,9 +133,9 @@ fn due_merges(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
         bytes = 0;
     }
 
-    // More tables will follow. A table that is larger than all later ones together is not merged yet, so that its size
-    // at least doubles each time it is rewritten. Tables overlap where rows were dropped, and merging those frees
-    // space.
+    // The last group is incomplete, and `bytes` is its size. Remove runs from its front while it has too few, or while
+    // the first is larger than all later ones together, so that a table at least doubles each time it is rewritten. A
+    // removed run with several files is still merged on its own, because that frees dropped rows.
     let mut newest = &runs[group_start..];
     while let [oldest, later @ ..] = newest
         && (newest.len() < NEWEST_TABLES || oldest.bytes > bytes - oldest.bytes)

@@ -1,4 +1,8 @@
 //! Deletes rows from the `state` database: expired days, and rows that a crash left beyond the journal's end.
+//!
+//! A row is a journal record. Its *retention class* is audit (kept forever) or bulk (for example, usage reports). A
+//! deletion is first written as a marker, which a flush puts into a new *table* (a RocksDB file) at level 0. Files that
+//! hold only deleted rows are then removed.
 
 use rocksdb::{ReadOptions, WriteBatch};
 
@@ -56,6 +60,7 @@ impl StateDb {
             return Ok(batch);
         }
 
+        // Write back the rows outside the range from the block at each end. A range from 0 has no rows before it.
         for boundary in [first, after_last].into_iter().filter(|boundary| *boundary > 0) {
             let Some(item) = self.items(retention, boundary, ReadOptions::default()).next() else { continue };
             let rows = self.rows(retention, item)?;

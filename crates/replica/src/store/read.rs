@@ -1,4 +1,7 @@
 //! Specialized journal queries: reading only audit rows, reading in reverse order, and measuring disk usage.
+//!
+//! The journal's rows have two *retention classes*, which share one sequence of numbers but are stored separately.
+//! *Audit* rows are kept forever, one per database value. *Bulk* rows, such as usage reports, are stored in blocks.
 
 use rocksdb::{Direction, IteratorMode, Range, ReadOptions, Snapshot};
 
@@ -16,6 +19,7 @@ impl StateDb {
 
         // Each stored value holds exactly one audit row.
         let rows = items.filter_map(|item| self.rows(Retention::Audit, item).map(|mut rows| rows.pop()).transpose());
+        // With nothing to merge, this only applies the two limits.
         merge(rows, std::iter::empty(), |_, _| true, limit, max_bytes)
     }
 

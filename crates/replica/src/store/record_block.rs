@@ -1,6 +1,10 @@
 //! Record blocks: bulk records that are written together are stored as one database value, because the cost of a write
 //! depends little on the value's size. The key is the sequence number of the last record.
 //!
+//! *Bulk* records, such as usage reports, are the journal's frequent ones, and *audit* records are the rest. Each kind
+//! forms a hash chain, whose latest hash is its *head*. A *row* is a record preceded by its digest, which combines both
+//! heads after that record.
+//!
 //! A block is a sequence of entries. The first byte of an entry gives its kind:
 //!
 //! - A plain row has a sequence number (whose first byte is 0), a length, and the row's bytes.
@@ -125,8 +129,10 @@ fn read_chained<'a>(bytes: &'a [u8], heads: &mut Heads) -> Option<(StoredRow, &'
     let (check, rest) = reader.rest().split_at_checked(CHECK_BYTES)?;
 
     let seq = heads.seq.checked_add(1)?;
+    // Chained rows were introduced with rules version 10, so they use that version's way of hashing.
     *heads = heads.after(RULES_10, Class::Bulk, record);
     let digest = heads.digest();
+    // Use the stored beginning of the digest, so that a damaged record does not match its digest.
     let row = [check, &digest[CHECK_BYTES..], record].concat();
     Some((StoredRow { seq, retention: Retention::Bulk, bytes: row }, rest))
 }

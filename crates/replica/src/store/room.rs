@@ -1,4 +1,9 @@
 //! Disk space of the `state` database: how much is free, how much a merge needs, and how much dropping rows would free.
+//!
+//! The journal's rows are stored in *tables* (RocksDB's files), and a `Run` is a group of overlapping tables. There are
+//! two *retention classes*: audit rows are kept forever, and the oldest bulk rows, such as usage reports, are
+//! *dropped*. A table that also has later rows only shrinks in a *merge*, which rewrites it and so needs free space
+//! first.
 
 use quartermaster_system::space::Space;
 use rocksdb::{Range, ReadOptions};
@@ -39,6 +44,7 @@ impl StateDb {
             Some(Ok((key, _))) => self.seq_of(&key).unwrap_or(0),
             // To be safe, assume that nothing was dropped.
             Some(Err(_)) => 0,
+            // All rows were dropped, so the range below is empty.
             None => u64::MAX,
         };
         let live_bytes =

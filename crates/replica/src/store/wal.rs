@@ -1,7 +1,14 @@
 //! A node's write-ahead log (WAL): a single file that is synced before anything is acknowledged.
 //!
 //! We need our own WAL because RocksDB opens a database without an error even if its log was truncated or removed.
-//! This module only stores bytes; the `log` module defines their meaning.
+//!
+//! A *record* is the data of one append, and records are numbered by their log sequence number (LSN). A record's
+//! payload holds any number of Raft log *entries*, which are numbered by their index.
+//!
+//! Only the `log` module can decode a payload, so it passes `end` with each record. This is always the index after the
+//! last entry of the Raft log, and never an LSN or a file offset. It tells when a segment (a fixed part of the file)
+//! can be reused. For example, if a segment's last record has the LSN 7 and holds the entries 20 to 24, its `end` is
+//! 25, so `release(25)` frees that segment and all older ones, but `release(24)` keeps it.
 //!
 //! - **Sync**: [`Wal::append`] writes one record and syncs the file before it returns.
 //! - **Recovery**: [`Wal::open`] scans the file for the live records, and [`Wal::replay`] reads them in order.
@@ -14,7 +21,7 @@
 //!
 //! | Bytes | Field |
 //! |---|---|
-//! | 8 | the file's mark |
+//! | 8 | the file's mark: magic bytes that are the same in all of its records |
 //! | 8 | sequence number (LSN), one higher than that of the record before |
 //! | 4 | length of the payload |
 //! | any | payload |
@@ -56,7 +63,8 @@ const ALLOCATION_BYTES: usize = 64 << 10;
 const LENGTH_BYTES: usize = 4;
 /// Size of a record's header: mark, LSN and length.
 const HEAD_BYTES: usize = 8 + 8 + LENGTH_BYTES;
-/// Number of segments in files from before the first release.
+/// Number of segments in the files of development builds older than version 0.1.0, which `Wal::open` rejects. The name
+/// refers to those builds, and has nothing to do with releasing a segment.
 const UNRELEASED_SEGMENTS: usize = 2;
 /// Size of the checksum after the payload.
 const SUM_BYTES: usize = 4;
@@ -112,7 +120,7 @@ struct Segment {
     used: usize,
     /// Number of bytes that are allocated on disk.
     allocated: usize,
-    /// An exclusive upper bound on the indexes of this segment's log entries that have not been truncated.
+    /// All Raft log entries in this segment that have not been truncated have an index below this one.
     end: u64,
 }
 
@@ -183,7 +191,8 @@ impl Wal {
             let mut rest = &bytes[..segment.used];
             while !rest.is_empty() {
                 let (lsn, payload) = self.record(rest)?;
-                // `write` gives the record the number after `copy.lsn`.
+                // The record must keep its LSN. `write` uses `copy.lsn + 1` but does not advance the field, so it is
+                // set both before and after the call.
                 copy.lsn = lsn - 1;
                 copy.write(|pages| pages.extend_from_slice(payload)).map_err(error("copy"))?;
                 copy.lsn = lsn;
@@ -246,7 +255,8 @@ impl Wal {
             return Err(damaged("none of its segments begins with a complete record".to_owned()));
         };
         let lsn = newest.last;
-        // Each record is synced before the next one is written, so a crash can only damage the last one.
+        // Each record is synced before the next one is written, so a crash can only damage the last one. An intact
+        // record beyond an unreadable one therefore means that acknowledged data was damaged.
         if highest > lsn {
             return Err(damaged(format!("the data after record {lsn} is corrupt, but later records are intact")));
         }
@@ -255,6 +265,7 @@ impl Wal {
         // records 1-3, 7-9 and 10-12, the last two are live: records 4-6 were overwritten, so 1-3 were released too.
         let gap = found.windows(2).rposition(|pair| pair[0].used == 0 || pair[0].last + 1 != pair[1].first);
         let live = found.split_off(gap.map_or(0, |before| before + 1));
+        // `end` is unknown until `replay` has run. `u64::MAX` keeps a segment from being released before then.
         let segment = |SegmentScan { offset, used, .. }| Segment { offset, used, allocated: used, end: u64::MAX };
         let live = live.into_iter().map(segment).collect();
         let free = found.into_iter().map(segment).collect();
@@ -268,8 +279,8 @@ impl Wal {
         Ok(Self { file, ..Self::open(path, shape)? })
     }
 
-    /// Passes the payload of each live record to `visit`, in order. `visit` must return the `end` with which
-    /// [`Wal::append`] was called.
+    /// Passes the payload of each live record to `visit`, in order. `visit` must return the `end` that was passed
+    /// to [`Wal::append`] with that record, because the record's header does not store it.
     ///
     /// # Errors
     /// Fails if `visit` fails or the file cannot be read.
@@ -331,8 +342,8 @@ impl Wal {
     }
 
     /// Appends a record and syncs the file, so the record is durable on return. `payload` must append its bytes to the
-    /// buffer without changing earlier ones. `end` is the index after the last log entry; entries of earlier records
-    /// from that index on are truncated.
+    /// buffer without changing earlier ones. `end` is the index after the last entry of the Raft log. If earlier
+    /// records hold entries from that index on, those count as truncated.
     ///
     /// # Errors
     /// Fails if the WAL is full or the write fails. It is then unknown whether the record is durable.
@@ -346,7 +357,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes the next record without syncing it.
+    /// Writes a record with the LSN `self.lsn + 1`. The caller must sync the file and advance `self.lsn`.
     fn write(&mut self, payload: impl FnOnce(&mut Vec<u8>)) -> io::Result<()> {
         frame(&mut self.pages, self.mark, self.lsn + 1, payload)?;
         let bytes = self.pages.len();
@@ -381,8 +392,8 @@ impl Wal {
         }
     }
 
-    /// Sets the end of the log after a record in the nth segment. The record may have truncated entries of earlier
-    /// segments, so their ends are lowered too.
+    /// Stores the `end` of a record in the nth live segment. The record may have truncated entries of earlier
+    /// segments, so their values are lowered too.
     fn set_end(&mut self, nth: usize, end: u64) {
         for earlier in self.live.range_mut(..nth) {
             earlier.end = earlier.end.min(end);

@@ -1,7 +1,9 @@
 //! Everything that relies on behavior which openraft does not document. `tests/log/undocumented.rs` has a test for each
 //! assumption.
 //!
-//! The first two functions cut openraft's leader lease short. That is safe only because no read relies on a lease.
+//! For some time after a leader's last message (the *lease*), openraft neither campaigns nor votes for another node,
+//! unless the leader is transferring leadership. This crate has its own, shorter timers, so the first two functions
+//! pretend that there is such a transfer. That is safe only because no read relies on a lease.
 
 use std::sync::Arc;
 
@@ -39,7 +41,7 @@ pub(crate) async fn vote_despite_lease<M: RaftStateMachine<TypeConfig>>(
     response.map_err(|error| error.into_fatal().unwrap_or(Fatal::Stopped))
 }
 
-/// Waits until openraft has seen all earlier triggers.
+/// Waits until openraft has seen all earlier requests made through `Raft::trigger`, such as a purge of the log.
 ///
 /// Assumes that triggers and reads of the state are handled in the order of their submission.
 pub(crate) async fn wait_for_triggers<M: RaftStateMachine<TypeConfig>>(

@@ -1,5 +1,11 @@
 //! Groups waiting intents into log entries and proposes them, retrying until they are committed. There is no batching
 //! timer: a batch contains whatever was queued while the previous one was in flight.
+//!
+//! An *intent* is an encoded command with a unique id. Every node batches those of its own callers. A follower forwards
+//! its batches to the leader, which combines them with its own intents and adds a *stamp*: the cluster time at which
+//! all nodes decide them. If cluster time is far behind the clocks, the next stamp jumps forward (a *step*).
+//! `TimeStatus` says whether such a step is due, needs an administrator, or is unknown because the clocks were not
+//! polled yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -147,7 +153,8 @@ struct PendingBatch {
 }
 
 impl PendingBatch {
-    /// Adds an item to the batch, or gives the item back if it does not fit.
+    /// Adds an item to the batch, or gives the item back if it does not fit. `None` means that the item was consumed:
+    /// added, rejected, or skipped.
     fn add(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
         let is_rejected = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_correct_time(intent);
         match item {
@@ -202,6 +209,7 @@ impl PendingBatch {
 /// Batches and proposes queued items until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>, Queue(mut queue): Queue) {
     let mut window = Window::default();
+    // An item that did not fit into the last batch, and begins the next one.
     let mut left_over = None;
     // A step of cluster time or the end of an outage must be recorded by exactly one batch, so batches must not overlap
     // while either is pending.

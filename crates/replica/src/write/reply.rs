@@ -21,6 +21,7 @@ pub struct Reply {
     pub repeated: bool,
     /// The state right after the record, or a later one.
     pub view: View,
+    /// The command with its id and actor, as it was encoded for the log. It is empty for a dry run.
     pub(crate) intent: Bytes,
 }
 

@@ -2,6 +2,9 @@
 //! few checkpoints. It adds them to a hard-linked copy of its own database, which is then installed like a full
 //! snapshot. Its own database therefore stays usable if the transfer is interrupted.
 //!
+//! A checkpoint is a saved copy of the state. Bulk records, such as usage reports, are dropped after some days, whereas
+//! audit records are kept forever.
+//!
 //! The transport sees only a stream of bytes. It consists of [`Part`]s, each preceded by its length.
 
 mod receive;

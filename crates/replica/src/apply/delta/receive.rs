@@ -1,4 +1,11 @@
 //! Builds a full snapshot from this node's database and an incremental snapshot.
+//!
+//! A follower that is too far behind for the Raft log tells the leader where its journal ends (the *base*), and gets
+//! only what follows: a header, the missing records, and some checkpoints (saved copies of the state). It adds these to
+//! a hard-linked copy of its own database, which the caller then installs. Each record carries a digest that depends on
+//! all earlier ones, so recomputing the digests proves that the records continue this node's journal.
+//!
+//! The sender may already have dropped old *bulk* records, such as usage reports. *Audit* records are never dropped.
 
 use std::io;
 use std::path::Path;
@@ -26,8 +33,10 @@ pub(crate) fn base(shared: &Shared) -> Option<DeltaBase> {
         return None;
     }
 
-    // If the leader purged its log during the last transfer, another one follows. Without the fixed cost of a
-    // checkpoint, each transfer is shorter than the one before, as long as the link is faster than the writes.
+    // The sender's newest checkpoint saves replaying the records, so it is normally requested. But if this node has
+    // applied nothing since it installed a snapshot, the leader has probably purged its log during that transfer.
+    // Leaving out the checkpoint then makes each further transfer shorter than the one before, so that the node catches
+    // up as long as the link is faster than the writes.
     let wants_checkpoint = shared.snapshots.installed() != Some(published.index());
     Some(DeltaBase { heads: state.heads, rules: state.rules, wants_checkpoint })
 }
@@ -48,11 +57,13 @@ pub(crate) async fn receive(
         let settings = Settings::clone(&shared.published.newest().state.settings);
         room::make_room(&shared, &header, &settings)?;
 
+        // Copy this node's database, and add the stream to the copy.
         let mut files = SnapshotFiles::temporary(shared.snapshots.fresh_dir(&shared.dirs.received(), "incoming"));
         std::fs::create_dir_all(shared.dirs.received())?;
         host::block_on(shared.flusher.snapshot(files.dir.clone())).map_err(io::Error::other)?;
 
         extend(&files.dir, &base, &header, &settings, &mut parts, shared.peers.incoming_snapshot())?;
+        // `extend` has checked each record, so the caller can skip the verification that a full snapshot needs.
         files.is_verified = true;
         Ok(files)
     });
@@ -63,7 +74,7 @@ fn out_of_order() -> io::Error {
     io::Error::other("the parts of the snapshot are out of order")
 }
 
-/// Adds the rows and checkpoints to the database in `dir`.
+/// Adds the rest of the stream to the database in `dir`: first the rows (stored records), then the checkpoints.
 fn extend(
     dir: &Path,
     base: &DeltaBase,
@@ -77,6 +88,7 @@ fn extend(
     let db = StateDb::open(dir)?;
     let mut chains = Chains::resume(base.heads, base.rules, header.dropped);
 
+    // A section ends where a part of another kind arrives, so each loop leaves that part in `part` for the next step.
     let mut part = parts.read()?;
     while let Part::Rows(rows) = part {
         append(&db, &mut chains, rows)?;
@@ -101,8 +113,8 @@ fn extend(
         return Err(out_of_order());
     }
 
-    // The retained days must be contiguous. If the sender no longer has all of the missed records, this node's bulk
-    // records from before the gap have to go too.
+    // Bulk records may only be missing from the start of the journal. For example, if this node's journal ended at 100
+    // and the sender has dropped its bulk records up to 150, this node must drop its own up to 100 as well.
     if header.dropped > base.heads.seq {
         let cause = if header.dropped_for_room { Cause::NoRoom } else { Cause::Expired };
         if !retention::drop_upto(&db, header.dropped, &header.position, settings, cause)? {
@@ -110,6 +122,7 @@ fn extend(
         }
     }
 
+    // Store the journal's new end. This write has no rows.
     db.append([], &[(POSITION_KEY, &header.position.encode())])?;
     Ok(db.flush()?)
 }
@@ -121,6 +134,7 @@ fn append(db: &StateDb, chains: &mut Chains, rows: Vec<SentRow>) -> io::Result<(
         let retention = if is_audit { Retention::Audit } else { Retention::Bulk };
         let mut record =
             journal::stored(StoredRow { seq, retention, bytes: bytes.into() }).map_err(io::Error::other)?;
+        // Given the preceding hashes, the database can recompute a bulk record's digest instead of storing all of it.
         record.follows = chains.heads_before(seq);
         if let Err(error) = chains.take(&record) {
             return Err(io::Error::other(format!("the records do not continue this node's journal: {error}")));

@@ -1,4 +1,8 @@
 //! Checks that a snapshot fits on the disk before it is received.
+//!
+//! If an incremental snapshot does not fit, the node may *drop* its oldest days, which deletes their usage records. A
+//! day is identified by its *end*, the journal position at which it was closed. A drop is *early* if the day is still
+//! within the retention period. Some of the space only becomes free when the database merges the affected files.
 
 use std::io;
 
@@ -52,13 +56,15 @@ fn drop_days(shared: &Shared, db: &StateDb, header: &Header, settings: &Settings
     let space = db.space()?;
 
     // Find the last position that may be dropped. Days that have expired on the sender may always go, and later ones
-    // only if this node may drop days early.
+    // only if this node may drop days early. If the sender dropped days because its disk was full, none is known to
+    // have expired.
     let expired = if header.dropped_for_room { 0 } else { header.dropped };
     let mut limit = expired;
     if shared.drop_when_full
         && shared.published.newest().state.rules.drops_usage_when_full()
         && !pause(shared).is_active(space.free)
     {
+        // This node's calendar is outdated, so take the day after the sender's last closed one as today.
         let droppable = room::droppable(days, Day(last_day.0 + 1), dropped);
         limit = limit.max(droppable.last().map_or(0, |(_, end)| *end));
     }

@@ -1,4 +1,8 @@
 //! Produces an incremental snapshot from the files of a full one.
+//!
+//! It contains the journal's rows after `base`, where the follower's journal ends, and some checkpoints (saved copies
+//! of the state). Audit rows are kept forever. Bulk rows, such as usage reports, only exist after the position
+//! `dropped`.
 
 use std::io;
 use std::path::Path;
@@ -23,6 +27,7 @@ pub(crate) fn send(dir: &Path, base: &DeltaBase, stream: &mpsc::Sender<Bytes>) -
     let dropped = retention::dropped(&db)?;
     let checkpoints = choose_checkpoints(db.checkpoints()?, base, &position, dropped);
 
+    // Estimate the size from `first` to the journal's end, so that the follower can check its free space.
     let first = base.heads.seq + 1;
     let mut bytes = db.bytes_within(Retention::Audit, first, u64::MAX);
     bytes += db.bytes_within(Retention::Bulk, first.max(dropped), u64::MAX);
@@ -56,8 +61,9 @@ pub(crate) fn send(dir: &Path, base: &DeltaBase, stream: &mpsc::Sender<Bytes>) -
     write_part(stream, &Part::End)
 }
 
-/// Returns the first checkpoint of each day that the follower has missed, which as-of queries need once the day before
-/// is dropped. Also returns the newest one if the follower wants it. `candidates` is sorted newest first.
+/// Returns the first checkpoint of each day that the follower has missed. Queries about the past start from it once the
+/// records of the day before are dropped. Also returns the newest one if the follower wants it. `candidates` is sorted
+/// newest first.
 fn choose_checkpoints(
     mut candidates: Vec<Checkpoint>,
     base: &DeltaBase,
@@ -67,6 +73,7 @@ fn choose_checkpoints(
     let usable = dropped.max(base.heads.seq + 1)..=position.seq;
     candidates.retain(|checkpoint| usable.contains(&checkpoint.seq()));
 
+    // Days are numbered by how many were closed up to a position. `pop` visits the oldest checkpoint first.
     let day_of = |seq: u64| position.days.partition_point(|(_, closed)| *closed <= seq);
     let mut covered_day = day_of(base.heads.seq);
     let mut chosen = Vec::new();

@@ -1,5 +1,8 @@
 //! Heartbeats, election timeouts and leases.
 //!
+//! A *lease* here is the short time after contact between a leader and its followers during which they vote for nobody
+//! else. A *pre-vote* asks whether a node would win an election, without starting a new term.
+//!
 //! openraft derives all of these from three fixed timeouts, which also limit the time for a response. Timeouts short
 //! enough to detect a dead leader quickly would stall a cluster with distant nodes or slow disks. openraft is therefore
 //! configured with generous timeouts, and this module tells it when to send heartbeats and when to campaign. Safety
@@ -92,7 +95,8 @@ impl Elections<'_> {
             state.server_state == ServerState::Follower && state.membership_state.effective().voter_ids().eq([node])
         };
         if self.raft.with_raft_state(is_alone).await? {
-            self.raft.trigger().elect(false).await?;
+            let with_pre_vote = false;
+            self.raft.trigger().elect(with_pre_vote).await?;
         }
 
         let mut leadership = self.shared.leadership.subscribe();
@@ -121,7 +125,8 @@ impl Elections<'_> {
 
         loop {
             ticks.tick().await;
-            // Read confirmations also count, since they do not wait for the followers' disks.
+            // A majority also confirms the leader for each linearizable read. That counts as a response too, and does
+            // not wait for the followers' disks.
             let since_read = shared.published.age().min(elected.elapsed());
             let since_majority = acknowledged_ago(shared, raft).map_or(since_read, |ago| ago.min(since_read));
             let limit = shared.timing.quorum_loss(self.delays());
@@ -154,10 +159,12 @@ impl Elections<'_> {
             }
 
             if matches!(state.role, Role::Follower | Role::Leaderless { .. }) {
-                // openraft's own lease is longer, and also begins anew after a restart.
+                // openraft does not campaign during its own lease, which is longer than ours and begins anew after a
+                // restart, so end it.
                 undocumented::end_lease(self.raft, vote).await?;
             }
             if may_elect(self.shared, state.last_log) {
+                // The argument `true` asks for a pre-vote first.
                 self.raft.trigger().elect(true).await?;
             }
 

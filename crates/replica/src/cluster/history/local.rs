@@ -1,4 +1,10 @@
 //! Describes this node's data to the peer transport, and compares it with that of a peer.
+//!
+//! A node's *history* is the sequence of Raft log entries that it has applied, and of the journal records that they
+//! produced. A copied or rolled-back disk can give two nodes different histories. To detect that, peers exchange a
+//! `History` (the cluster's first record and its voters) in the greeting that opens a connection, and a `Summary`
+//! (where the log and the journal end) then and every second. A record's digest covers all earlier records, so equal
+//! digests at one position prove that the journals agree up to it. Old records are dropped, except for *audit* records.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -47,7 +53,9 @@ impl LocalData for Data {
             let end = self.log.end()?;
             let leads = end.elected == Some(shared.node);
 
-            // Winning an election or installing a snapshot can end a conflict, so each changes the run number.
+            // A peer with version 0.5 remembers a conflict until this node's run number changes. Winning an election or
+            // installing a snapshot can end a conflict, so the term and the snapshot's index are mixed into the number.
+            // The index goes into the upper half, so that the two do not cancel out.
             let mut run = match end.vote {
                 Some(vote) if leads => self.run.wrapping_add(vote.leader_id.term),
                 Some(_) | None => self.run,
@@ -118,7 +126,7 @@ fn last_audit_record(shared: &Shared, upto: u64) -> Option<(u64, Hash)> {
 
 /// Returns true if it is certain that the two nodes have different histories. `own` must be the later summary.
 fn has_diverged(shared: &Shared, log: &WeakLog, own: &Summary, theirs: &Summary) -> bool {
-    // This leader would replace entries that the peer has applied.
+    // A leader must have every entry that the peer has applied. If it lacks the last one, it would overwrite it.
     if own.must_hold_entries_of(theirs)
         && (index(own.last_log) < index(theirs.applied.log) || log.holds(theirs.applied.log) == Some(false))
     {
@@ -143,7 +151,8 @@ pub(super) fn includes(
         return None;
     }
 
-    // Right after a snapshot is installed, the log may still hold entries that were never committed.
+    // Another entry at the peer's index proves a conflict, but only if the log agrees with this node's own position.
+    // Right after a snapshot is installed, it may still hold entries that were never committed.
     if log.holds(own.log) == Some(true) && log.holds(theirs.log) == Some(false) {
         return Some(false);
     }
@@ -166,9 +175,9 @@ pub(super) fn history(shared: &Shared, has_entries: bool, newest: &StoredMembers
     let published = shared.published.newest();
     let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
 
-    // After a crash, a node's applied position may be lower than before. However, a final configuration with several
-    // voters always follows a committed joint configuration, so it counts as evidence even if it has not been applied
-    // yet.
+    // Peers take `membership` as proof that a change was committed, so it is normally the applied one. After a crash,
+    // that may be older than before. But voters change in two steps, and a single set of several voters is only written
+    // once the first step is committed, so such an entry is proof even before it is applied.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
         bootstrap: shared.journal.first_digest(),

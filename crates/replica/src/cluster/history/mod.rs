@@ -1,6 +1,9 @@
 //! Stops this node if its data cannot be part of the cluster's history. `peers::history` explains how that is detected.
 //!
-//! Every verdict is stored in the `conflict` file, next to the data that it applies to.
+//! A *history* is the sequence of log entries that a node has applied. A disk that was emptied or rolled back to an
+//! older copy breaks Raft's guarantee that all nodes share one. Peers compare theirs in the *greeting* that opens a
+//! connection, and every second. The reason for a stop (the *verdict*) is stored in the data directory's `conflict`
+//! file, which keeps the node from starting again.
 
 mod local;
 pub(crate) mod poll;
@@ -59,7 +62,8 @@ pub(crate) fn accepts_entries(
 ) -> bool {
     let Some(applied) = shared.published.newest().log else { return true };
 
-    // Log ids compare by leader first. Within one history, that order agrees with the order of their indexes.
+    // Log ids compare by term and leader first. Within one history, that order agrees with the order of their indexes.
+    // For example, an entry of term 3 at index 8 contradicts an applied entry of term 2 at index 10.
     let contradicts = |entry: LogId| {
         (entry.index <= applied.index && entry > applied) || (entry.index >= applied.index && entry < applied)
     };
@@ -118,6 +122,7 @@ fn stop(shared: &Shared, reason: &str) {
 
     // Without the file, a restarted node would vote again until it meets a peer that has the evidence.
     let store = || durable::replace(&shared.dirs.conflict(), reason.as_bytes(), durable::PUBLIC);
+    // The ballast is reserved disk space, which lets this write succeed on a full disk.
     if let Err(error) = Ballast::of(&shared.dirs.root).lend(store) {
         tracing::error!(%error, "cannot record the conflict in the data directory");
     }

@@ -1,4 +1,9 @@
 //! Compares this node's history with that of every peer, and stops the node if a majority agrees on another one.
+//!
+//! A *history* is the sequence of log entries that a node has applied, and a *summary* says where it ends. Histories
+//! can diverge after a disk is rolled back, and two nodes alone cannot tell which is right. For each peer that differs
+//! (an *opponent*), this node therefore asks all peers whether their history includes the opponent's position. If a
+//! majority of the voters is on the opponent's side, this node is *outvoted*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -91,6 +96,8 @@ async fn opposing_majority(shared: &Shared, summaries: &BTreeMap<u64, Summary>) 
             let call = PeerCall::Includes(Box::new(opponent.applied));
             let reply = shared.peers.call(node, call, Instant::now() + TIMEOUT).await;
 
+            // The opponent's position may precede the point of divergence, so including it is not enough. The peer must
+            // also differ from this node, or follow the opponent or its leader.
             let is_opposed = reply == Ok(PeerReply::Includes(true))
                 && (check.has_diverged(node)
                     || summary.sides_with(opponent, &own)

@@ -135,6 +135,7 @@ impl UnsyncedWrite {
                 file.read_exact_at(&mut new, *offset)?;
                 let tear = rng.usize(..=old.iter().zip(&new).rposition(|(old, new)| old != new).unwrap_or(0));
 
+                // The write is kept, is lost, loses its beginning, or loses its end.
                 match rng.u8(..4) {
                     0 => Ok(()),
                     1 => file.write_all_at(old, *offset),

@@ -63,6 +63,7 @@ pub(crate) fn task<T: Send + 'static>(future: impl Future<Output = T> + Send + '
 #[track_caller]
 pub(crate) fn may_block() {
     let Some(process) = Process::current() else { return real::may_block() };
+    // Node 0 is the test itself, which may block.
     assert!(process.node == 0 || threads::is_simulated(), "a task blocks the thread of node {}", process.node);
 }
 

@@ -1,5 +1,9 @@
 //! Runs the tasks of all simulated processes one at a time. Tokio provides only the timers, on a paused clock that
 //! jumps ahead whenever no task is ready.
+//!
+//! A *scenario* is the body of a test. Tasks that are woken together run in an order that is drawn from the seed, so
+//! the same seed repeats the same run. For each spawned task, Tokio only runs a *stand-in* that waits for the result,
+//! which keeps its `JoinHandle` working.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -1,5 +1,8 @@
 //! The threads of a simulated process. They are real, so that blocking code runs unchanged, but each belongs to a task
 //! and runs only while that task is being polled. It hands control back whenever it waits for a channel or the disk.
+//!
+//! The task holds a `Lockstep`, and the thread a `Baton`. Each poll sends the thread a `Turn`, and then blocks until
+//! the thread reports that it is waiting, or ends. The two therefore never run at the same time.
 
 use std::cell::RefCell;
 use std::future::poll_fn;

@@ -89,7 +89,8 @@ pub(crate) async fn watch(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
         let is_pending = log.last().is_some_and(|last| last.index > index);
         let is_idle = last_progress.elapsed() >= PROBE_INTERVAL;
 
-        // A leader running 0.2 or earlier does not probe, and does not report whether it takes writes.
+        // An idle node only expects an entry if its leader writes blank ones. Versions up to 0.2 do not, and can be
+        // recognized because their reports lack `takes_writes`.
         let leader = shared.leadership.borrow().leader;
         let probes = |leader| leader == shared.node || shared.peer_reports.current(leader).takes_writes.is_some();
         shared.commits.set_waiting(index, is_pending || (is_idle && leader.is_some_and(probes)));

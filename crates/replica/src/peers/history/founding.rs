@@ -21,7 +21,8 @@ pub(crate) struct History {
     pub is_strict: bool,
     /// The voters that the node knows of.
     pub voters: BTreeSet<u64>,
-    /// The log index of the last membership change that a sole voter cannot have missed.
+    /// The log index of the last membership change that is known to be committed, at least in its first step. A node
+    /// that was the only voter before it must have taken part.
     pub membership: Option<u64>,
     /// If the node is the only voter: the log index of the last membership change in its log.
     pub only_voter_at: Option<u64>,

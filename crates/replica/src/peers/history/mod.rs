@@ -1,5 +1,9 @@
 //! Checks that two nodes share the same history, and keeps Raft messages from those that do not.
 //!
+//! A *history* is the sequence of log entries that a node has applied. The type `History` describes its beginning (the
+//! *bootstrap mark*, a digest of the first record) and the voters, and a `Summary` describes its end. Which of them a
+//! peer sends depends on its *message set*, the version of the protocol.
+//!
 //! Raft assumes that a node never loses what it has stored, and that log entries with the same id have the same
 //! content. A copied or rolled-back disk breaks both assumptions. Peers therefore exchange a [`History`] and a
 //! [`Summary`] in the greeting (the peer handshake), and a new summary every second. A conflict has one of two
@@ -208,7 +212,8 @@ impl HistoryCheck {
         let mut own = self.data.get()?.summarize(Some(theirs.clone())).await?;
         self.remember_applied(peer, theirs.applied.log);
 
-        // The response has only this node's own finding. If it repeated the peer's, the verdict would never end.
+        // The response reports a difference only if this node found it or was outvoted. If it echoed the peer's
+        // finding, the two nodes would keep confirming a conflict to each other after it has ended.
         own.diverged_from = own.diverged_from.or(self.opposing_run(peer));
 
         if own.conflicts_with(theirs) {
@@ -317,7 +322,8 @@ impl HistoryCheck {
             return self.reject(peer, Conflict::Downgraded);
         }
 
-        // This greeting says nothing about the reason for a suspension.
+        // Forget the peer's verdict, unless it is a suspension: an old version's greeting cannot show that its cause is
+        // gone.
         self.verdicts.lock().retain(|&node, verdict| node != peer || verdict.scope == Scope::Suspension);
         Ok(())
     }

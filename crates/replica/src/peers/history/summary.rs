@@ -1,6 +1,10 @@
 //! A node's description of its log and journal. Peers exchange it (since version 5 of the message set) to detect a
 //! rolled-back disk, or that they have applied different entries. These types are sent to peers, so their fields cannot
 //! change.
+//!
+//! A position has two parts: the id of a Raft log entry (term, leader and index), and the number of the last journal
+//! record that the entries up to it produced. A record's digest covers all earlier records. A *history* is the sequence
+//! of positions that a node has passed through, and is the same on all healthy nodes.
 
 use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};
@@ -74,9 +78,9 @@ impl Summary {
 
     /// Returns true if the node lacks an entry that it had acknowledged before this summary was taken.
     pub(crate) fn has_lost(&self, acknowledged: &Acknowledgement) -> bool {
-        // A majority has already continued with this data, and a single returning peer must not stop that majority.
-        // The loss then shows as diverged histories. There is no such majority if the node still follows the leader
-        // that it acknowledged the entry to, as after a machine is reverted along with its memory.
+        // Report no loss if the node has since caught up with another leader. A majority has then continued with this
+        // data, and a single returning peer must not stop it; the loss shows as diverged histories instead. Under the
+        // same leader, `has_served` proves nothing, because a virtual machine can be reverted along with its memory.
         let has_same_leader = self.vote.is_some_and(|vote| vote.leader_id == acknowledged.leader);
         if self.has_served && !has_same_leader {
             return false;

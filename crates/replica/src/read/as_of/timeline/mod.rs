@@ -17,7 +17,7 @@ use super::{Archive, AsOfError, Point, Query, When};
 use crate::apply::journal::JournalError;
 use crate::{Page, PageBack};
 
-/// Number of audit records read at a time.
+/// Number of audit records read at a time. These are the records that are kept forever, such as changes of the time.
 const RECORDS_AT_A_TIME: usize = 4_096;
 
 /// A cache of the records that set cluster time. It is only refreshed after the time is set again.
