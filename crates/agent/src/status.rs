@@ -1,4 +1,7 @@
 //! The summary that `agent status` shows.
+//!
+//! It is read from the files in the state directory, chiefly the *spool*, which has the counted offsets and the
+//! unacknowledged reports. A *gate* tells a log pipeline whether a team has used up its quota.
 
 use std::path::Path;
 
@@ -142,6 +145,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
     let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
     let left_out_bytes = Backlog::open(disk.clone()).left_out_bytes();
     let missing_data = MissingList::open(&disk).all().into_iter().map(MissingPath::new).collect();
+    // The size limit and the resending position do not affect the totals, so both are 0.
     let (kept_reports, kept_bytes) = RetainedReports::open(disk, 0, 0).totals();
 
     Ok(AgentStatus {

@@ -1,4 +1,8 @@
 //! Tells the cluster that the agent is alive, what is wrong with it, and which gates it enforces.
+//!
+//! This message is a *check-in*. It is sent every minute, and whenever its content changes. A *gate* tells a log
+//! pipeline that a team is near or over its quota, and a *counter* is a Prometheus metric from which the agent reads
+//! usage.
 
 use std::time::Duration;
 
@@ -27,7 +31,8 @@ pub(super) fn identity(config: &AgentConfig, id: &str) -> AgentCheckIn {
     if config.host.contains('$') {
         tracing::warn!(host = config.host, "variables in host are not expanded; pass the name with --host");
     }
-    // In usage reports, the host can be any text.
+    // The `host` setting can be any text, but a check-in needs a valid name. The agent's id stands in for an invalid
+    // one.
     let host = if check_new_name(NEWEST_RULES, "host", &config.host).is_ok() { &config.host } else { id };
     AgentCheckIn { host: host.to_owned(), id: id.to_owned(), ephemeral: config.ephemeral, ..AgentCheckIn::default() }
 }
@@ -47,7 +52,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             sleep(TICK).await;
             let check_in = self.condition().await?;
             let is_up_to_date = last_sent.as_ref() == Some(&check_in) && Instant::now() < due_at;
-            if is_up_to_date || !self.is_tracked().await? {
+            if is_up_to_date || !self.can_check_in().await? {
                 continue;
             }
 
@@ -66,7 +71,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Checks in before the agent exits. An ephemeral agent asks to be forgotten.
     pub(super) async fn last_check_in(&self) -> Result<(), AgentError> {
-        if !self.checks_in() || !self.is_tracked().await? {
+        if !self.checks_in() || !self.can_check_in().await? {
             return Ok(());
         }
 
@@ -82,7 +87,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let mut counter_problem = self.counters.statuses().await?.iter().find_map(CounterStatus::failure);
         let (mut gate_problem, gates) =
             with_lock(&self.budget, |budget| (budget.problem().cloned(), budget.enforced())).await?;
-        // Without a gate, the problem is with the cluster or the account, and so it affects counting.
+        // An agent without a gate still asks for quotas. If that fails, the cause is the cluster or the account, which
+        // also affects counting, so it is reported as a problem of the counters.
         if self.gate.is_none() {
             counter_problem = counter_problem.or(gate_problem.take());
         }
@@ -97,7 +103,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     }
 
     /// Returns true if the cluster is known to accept check-ins.
-    async fn is_tracked(&self) -> Result<bool, AgentError> {
-        with_lock(&self.meter, |meter| meter.is_tracked).await
+    async fn can_check_in(&self) -> Result<bool, AgentError> {
+        with_lock(&self.meter, |meter| meter.can_check_in).await
     }
 }

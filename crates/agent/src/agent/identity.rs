@@ -1,4 +1,9 @@
 //! Chooses the ids of the agent and of its own slave, and lets the slave's id follow a new host name.
+//!
+//! The slave's id is the name under which usage is reported, and can decide its pool. It is the `slave` setting, or
+//! else the host name at the first start, or else random. The agent's id tells agents apart when they *check in* to
+//! report their health. If the machine is later renamed or cloned, the agent asks the cluster whether the slave should
+//! keep its id or follow the host name.
 
 use std::time::Duration;
 
@@ -58,8 +63,8 @@ pub(super) fn open_meter(config: &AgentConfig) -> Result<(Meter, String), AgentE
     Ok((meter, id))
 }
 
-/// Returns false for invalid names, and for placeholders such as `localhost`. Each machine with the same name needs its
-/// own epoch of that slave, and a slave can have only a limited number.
+/// Returns false for invalid names, and for placeholders such as `localhost`. Machines with the same name share a
+/// slave. Each needs its own run of report numbers (an epoch), and the cluster limits how many a slave can have.
 fn names_a_machine(host: &str) -> bool {
     let short = host.split('.').next().unwrap_or_default().to_ascii_lowercase();
     let is_placeholder = matches!(short.as_str(), "localhost" | "localhost4" | "localhost6" | "(none)");
@@ -102,7 +107,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             return Ok(());
         }
 
-        self.with_meter(|meter| meter.seal(now_ms(), false)).await?;
+        let flush_all = false;
+        self.with_meter(move |meter| meter.seal(now_ms(), flush_all)).await?;
         if let Err(error) = self.send_all().await {
             tracing::debug!(%error, "cannot send an empty report");
         }

@@ -1,4 +1,9 @@
 //! The agent's main loops, for measuring, reporting and checking quotas. Each can also be run for a single iteration.
+//!
+//! The loops share the `Meter`, which measures log files and Prometheus *counters*, and stores the usage in the agent's
+//! state file, the *spool*. The report loop *seals* that usage into numbered reports, and sends them until the cluster
+//! acknowledges them. Other loops update the *gate*, which tells a log pipeline who is over quota, send *check-ins*
+//! about the agent's health and *notices* about missing data, and read *sources*, which are other license servers.
 
 mod backlog;
 mod check_in;
@@ -225,7 +230,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Sends all pending reports and waits until the cluster has counted them.
     async fn send_all(&self) -> Result<(), AgentError> {
-        self.with_meter(|meter| meter.seal(now_ms(), true)).await?;
+        let flush_all = true;
+        self.with_meter(move |meter| meter.seal(now_ms(), flush_all)).await?;
         let mut retries = 0;
         loop {
             let mut batch = self.pending_batch().await?.map_err(AgentError::Client)?;
@@ -283,10 +289,12 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 next_host_check = Instant::now() + identity::HOST_CHECK_INTERVAL;
             }
 
-            // Idle teams are left out of early reports, and of those that work off a backlog.
+            // In a heartbeat round, the slaves of idle teams may get empty reports as a sign of life. Such rounds are
+            // at least half a report interval apart, so that rounds in quick succession do not repeat those reports.
             let heartbeat = Instant::now() >= next_heartbeat;
             self.with_meter(move |meter| {
-                meter.seal(now_ms(), false).and_then(|()| meter.seal_teams(now_ms(), heartbeat))
+                let flush_all = false;
+                meter.seal(now_ms(), flush_all).and_then(|()| meter.seal_teams(now_ms(), heartbeat))
             })
             .await?;
 

@@ -1,4 +1,8 @@
-//! Sends the agent's notices. A failure never stops the agent, because a cluster accepts them only under rules version 11.
+//! Sends the agent's *notices*, which tell the cluster that a slave's usage may be wrong, for example because a log is
+//! unreadable. A notice that no longer applies is sent again as *withdrawn*.
+//!
+//! A failure never stops the agent, because a cluster only accepts notices once it has been upgraded to rules version
+//! 11.
 
 use std::time::Duration;
 
@@ -43,7 +47,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Sends the notices that the cluster does not have yet. Returns the error if that fails.
     pub(super) async fn send_notices(&self) -> Result<Option<ClientError>, AgentError> {
         let mut unsent = with_lock(&self.meter, |meter| meter.unsent_notices(now_ms())).await?;
-        // Withdrawals make room for the others.
+        // The cluster limits the number of notices, so withdrawals are sent first to make room.
         unsent.sort_by_key(|notice| !notice.withdrawn);
 
         let groups = unsent.chunk_by(|left, right| left.withdrawn == right.withdrawn);

@@ -1,4 +1,7 @@
 //! The optional port for `/livez`, `/readyz` and `/metrics`. It needs no credentials, so it reveals no names.
+//!
+//! The agent is ready unless a *counter* (a Prometheus metric that it reads usage from) or its *gate* (the file and
+//! command that tell a log pipeline who is over quota) is failing.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //!
 //! The file and the command each have their own loop, so that neither an unresponsive cluster nor a hanging command
 //! delays the reopening at the end of the day.
+//!
+//! The cluster's response is called the *headroom*. It has the pool of each slave that was asked about, and the usage
+//! and quota of those pools. `Budget` derives the teams' states from it; this module only decides when things run.
 
 use std::time::Duration;
 
@@ -42,7 +45,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Checks the quotas after each report, or periodically if the agent has counters.
     async fn check_loop_without_gate(&self) -> Result<(), AgentError> {
         loop {
-            // A failing counter has nothing to report, but the agent must learn whether it can check in.
+            // An agent with Prometheus counters does not wait for a report. If they fail, there is none, and only this
+            // response tells the agent that the cluster accepts the check-in in which it would report the failure.
             if self.counters.is_empty() {
                 self.reported.notified().await;
             }
@@ -85,7 +89,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let mut response = self.headroom(pending.clone(), Vec::new()).await?;
         if let Ok(headroom) = response.clone() {
             let learn = move |meter: &mut Meter| {
-                meter.is_tracked = headroom.tracks_agents;
+                meter.can_check_in = headroom.tracks_agents;
                 meter.backlog.learn_zone(&headroom);
                 headroom
             };

@@ -1,4 +1,5 @@
-//! Runs the gate's command.
+//! Runs the gate's command: a configured program that tells a log pipeline when a team nears or reaches its quota, or
+//! may send again. It gets the changed states as CSV rows.
 
 use std::fs::File;
 use std::process::Command;

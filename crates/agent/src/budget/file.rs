@@ -1,4 +1,5 @@
-//! Formats and writes the gate's file.
+//! Formats and writes the gate's file, in which a log pipeline looks up whether a team may still send data. Each team
+//! has a state (`open`, `near` its quota or `closed`), and the Unix time until which that applies.
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, Write as _};

@@ -3,6 +3,11 @@
 //!
 //! As long as a file only grows, the agent reads little more than the fingerprinted bytes, and derives the amount of
 //! new data from the file's size and holes.
+//!
+//! A *fingerprint* is the hash of a range of bytes, and a *hole* is a range that was never written and reads as NUL
+//! bytes. A `Mark` combines the counted offset with the two fingerprints, the *head* and the *tail*. For example, a
+//! file with a mark at 5,000 now has 7,000 bytes. If both fingerprints still match, 2,000 bytes are new. Otherwise, the
+//! file was rewritten.
 
 use std::fs::Metadata;
 use std::io;
@@ -256,8 +261,8 @@ const fn is_same_time(one: u64, other: u64) -> bool {
 }
 
 impl Mark {
-    /// Returns this mark for a file whose bytes do not count yet, because it may turn out to be another log than its
-    /// beginning suggests. An empty tail encodes that.
+    /// Returns this mark, flagged to say that its bytes have not been counted. The file looks like the beginning of a
+    /// copy, but counts from its first byte if it turns out to be a log of its own. An empty tail encodes the flag.
     pub(crate) fn uncertain(&self) -> Mark {
         Mark { tail: Fingerprint::of(&[]), ..*self }
     }

@@ -72,6 +72,8 @@ impl OpenFiles {
     }
 
     /// Returns true if a deleted file has neither grown nor been deleted within the last `quiet_ms` milliseconds.
+    ///
+    /// The time of the deletion is unknown, so the first call records `now_ms` as that time.
     pub(crate) fn is_done(&mut self, id: FileId, now_ms: u64, quiet_ms: u64) -> bool {
         self.files.get_mut(&id).is_none_or(|open| {
             let deleted_ms = *open.deleted_ms.get_or_insert(now_ms);

@@ -1,8 +1,14 @@
-//! Handles reports that have waited so long that their license day may be final.
+//! Handles usage reports that have waited so long, for example during an outage, that their license day may be *final*:
+//! closed to ordinary reports. Such reports are the *backlog*.
 //!
 //! The cluster refuses an ordinary report for a final day as too old, but may accept it as *late usage* on a separate
 //! route. Before each request with such reports, the agent asks whether the cluster accepts late usage, because an
 //! upgrade or a restore can change that.
+//!
+//! The answer is part of the `Headroom` response, which also has the cluster's time zone. A report that is refused as
+//! too old is retried as late usage, *redated* (sent without its time, so that it counts today), *set aside* (given
+//! up), or *left out* (given up because its bytes are older than the agent's watch on their file). `handle_too_old`
+//! chooses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -127,8 +133,11 @@ impl Backlog {
         report.at_ms == 0 || (!self.redated.is_empty() && self.redated.contains(&key(slave, report)))
     }
 
-    /// Wraps the request for a pending report. Every attempt repeats the time from before the first one, which lets a
-    /// cluster that has forgotten the slave tell whether it may have counted the report.
+    /// Turns the request for a pending report into one for late usage.
+    ///
+    /// The cluster recognizes duplicates by their sequence numbers, but may have forgotten a slave and its numbers.
+    /// Every attempt therefore carries a cluster time from before the first one. From that, the cluster can tell
+    /// whether it may have counted the report before it forgot the slave.
     pub(super) fn wrap(
         &mut self,
         slave: &AgentState,

@@ -1,4 +1,12 @@
-//! Counts the scrapes of Prometheus counters: writes their new values and their growth to the spool together.
+//! Turns the growth of Prometheus counters into usage.
+//!
+//! A *counter* is a configured metric that counts bytes, and a *scrape* is one reading of all its series. A label of
+//! the series can name a *team*, which is reported as its own slave, `TEAM@HOST`. For example, if the series of the
+//! team `shop` was stored at 500 and is now at 800, the slave `shop@web-1` has used 300 bytes since the previous
+//! scrape.
+//!
+//! The new value and the usage go into the *spool*, the agent's state file, in one atomic write of several `Step`s. If
+//! that write fails or is skipped, the stored value stays at 500, and the next scrape finds those bytes again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -17,7 +25,8 @@ use crate::spool::state::{Label, Step, total};
 
 /// The team that gets the usage of any teams beyond [`MAX_TEAMS`] in one scrape.
 const OTHER_TEAM: &str = "(other)";
-/// The number of slaves at which counting pauses. Only slaves with pending reports can pile up like this.
+/// The number of slaves at which counting pauses. Surplus teams are forgotten once their reports are acknowledged, so
+/// this is only reached while the cluster does not accept reports.
 const MAX_WAITING_SLAVES: usize = 50_000;
 
 /// Bytes by slave and label. `None` is the agent's own slave.
@@ -27,7 +36,8 @@ type Rows = BTreeMap<Option<String>, BTreeMap<Label, u64>>;
 #[derive(Debug)]
 pub(super) struct LatestScrape {
     began: Instant,
-    /// The time of the latest scrape that was counted, which the spool omits if nothing has changed.
+    /// The time of the latest scrape that was counted, or 0 if there was none. It can be later than the time in the
+    /// spool, because a scrape without changes is usually not stored.
     counted_ms: u64,
     /// The slaves of the teams in the scrape; empty once a later scrape has failed.
     pub(super) slaves: BTreeSet<String>,
@@ -37,6 +47,7 @@ impl Meter {
     /// Forgets the counters that are no longer configured. If one came back with its old values, it could count bytes
     /// again that were counted under another URL in the meantime.
     pub(crate) fn configure_counters(&mut self, counters: &[CounterConfig]) -> Result<(), AgentError> {
+        // A counter without teams is reported under the agent's own slave.
         self.is_slave |= counters.iter().any(|counter| !counter.has_teams());
         self.metrics = counters.iter().map(|counter| counter.label.source.clone()).collect();
 
@@ -47,12 +58,14 @@ impl Meter {
             return Ok(());
         }
 
-        // Rewriting removes the frames that older versions cannot read.
+        // Older agents cannot read steps about counters. Rewriting the spool drops those of the removed counters, so
+        // that removing all counters makes a downgrade possible.
         let written = self.spool.commit(steps).and_then(|()| self.spool.rewrite());
         written.map_err(|error| AgentError::new(format!("cannot write to the spool: {error}")))
     }
 
-    /// Counts a scrape that started at `began`. Returns a description of anything that the operator should fix.
+    /// Counts a scrape that started at `began`. Returns a problem to show in the counter's status, or `None` if there
+    /// is nothing for the operator to fix. An error stops the agent.
     pub(crate) fn count_scrape(
         &mut self,
         counter: &CounterConfig,
@@ -60,12 +73,15 @@ impl Meter {
         began: Instant,
         now_ms: u64,
     ) -> Result<Option<String>, AgentError> {
-        // A cancelled task can still deliver its scrape after a newer one, where it would look like a reset.
+        // A cancelled task can still deliver its scrape after a newer one. It is ignored, because its lower values
+        // would look as if the counter had restarted from zero.
         let latest = self.scrapes.get(&counter.key);
         if latest.is_some_and(|latest| latest.began > began) {
             return Ok(None);
         }
 
+        // Record the scrape and its teams now, even if it cannot be counted. `counted_ms` keeps its old value until the
+        // write below has succeeded, because uncounted growth still dates from that time.
         let counted_ms = latest.map_or(0, |latest| latest.counted_ms);
         let slaves = scrape.series.values().filter_map(|series| counter.slave_of(&series.team)).collect();
         self.scrapes.insert(counter.key.clone(), LatestScrape { began, counted_ms, slaves });
@@ -81,10 +97,12 @@ impl Meter {
         let mut rows = group_by_slave(counter, &increase.bytes);
         let has_overflow = self.combine_surplus_teams(counter, &mut rows);
 
+        // The bytes were shipped between the previous counted scrape and now.
         let usage = to_usage(&rows, increase.since_ms.max(counted_ms), now_ms);
         let mut steps = Vec::from_iter(increase.change.map(|change| Step::Scraped(counter.key.clone(), change)));
         steps.extend(self.report_usage(&usage, now_ms));
         let committed = self.spool.commit(steps);
+        // New reports share the size limit with acknowledged ones that are kept in case the cluster is restored.
         self.make_room();
         if let Err(error) = committed {
             return self.give_up_or_wait(&error).map(|()| Some("cannot write to the spool".to_owned()));
@@ -106,14 +124,19 @@ impl Meter {
         Ok(Some(problem.to_owned()))
     }
 
-    /// Notes a failed scrape. If it is the counter's first attempt, a process that starts later counts from zero.
+    /// Notes a failed scrape.
+    ///
+    /// The first successful scrape normally counts nothing, because its values may be of any age. If the very first
+    /// attempt fails, its time is therefore stored: a process that starts after it has only new bytes, and counts in
+    /// full.
     pub(crate) fn scrape_failed(
         &mut self,
         counter: &CounterConfig,
         now_ms: u64,
         uptime_ms: Option<i64>,
     ) -> Result<(), AgentError> {
-        // This stops the teams' empty reports, which is how an older cluster notices the failure.
+        // An older cluster cannot be told about the failure, and only notices slaves that fall silent. Idle teams in
+        // this list get empty reports as a sign of life, so clear it.
         if let Some(latest) = self.scrapes.get_mut(&counter.key) {
             latest.slaves.clear();
         }

@@ -1,7 +1,9 @@
 //! Changes the id of the agent's own slave, after its host was cloned or renamed or its `slave` setting has changed.
 //!
-//! The former id stays in the spool until its reports are counted. Its last report is an empty one in a transient epoch,
-//! which tells the cluster not to expect any more. If another machine still uses that id, its next report undoes this.
+//! The former id stays in the *spool*, the agent's state file, until its reports are counted. It must then be retired,
+//! or the cluster would consider it a silent slave. Reports are numbered within a named *epoch*, and a name that begins
+//! with `EPOCH_PREFIX` tells the cluster not to expect regular reports. The former id therefore sends one last, empty
+//! report in such an epoch. If another machine still uses that id, its next report undoes this.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -92,8 +94,8 @@ impl Meter {
     fn set_slave(&mut self, slave: &str, source: IdSource) -> io::Result<()> {
         let old = self.state().slave.clone();
         if old != slave {
-            // An indexer in a usage log can have the same id, and must stay. The entry is saved first, because a crash
-            // in between then leaves one that is harmless.
+            // If the agent also reports for an indexer with the old id, that id must not be retired. Otherwise, it is
+            // listed as former before the spool changes, because a crash in between then only leaves a harmless entry.
             if !self.state().others.contains_key(&old) {
                 self.update_identity(|identity| _ = identity.former.insert(old.clone()))?;
             }
@@ -116,6 +118,8 @@ impl Meter {
                 continue;
             }
 
+            // No last report is needed if the cluster never knew the id, has already got that report, or if the id is
+            // in use again. Otherwise, switch the epoch, and seal a report without rows.
             let has_never_reported = former.next == 1;
             if has_never_reported || former.epoch.starts_with(EPOCH_PREFIX) || *name == state.slave {
                 steps.push(Step::ForgottenSlave(name.clone()));

@@ -1,6 +1,9 @@
 //! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
 //! reports.
 //!
+//! A *scan* is one pass over the files that the *watches* (configured paths or patterns) select. The *spool* is the
+//! agent's state file. A *row* is a number of bytes with a label, such as the file's path.
+//!
 //! Each slave has at most one *open* report, which collects rows. *Sealing* gives it a sequence number, after which it
 //! never changes and can be sent. Both happen through [`Step`]s, which take effect once the spool has stored them.
 //!
@@ -88,8 +91,8 @@ pub(crate) struct Meter {
     metrics: BTreeSet<String>,
     /// The time at which each team last had usage, or at which this process first saw it.
     active_ms: BTreeMap<String, u64>,
-    /// True if the cluster is known to accept check-ins.
-    pub(crate) is_tracked: bool,
+    /// True if the cluster is known to accept check-ins, in which an agent reports its own health.
+    pub(crate) can_check_in: bool,
     /// True if the agent reports for itself, and not only for teams or for the indexers in usage logs.
     pub(crate) is_slave: bool,
     /// True while measuring is paused because the spool is full.
@@ -118,7 +121,7 @@ impl Meter {
             scrapes: BTreeMap::new(),
             metrics: BTreeSet::new(),
             active_ms: BTreeMap::new(),
-            is_tracked: false,
+            can_check_in: false,
             full: false,
         }
     }
@@ -203,7 +206,15 @@ impl Meter {
 
     /// Returns the steps that date usage, and add it to the reports of its slaves.
     ///
-    /// A report has one time and one [`Origin`], which says whether its bytes were written under a watch or before it.
+    /// A report has one time and one [`Origin`]. The origins must not be mixed, because they are treated differently if
+    /// the report's day is too old for the cluster to count it as usual:
+    ///
+    /// - `Watched` bytes were written while their path was watched. They are submitted as late usage for that day.
+    /// - `Existing` bytes predate their watch. They are left out.
+    /// - `Requested` bytes predate it too, but count toward the current day. Only license usage logs have them, and
+    ///   those do not pass through this function.
+    ///
+    /// The method is:
     ///
     /// 1. Each usage is spread evenly over the time in which it can have been written, and is cut at the cluster's
     ///    midnights. Each share gets a time on its day. Usage within one day stays whole, and gets the end of its
@@ -229,6 +240,7 @@ impl Meter {
         let mut steps = Vec::new();
         for (owner, groups) in self.date_usage(usages, now_ms) {
             if let Some(team) = owner {
+                // Create the team's slave if this is its first usage.
                 steps.extend(self.enroll(team, now_ms));
             }
 
@@ -242,6 +254,8 @@ impl Meter {
 
                 let stays_open = index + 1 == group_count && origin == Origin::Watched;
                 if !stays_open {
+                    // This seals the slave's open report, which keeps the time of its first rows. The step's own
+                    // `at_ms` would only be used to make an empty report if none were open.
                     steps.push(Step::Sealed { at_ms }.for_slave(owner));
                 }
             }
@@ -275,6 +289,7 @@ impl Meter {
         at_ms: u64,
     ) -> Vec<Step> {
         let mut steps = Vec::new();
+        // Sealing does not change the open report's time, so this step also suits a report from an earlier time.
         let seal = Step::Sealed { at_ms };
 
         // These include the rows that the open report already has.
@@ -294,6 +309,7 @@ impl Meter {
         let mut new_rows = Vec::new();
         let mut new_weight = 0;
         for (label, bytes) in rows {
+            // Later scans can add to the row, so it is weighed with the longest possible number.
             let row_weight = weight(&label, u64::MAX);
             if report_weight + row_weight > max_weight || report_row_count == MAX_REPORT_ROWS {
                 let rows = origin.mark(std::mem::take(&mut new_rows));

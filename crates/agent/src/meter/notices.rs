@@ -3,6 +3,10 @@
 //!
 //! A notice is saved before it is sent, so that it can be withdrawn after a restart. Sending one twice is harmless, and
 //! all of them are sent again to a cluster that was restored.
+//!
+//! Missing data is either an *unreadable* path, which may still be counted, or a *gap*, whose usage is lost. *Existing
+//! content* is what files already held when the agent's state directory was created. A notice is identified by its
+//! slave, subject and start time. When it no longer applies, it is *withdrawn* by sending it again with that flag.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -38,7 +42,7 @@ const REPEAT_INTERVAL_MS: u64 = 3_600_000;
 struct Entry {
     notice: SlaveNotice,
     is_sent: bool,
-    /// For existing content, the last report that it includes.
+    /// For existing content, the sequence number of the last report whose bytes the notice includes.
     sequence: u64,
 }
 
@@ -89,7 +93,7 @@ impl Notices {
         let known_from_ms = self.stored.entries.iter().rfind(is_same_day).map(|entry| entry.notice.from.millis());
         let from_ms = known_from_ms.map_or(period.from_ms, |known_ms| known_ms.min(period.from_ms));
 
-        // After a crash, the same report is acknowledged again.
+        // After a crash, the same report is acknowledged again. Its sequence number keeps it from being added twice.
         let entry = self.entry(notice(slave, NoticeKind::ExistingContent, &report.epoch, from_ms, period.to_ms));
         if report.sequence > entry.sequence {
             entry.notice.bytes = entry.notice.bytes.saturating_add(report.bytes());
@@ -190,7 +194,7 @@ impl Notices {
         }
     }
 
-    /// Drops old entries, except for those that the next call would add and send again.
+    /// Drops old entries. Those that are still in `missing_data` stay, or they would be added and sent again.
     fn forget_old(&mut self, missing_data: &[MissingData], now_ms: u64) {
         self.stored.entries.retain(|Entry { notice, is_sent, .. }| {
             let max_age_ms = if *is_sent { MAX_SENT_AGE_MS } else { u64::from(MAX_DAYS) * DAY_MS };

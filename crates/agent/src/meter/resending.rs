@@ -1,5 +1,9 @@
-//! Resends retained reports after the cluster has been restored from a backup and has lost its newest reports. A report
-//! that the cluster still has is recognized as a `duplicate`, so it counts only once.
+//! Resends usage reports after the cluster has been restored from a backup and has lost its newest ones.
+//!
+//! The agent *keeps* each acknowledged report until a backup includes it, in numbered files called *segments* (see
+//! `spool/kept.rs`). A restored cluster responds with a new id and names the clusters that it came from. The agent then
+//! sends all kept reports again, one segment at a time. A report that the cluster still has is recognized as a
+//! `duplicate`, so it counts only once. One whose day is closed is sent as *late usage*, if the cluster supports that.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -116,7 +120,8 @@ impl Meter {
             batch.reports.push(self.request(slave, report));
         }
 
-        // These reports have been counted before, so they belong on their days whatever their origin.
+        // Bytes from before a file was watched are normally not sent as late usage. These reports have all been counted
+        // before, so all of them belong on their days.
         if matches!(late_usage, LateUsage::Accepted { .. }) {
             batch.backlog = batch.reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
         }
@@ -141,10 +146,12 @@ impl Meter {
         let mut too_old = 0;
         let mut refusals_by_reason: BTreeMap<&str, u64> = BTreeMap::new();
         for ((kept, report), result) in resending.remaining.iter().zip(&batch.reports).zip(&delivery.response.results) {
-            match verdict(result, report, false) {
+            let is_first_attempt = false;
+            match verdict(result, report, is_first_attempt) {
                 Verdict::Counted => to_retain.push(kept.clone()),
                 Verdict::TooOld if batch.late_usage == LateUsage::Unavailable => too_old += 1,
                 Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {
+                    // The cluster records refused late usage, and another restore could lose that record too.
                     if batch.lists_refusals() {
                         to_retain.push(kept.clone());
                     }

@@ -1,5 +1,9 @@
 //! Selects the reports to send, and interprets the cluster's response to each.
 //!
+//! A report is identified by its slave, its *epoch* (a named run of sequence numbers) and its sequence number. It stays
+//! in the *spool*, the agent's state file, until it is counted or *set aside* as refused for good. Reports for a
+//! license day that is *final* (closed to ordinary reports) use a separate route, as *late usage*.
+//!
 //! The spool records each report before it is first sent. If the cluster has already seen a report, then either we sent
 //! it and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence
 //! number. In the second case, the report is renumbered in a new epoch, which the other copy does not use.
@@ -52,8 +56,8 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
-    /// Returns true if a refused report appears on a statement. A restore can lose that entry, so the report must be kept
-    /// like one that was counted.
+    /// Returns true if the reports are late usage, whose refusals the cluster lists on its cost statements. A restore
+    /// can lose such an entry, so a refused report must be kept for resending like one that was counted.
     pub(super) const fn lists_refusals(&self) -> bool {
         !self.backlog.is_empty()
     }
@@ -237,7 +241,8 @@ impl Meter {
             tracing::error!(reports, reason, "the cluster rejected reports; will retry");
         }
 
-        // If the client had to repeat the request, an earlier attempt may still be counted.
+        // Reports that were not counted can be treated as never sent, unless the client had to repeat the request. In
+        // that case, an earlier attempt may still be counted.
         if !*repeated {
             steps.extend(self.reset_uncounted(batch, &used_by_clone));
             if !used_by_clone.is_empty() {

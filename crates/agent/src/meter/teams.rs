@@ -1,7 +1,10 @@
-//! Manages the slaves of teams. A counter can divide its bytes among teams, and each team is reported as the slave
-//! `TEAM@HOST`. A team gets its slave with its first bytes, and loses it when it is idle and fully acknowledged.
+//! Manages the slaves of teams. A Prometheus counter of bytes can have a label that names a *team*, and each team is
+//! reported as the slave `TEAM@HOST`. A team gets its slave with its first bytes, and loses it when it is idle and
+//! fully acknowledged.
 //!
-//! These slaves are *transient*: a prefix in their epoch tells the cluster not to expect regular reports from them.
+//! A slave collects usage in an *open* report, which is *sealed* for sending by giving it the next sequence number of
+//! the slave's *epoch*, a named run of such numbers. The slaves of teams are *transient*: a prefix in the epoch's name
+//! tells the cluster not to expect regular reports from them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -31,12 +34,13 @@ impl Meter {
     pub(super) fn enroll(&self, slave: &String, now_ms: u64) -> Vec<Step> {
         let epoch = format!("{EPOCH_PREFIX}{}", self.state().epoch);
         match self.state().others.get(slave) {
-            // The team may have been here before. The time exceeds every sequence number that it used then.
+            // A forgotten team may have used this epoch before, and reused sequence numbers would look like duplicates.
+            // The numbers therefore start after the current time in milliseconds, which exceeds all earlier ones.
             None => {
                 let fresh = AgentState { next: now_ms + 1, ..AgentState::new(slave.clone(), epoch, false) };
                 vec![Step::Other(Box::new(fresh)), Step::Sent(now_ms).for_slave(Some(slave))]
             }
-            // Version 0.4 created this slave.
+            // Version 0.4 created this slave without the prefix, so move it to a transient epoch.
             Some(known) if is_team(slave) && !is_transient(known) && known.sealed.is_empty() => {
                 vec![Step::Renumbered { epoch, after: known.next }.for_slave(Some(slave))]
             }
@@ -58,8 +62,9 @@ impl Meter {
         }
         settled.sort_unstable();
 
-        // A cluster that does not track agents needs empty reports for idle teams.
-        let recent_count = if self.is_tracked {
+        // An older cluster, which does not accept check-ins, expects empty reports from idle teams. They are then only
+        // forgotten if there are too many.
+        let recent_count = if self.can_check_in {
             settled.partition_point(|(idle_ms, _)| *idle_ms <= MAX_IDLE_MS)
         } else {
             settled.len()
@@ -76,7 +81,7 @@ impl Meter {
         let mut due = BTreeSet::new();
         if heartbeat {
             for (name, slave) in self.exposed_teams().filter_map(|name| others.get_key_value(name)) {
-                if !self.is_tracked || !is_transient(slave) {
+                if !self.can_check_in || !is_transient(slave) {
                     due.insert(name);
                 }
             }
@@ -100,6 +105,7 @@ impl Meter {
             None => self.is_slave || slave.next > 1,
         });
         let mut pending: Vec<_> = slaves.map(|(_, slave)| (slave.slave.clone(), slave.own_pending_bytes())).collect();
+        // Only teams have a time of activity. All other slaves sort first.
         pending.sort_by_cached_key(|(slave, _)| Reverse(self.active_ms.get(slave).copied().unwrap_or(u64::MAX)));
 
         let idle = self.exposed_teams().filter(|name| !state.others.contains_key(*name));

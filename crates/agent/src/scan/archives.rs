@@ -1,12 +1,16 @@
-//! Unpacks the gzip archives that may hold uncounted bytes.
+//! Unpacks the *archives* (rotated logs in gzip format) that may hold uncounted bytes.
+//!
+//! The agent remembers what it has counted as *marks*: a length, with hashes of the first bytes (the *head*) and of the
+//! last ones. A mark whose file is gone is called a *content*. An archive's *relatives* are the files and contents that
+//! begin like it. For example, `app.log` was counted up to byte 5,000, and was then rotated to `app.log.1.gz`, which
+//! unpacks to 7,000 bytes. The old log is a relative, and its last counted bytes are found to end at byte 5,000 of the
+//! archive, so 2,000 bytes count. An archive that cannot be unpacked may leave a *gap*, a time whose usage is reported
+//! as lost.
 //!
 //! Each scan unpacks a limited amount after it has measured the other files, so an archive may take several scans. The
-//! queue is therefore written to its own file, before the scan that adds to it. The spool then gets the archive's bytes
-//! together with an entry for its content, which keeps it from being counted twice.
-//!
-//! For example, `app.log` was counted up to byte 5,000, and was then rotated to `app.log.1.gz`, which unpacks to 7,000
-//! bytes. The old log begins like the archive, so it is one of its *relatives*. The log's *mark* has a hash of its last
-//! counted bytes. These are found to end at byte 5,000 of the archive, so 2,000 bytes count.
+//! queue therefore has its own file, which is written before the scan's result goes to the *spool*, the agent's main
+//! state file. The spool gets an archive's bytes together with an entry for its content, which keeps it from being
+//! counted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -21,7 +25,7 @@ use crate::files::watched::{self, File};
 use crate::machine;
 use crate::scan::contents::Contents;
 use crate::scan::growth::NewBytes;
-use crate::scan::listings::Listings;
+use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
 use crate::scan::names::{possible_log_paths, unpacked_path};
@@ -29,7 +33,7 @@ use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::spool::disk::Disk;
 use crate::spool::origin::Origin;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// The file in the state directory.
 const NAME: &str = "archives";
@@ -65,7 +69,7 @@ pub(super) struct PendingArchive {
     /// The path under which its bytes are reported.
     pub(super) source: OsString,
     pub(super) role: Role,
-    /// True if data is missing for as long as it is not counted.
+    /// True if the operator must be told about missing data when this archive cannot be read.
     pub(super) is_missed: bool,
     /// The last scan of its log before it was found.
     pub(super) since_ms: u64,
@@ -119,7 +123,7 @@ pub(super) struct ArchiveQueue {
     keys: BTreeSet<Key>,
     is_saved: bool,
     work: Option<Work>,
-    /// The stamps of the incomplete archives, which are not read again until they change.
+    /// The size and times of each incomplete archive, which is not read again until they change.
     incomplete: BTreeMap<Key, Stamp>,
     /// The archives that the current scan has finished. They stay in the queue until the spool has its result.
     finished: BTreeSet<Key>,
@@ -365,6 +369,8 @@ impl Tailer {
         }
 
         let label = self.label(archive.source());
+        // If the log was unreadable when the agent began to watch it, the archive includes bytes from before that time.
+        // They follow the `existing` setting, and only the rest is ordinary usage.
         if counted.offset == 0
             && let Some(watch) = self.watch_of(archive.source())
             && let Some(part) = self.history.existing_part(archive.file, &work.stamp)
@@ -374,10 +380,11 @@ impl Tailer {
         let to_ms = archive.to_ms.min(scan.now_ms);
         scan.count(NewBytes::between(label, bytes, Origin::Watched, archive.from_ms.min(to_ms), to_ms));
 
-        // Dated before the previous scan, this entry cannot be mistaken for a short file that another archive continues.
+        // The entry is dated before the previous scan. Otherwise, `relatives` would take it for a file that has just
+        // disappeared, and would match it with other archives on weak evidence.
         let id = FileId::of_archive(archive.file, &work.stamp);
         let content =
-            Tracked::continuing(archive.source(), &work.path, mark).missing(archive.since_ms.saturating_sub(1));
+            FileEntry::continuing(archive.source(), &work.path, mark).missing(archive.since_ms.saturating_sub(1));
         if let Some(contents) = &mut turn.contents {
             contents.add(id, &content);
         }
@@ -395,7 +402,8 @@ impl Tailer {
             return true;
         }
 
-        // Only a mark's end can be compared, so a shorter archive may also be another log with the same header.
+        // The archive may be an older copy of a longer relative. That cannot be verified, because the relative's last
+        // bytes lie beyond the archive's end, and it may also be another log with the same header. The role decides.
         let counted_bytes = work.unpacker.counted.offset;
         let has_longer_relative = work.relatives.iter().any(|(_, relative)| relative.offset > mark.offset);
         match archive.role {
@@ -412,11 +420,12 @@ fn locate(archive: &PendingArchive, listings: &mut Listings) -> Option<(PathBuf,
         Ok(metadata) if FileId::from_metadata(&metadata) == archive.file => {
             (archive.path().to_owned(), Stamp::from_metadata(&metadata))
         }
-        Ok(_) | Err(_) => listings.find(archive.path(), archive.file, true)?,
+        Ok(_) | Err(_) => listings.find(archive.path(), archive.file, Depth::Subdirectories)?,
     };
     (stamp.created_ms() == archive.created_ms).then_some((path, stamp))
 }
 
+/// Returns true if an archive has been unchanged for so long that no program can still be writing it.
 fn is_abandoned(stamp: &Stamp) -> bool {
     machine::now_ms().saturating_sub(stamp.changed_ms()) > MAX_INCOMPLETE_MS
 }
@@ -428,7 +437,7 @@ fn is_abandoned(stamp: &Stamp) -> bool {
 fn relatives(scan: &ScanResult<'_>, contents: &Contents, archive: &PendingArchive, head: &[u8]) -> Vec<(FileId, Mark)> {
     let is_distinct = !is_repetitive(head);
     let plain_path = unpacked_path(archive.path());
-    let is_relative = |id: FileId, tracked: &Tracked| {
+    let is_relative = |id: FileId, tracked: &FileEntry| {
         if tracked.mark.head.length == HEAD_BYTES && is_distinct {
             return true;
         }
@@ -445,7 +454,7 @@ fn relatives(scan: &ScanResult<'_>, contents: &Contents, archive: &PendingArchiv
     places.extend([archive.source().to_owned(), plain_path.clone()]);
     let candidates = contents.beginning_with(head, &places).into_iter();
     let known = candidates.filter_map(|id| Some((id, scan.file(id)?)));
-    // A copy never has more counted bytes than its original, but it may have bytes that were skipped.
+    // Copies are left out. Their marks can cover bytes that were skipped, and their originals cover all that counted.
     let originals = known.filter(|(_, tracked)| tracked.copy_of.is_none() && tracked.mark.has_head(head));
     originals.filter(|(id, tracked)| is_relative(*id, tracked)).map(|(id, tracked)| (id, tracked.mark)).collect()
 }

@@ -16,7 +16,7 @@ use crate::files::open_files::OpenFiles;
 use crate::scan::names::{file_name, original_names, possible_log_paths, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// Shortest content, in bytes, that is compared with that of other files.
 pub(super) const MIN_COMPARED_BYTES: u64 = 32;
@@ -24,6 +24,10 @@ pub(super) const MIN_COMPARED_BYTES: u64 = 32;
 const MAX_CANDIDATES: usize = 1_000;
 /// Maximum number of files in other directories that one file is compared with because of its name.
 const MAX_CANDIDATES_ELSEWHERE: usize = 100;
+
+// These are the values of the flag in the keys of `Contents::by_name`.
+const WITH_HEAD: bool = true;
+const WITHOUT_HEAD: bool = false;
 
 /// The counted contents, by head, place and name. Each list begins with the contents that have disappeared most
 /// recently, and ends with the newest files and the live logs. The likely originals are therefore at its two ends.
@@ -44,7 +48,8 @@ impl Contents {
             let is_live = tracked.gone_ms.is_none() && rotated_log_path(tracked.path()) == tracked.path();
             (Reverse(tracked.gone_ms), is_live, tracked.mark.created_ns)
         });
-        // A log at the same path most likely continues the content that was remembered last.
+        // The contents that this scan has found truncated or deleted come first, because a new file most likely
+        // continues one of them.
         let remembered = scan.remembered.iter().filter_map(|id| Some((id, scan.file(*id)?)));
         for (id, tracked) in remembered.chain(known) {
             contents.add(*id, tracked);
@@ -52,11 +57,12 @@ impl Contents {
         contents
     }
 
-    pub(crate) fn add(&mut self, id: FileId, tracked: &Tracked) {
+    pub(crate) fn add(&mut self, id: FileId, tracked: &FileEntry) {
         if tracked.mark.offset < MIN_COMPARED_BYTES {
             return;
         }
 
+        // Content of less than a kilobyte has no full head, so it can only be found by place or name.
         let long = tracked.mark.head.length == HEAD_BYTES;
         if long {
             self.by_head.entry(tracked.mark.head).or_default().push(id);
@@ -94,8 +100,9 @@ impl Contents {
         lists.flat_map(|list| likeliest(list, MAX_CANDIDATES)).collect()
     }
 
-    /// Returns the files that may have the content of a file: those that begin with `head`, and those that it is named
-    /// after. With a head, these matter only if they are too short to have one, or are in the same directory.
+    /// Returns the contents that a new file has to be compared with: those with the same `head`, and those that it is
+    /// named after. `head` is `None` if the file's beginning is too short or too repetitive to identify it. Only then
+    /// are contents with a full head also searched by name in other directories.
     pub(super) fn candidates(&self, file: &FoundFile, head: Option<Fingerprint>) -> BTreeSet<FileId> {
         let path = &file.path;
         let names = original_names(file_name(path));
@@ -108,9 +115,9 @@ impl Contents {
         for name in names {
             found.extend(likeliest(self.by_place.get(&path.with_file_name(OsStr::from_bytes(&name))), MAX_CANDIDATES));
             if head.is_none() {
-                found.extend(likeliest(self.by_name.get(&(name.clone(), true)), MAX_CANDIDATES_ELSEWHERE));
+                found.extend(likeliest(self.by_name.get(&(name.clone(), WITH_HEAD)), MAX_CANDIDATES_ELSEWHERE));
             }
-            found.extend(likeliest(self.by_name.get(&(name, false)), MAX_CANDIDATES_ELSEWHERE));
+            found.extend(likeliest(self.by_name.get(&(name, WITHOUT_HEAD)), MAX_CANDIDATES_ELSEWHERE));
         }
         found
     }

@@ -1,5 +1,9 @@
 //! Decides what a file is, and from which offset its bytes count. The decision has no effects: [`crate::scan::lookup`]
 //! gathers its facts, and [`crate::scan::new_files`] applies it.
+//!
+//! A file that is new to the agent need not have new bytes: it may be a rotated, copied or edited form of a file that
+//! was already counted, its *original*. It may also be older than its *watch*, the configured path or pattern that
+//! selects it.
 
 use crate::files::file::FileId;
 

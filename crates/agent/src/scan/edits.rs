@@ -6,6 +6,9 @@
 //!
 //! For example, a log was counted up to byte 5,000. Its first 1,000 bytes are removed, and 300 are appended. The last
 //! counted bytes (the *tail*) now end at byte 4,000 of 4,300, so 300 bytes count.
+//!
+//! The old bytes themselves are gone. What the agent has of such a *content* is its `Mark`: the counted length
+//! (`offset`), and the length and hash of the tail.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,7 +22,7 @@ use crate::scan::decision::Overlap;
 use crate::scan::lookup::{NewFile, is_repetitive};
 use crate::scan::names::{has_rotated_name, possible_log_paths};
 use crate::scan::result::ScanResult;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// Maximum number of bytes at the end of an edited file that are searched for the last counted bytes.
 const MAX_SEARCHED_BYTES: u64 = 4 << 20;
@@ -38,7 +41,7 @@ pub(super) struct Edit<'a> {
 
 impl<'a> Edit<'a> {
     /// Returns the content among `candidates` that was last at the file's path, unless it still exists.
-    pub(super) fn replaced_contents(&self, candidates: &BTreeSet<FileId>) -> Vec<(FileId, &'a Tracked)> {
+    pub(super) fn replaced_contents(&self, candidates: &BTreeSet<FileId>) -> Vec<(FileId, &'a FileEntry)> {
         let scan = self.scan;
         let path = &self.new.found.path;
         // The last content is one that was here at the previous scan, or else the one that left last, or else the
@@ -53,6 +56,7 @@ impl<'a> Edit<'a> {
             let was_here = tracked.path() == path || tracked.origin() == path && !has_rotated_name(tracked.path());
             if was_just_here || was_here && !scan.present.contains(&id) {
                 let left_ms = if was_just_here { None } else { tracked.gone_ms };
+                // Content without a time of leaving has left only now, so it ranks as the latest.
                 ranked.push(((was_just_here, left_ms.unwrap_or(u64::MAX), tracked.mark.created_ns), id, tracked));
             }
         }
@@ -63,9 +67,9 @@ impl<'a> Edit<'a> {
     }
 
     /// Searches the file for the end of one of the `originals`.
-    pub(super) fn find_end(&self, originals: &[(FileId, &Tracked)]) -> io::Result<Overlap> {
+    pub(super) fn find_end(&self, originals: &[(FileId, &FileEntry)]) -> io::Result<Overlap> {
         let size = self.new.mark.offset;
-        let is_possible = |tracked: &Tracked| (MIN_TAIL_BYTES..=size).contains(&tracked.mark.tail.length);
+        let is_possible = |tracked: &FileEntry| (MIN_TAIL_BYTES..=size).contains(&tracked.mark.tail.length);
         if !originals.iter().any(|(_, original)| is_possible(original)) {
             return Ok(Overlap::Nothing);
         }
@@ -106,7 +110,10 @@ impl<'a> Edit<'a> {
         Ok(is_unique(&bytes, &bytes[bytes.len().saturating_sub(known.tail.length as usize)..]))
     }
 
-    /// Returns true if a rotated file has appeared, unless it shows that the log has kept its last `kept_bytes`.
+    /// Returns true if the log was rotated, so that a match of its tail is a coincidence and not an edit.
+    ///
+    /// A new rotated file shows that, with one exception: a tool may copy the log and leave its last `kept_bytes` in
+    /// place. If 1,000 of 5,000 bytes were kept, the log now begins with what is at byte 4,000 of the copy.
     fn was_rotated(&self, original: &Mark, kept_bytes: u64) -> bool {
         let found = self.new.found;
         let mut logs = possible_log_paths(&found.path);
@@ -128,7 +135,8 @@ impl<'a> Edit<'a> {
 /// Returns the offset after the only occurrence of a tail.
 fn find_tail(bytes: &[u8], tail: Fingerprint) -> Option<usize> {
     let length = tail.length as usize;
-    // A tail of the minimum length usually ends with a line, and a longer one always begins with one.
+    // Only the tail's hash is known, so candidate ranges are hashed, starting at the end. It is enough to try line
+    // boundaries: a tail of the minimum length usually ends at one, and a longer tail always begins at one.
     let boundaries = memchr::memrchr_iter(b'\n', bytes).map(|at| at + 1);
     let boundaries = std::iter::once(bytes.len()).chain(boundaries).chain(std::iter::once(0));
     let mut ranges = boundaries

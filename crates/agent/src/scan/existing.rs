@@ -1,5 +1,9 @@
 //! Separates old content from the bytes that were written under a watch, in a file that is read for the first time.
 //!
+//! A *watch* is a configured path or pattern, and starts with its first scan. Its `existing` setting can skip old
+//! content, or count it toward the current day. Without the setting, old content counts toward the days on which it was
+//! written. If the agent has lost its state (`after_loss`), old content is skipped, because it may have been counted.
+//!
 //! Content from before a watch started follows the watch's `existing` setting, while later bytes always count. One file
 //! can have both. For example, a file of 4,000 bytes is unreadable when its watch starts, and has 5,000 bytes when it
 //! becomes readable. The 4,000 bytes are its *existing part*, and the other 1,000 are usage under the watch.
@@ -21,8 +25,8 @@ use crate::scan::tailer::{Tailer, is_new, skips};
 use crate::spool::origin::Origin;
 use crate::spool::state::Label;
 
-/// The uncounted bytes of a file that was looked up.
-pub(super) struct Uncounted {
+/// The bytes of a new file that were not counted in any other file.
+pub(super) struct UncountedBytes {
     pub(super) label: Label,
     pub(super) bytes: u64,
     pub(super) stamp: Stamp,
@@ -51,8 +55,9 @@ impl Tailer {
             return Ok(Age::Current);
         }
 
-        // The `existing` setting applies to the files that the pattern names, and an older version has dealt with the
-        // files that were rotated before the upgrade.
+        // The file is only watched as a rotated form of its log. On a first scan, an explicit `existing` setting leaves
+        // it out, because that setting only covers the files that the pattern names. Later, it is left out if it dates
+        // from before the upgrade from an agent version that did not look for rotated names.
         let is_earlier = if is_new(scan.state, watch) {
             watch.existing.is_some()
         } else {
@@ -108,8 +113,12 @@ impl Tailer {
     }
 
     /// Counts the bytes of a file that was looked up, as old content or as usage under the watch.
-    pub(super) fn count_new_file(&self, scan: &mut ScanResult<'_>, new: &NewFile<'_>, uncounted: Uncounted) {
-        let Uncounted { label, mut bytes, stamp, is_whole, seen_ms } = uncounted;
+    ///
+    /// There are three cases. On a watch's first scan, all bytes are old content. The same holds for a rotated file
+    /// that appears later with an old modification time. Any other file is usage since the last scan that could have
+    /// seen it, apart from its existing part. Passing no scan time to `NewBytes::new` marks bytes as old content.
+    pub(super) fn count_new_file(&self, scan: &mut ScanResult<'_>, new: &NewFile<'_>, uncounted: UncountedBytes) {
+        let UncountedBytes { label, mut bytes, stamp, is_whole, seen_ms } = uncounted;
         let found = new.found;
         let watch = &self.watches[found.watch];
         if seen_ms.is_none() && is_new(scan.state, watch) {

@@ -4,6 +4,10 @@
 //! For example, the *family* of `app.log` may have the *members* `app.log.1`, `app.log.2.gz` and `old/app.log.3.gz`.
 //! Membership depends only on names. A member in a subdirectory, or with a name such as `app.1.log`, may also belong to
 //! another program, and is marked as ambiguous unless the watch selects it.
+//!
+//! An *archive* is a compressed rotated file, a *watch* is a configured path or pattern, and the *walk* is the listing
+//! of the watched files with which each scan begins. `rotations.rs` uses the families to find bytes that were rotated
+//! away before they were counted.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -17,7 +21,7 @@ use crate::scan::history::CLOCK_MARGIN_MS;
 use crate::scan::names::{Naming, dated_log_path, possible_logs, unpacked_name};
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{Directory, FoundFile, Walk};
-use crate::spool::state::{AgentState, Tracked};
+use crate::spool::state::{AgentState, FileEntry};
 
 /// A file whose name suggests that it was rotated from a log.
 #[derive(Debug)]
@@ -79,7 +83,7 @@ impl<'a> Logs<'a> {
     }
 
     /// Returns the files and contents that have had the log's path, or that path with a date in it.
-    pub(super) fn entries(&self, log: &Path) -> Vec<(FileId, &'a Tracked)> {
+    pub(super) fn entries(&self, log: &Path) -> Vec<(FileId, &'a FileEntry)> {
         let entries = self.entries.get_or_init(|| {
             let mut entries: HashMap<OsString, Vec<FileId>> = HashMap::new();
             for (id, tracked) in &self.state.files {
@@ -124,7 +128,9 @@ impl Tailer {
         let mut claimed = BTreeSet::new();
 
         for (home, directory) in walk.directories.iter().filter(|(_, directory)| directory.is_watched) {
-            // If the walk finds every rotated file by itself, only an absence or an unreadable log leaves work to do.
+            // The walk already finds plain rotated files such as `app.log.1`. A directory without archives, names such
+            // as `app.1.log` or subdirectories is therefore skipped, unless the previous scan is old or could not read
+            // everything.
             let is_simple = !directory.has_archives && !directory.has_inner_numbers;
             let skips_home = is_simple && directory.subdirectories.is_empty() && self.history.is_up_to_date(now_ms);
             if skips_home {
@@ -198,6 +204,7 @@ impl Tailer {
     /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
     fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
         let is_below = place.searched != place.home;
+        // This is the first candidate that a watch would select, but that neither exists nor is in the agent's state.
         let mut unknown = None;
         for (log_name, naming) in possible_logs(name) {
             if naming == Naming::Loose && unknown.is_some() {

@@ -4,6 +4,9 @@
 //! rotations can narrow that. For example, the previous scan was on Monday, `copytruncate` emptied the log on
 //! Wednesday, and it was last modified on Friday. Its content dates from Wednesday to Friday, and the copy's new bytes
 //! from Monday to Wednesday.
+//!
+//! The period decides toward which license days the bytes count. They are `Origin::Existing` if they were there before
+//! the agent began to watch their path, and `Origin::Watched` otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -96,7 +99,9 @@ pub(super) fn is_written_beside(path: &Path, stamp: &Stamp, log: &Path) -> bool 
     let Ok(log_stamp) = watched::metadata(log).map(|metadata| Stamp::from_metadata(&metadata)) else { return false };
     let Some(log_ms) = log_stamp.created_ms() else { return false };
 
-    // A program may keep writing to `app.log.1`, but one that rotates its own log to `app.1.log` has closed that file.
+    // The file was written to for too long to be a copy. If it is younger than the log, it was not renamed from it
+    // either. A file such as `app.1.log` is also a log of its own if it grew long after the log's creation, because a
+    // program that rotates to such names closes the old file. One may well keep writing to `app.log.1`.
     let naming = Naming::of(path.file_name().unwrap_or_default(), log.file_name().unwrap_or_default());
     let outlives_rotation = log_stamp.size > 0 && stamp.modified_ms() > log_ms + MAX_COPY_MS;
     log_ms < created_ms || naming == Naming::InnerNumber && outlives_rotation
@@ -115,7 +120,8 @@ pub(super) fn usage(all: Vec<NewBytes>, mut rotations: RotationTimes) -> Vec<Usa
     }
 
     let narrow = |NewBytes { mut usage, starts, copy_of }| {
-        // A copy must not be limited by the rotation that made it.
+        // Find the last rotation up to and including `to_ms`. For a copy, the rotation at `to_ms` is the one that made
+        // it, and came after its bytes, so it is excluded.
         let before_ms = if copy_of.is_some() { usage.to_ms } else { usage.to_ms + 1 };
         if let Some(at_ms) = starts.and_then(|log| rotations.get(&log)?.range(..before_ms).next_back()) {
             usage.from_ms = usage.from_ms.max(*at_ms);

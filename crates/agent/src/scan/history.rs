@@ -2,10 +2,14 @@
 //!
 //! One time covers all paths, except for those that a scan has left *unread*. For example, if `app.log` could last be
 //! read at 10:00 and becomes readable again at 12:00, its new bytes date from 10:00, although other files were scanned
-//! at 11:59.
+//! at 11:59. A time of `None` means that a path has never been read, and is less than any other in `min`.
 //!
-//! The record has its own file, which older versions ignore. If it is missing, or does not belong to the offsets in the
-//! spool, the spool's last write stands in for the last scan.
+//! If a file is already unreadable when its *watch* (a configured path or pattern) starts, its size is recorded as its
+//! *existing part*. That later separates its old content from the usage under the watch.
+//!
+//! The counted offsets are in the *spool*, the agent's main state file. This record has its own file, which older
+//! versions ignore. If it is missing, or does not belong to those offsets, the spool's last write stands in for the
+//! last scan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -66,7 +70,7 @@ struct Record {
     offsets: u64,
     /// The last activity of a version that did not look for rotated names.
     upgraded_ms: u64,
-    /// The paths that this scan could not read, each with its last successful scan, if any.
+    /// The paths that the last complete scan could not read, each with its last successful scan, if any.
     unread: BTreeMap<String, Option<u64>>,
     /// The first scan of each watch. If an older version made that, its last scan stands in.
     started: BTreeMap<String, u64>,
@@ -138,6 +142,7 @@ impl ScanHistory {
         self.unseen_entry(path).unwrap_or(self.stored.scanned_ms)
     }
 
+    /// Like `unseen_since_ms`, but also considers the log that the file is known to be rotated from.
     pub(super) fn file_unseen_since_ms(&self, found: &FoundFile) -> Option<u64> {
         let own_ms = self.unseen_since_ms(&found.path);
         found.rotated_from.as_ref().map_or(own_ms, |log| own_ms.min(self.family_read_ms(log)))
@@ -232,7 +237,8 @@ impl ScanHistory {
             return None;
         }
 
-        // A directory that still cannot be listed has not hidden this path.
+        // A directory's time applies to the paths that it has hidden. If this path was found although the directory is
+        // still unreadable, it was not one of them.
         let directories = path.ancestors().skip(1).filter(|directory| !self.unread.contains(*directory));
         let log = rotated_log_path(path);
         let mut places = [path, &log].into_iter().chain(directories);
@@ -277,6 +283,8 @@ impl ScanHistory {
     /// Records a scan that began at `now_ms`, once its result is in the spool.
     pub(super) fn end_scan(&mut self, state: &AgentState, is_complete: bool, now_ms: u64) {
         if is_complete {
+            // A path that was already unread keeps its time. Any other was last read by the previous scan, unless it
+            // may belong to a watch that has only just started.
             let last_ms = if self.has_new_watch { None } else { self.stored.scanned_ms };
             let entry =
                 |path: &PathBuf| (path.to_string_lossy().into_owned(), self.unseen_entry(path).unwrap_or(last_ms));
@@ -289,7 +297,8 @@ impl ScanHistory {
             self.stored.scanned_ms = Some(now_ms);
         }
 
-        // An idle agent rarely writes, because an earlier time in the same quarter of an hour is on the same day.
+        // If only the time has changed, the file is written once per quarter of an hour. The time only serves to find
+        // the license day, and no day begins within such a quarter.
         let before = std::mem::replace(&mut self.stored.offsets, offsets(state));
         let has_changed = std::mem::take(&mut self.has_changed) || before != self.stored.offsets;
         if has_changed || self.saved_ms.is_none_or(|at_ms| at_ms / SLOT_MS != now_ms / SLOT_MS) {

@@ -3,7 +3,7 @@
 //! Log rotation happens next to the link's target, and the link may point elsewhere by the next scan. A running agent
 //! still has the old file open, but a restarted agent needs the real path to find it.
 //!
-//! The path is stored as a [`Tracked`] entry without content, under [`FileId::of_link_target`]. Older versions ignore
+//! The path is stored as a [`FileEntry`] entry without content, under [`FileId::of_link_target`]. Older versions ignore
 //! such an entry, so they can still read the state.
 
 use std::fs::Metadata;
@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::files::file::{FileId, Mark};
 use crate::files::watched;
 use crate::scan::result::ScanResult;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// Records the real path of the file at `path`, if a link leads to another directory.
 pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) {
@@ -24,7 +24,7 @@ pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) 
         // The link may already lead to the next log.
         Ok(target) if !is_same_file(&target) => {}
         Ok(target) if target.parent() == path.parent() => scan.forget(key),
-        Ok(target) => scan.put(key, Tracked::new(&target, Mark::default())),
+        Ok(target) => scan.put(key, FileEntry::new(&target, Mark::default())),
         Err(_) => {}
     }
 }

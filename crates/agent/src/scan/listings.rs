@@ -1,8 +1,11 @@
-//! Searches nearby directories for a tracked file that no longer matches any watch, and for unwatched copies. Each
-//! directory is read once per scan.
+//! Searches nearby directories for files that rotation has put outside of every *watch* (a configured path or pattern),
+//! because they may end with bytes that are not counted yet. Each directory is read once per scan.
 //!
 //! For example, a watch selects only `app.log`. If that file is renamed to `old/saved`, it is found there by its inode.
 //! If it is copied there and then truncated, the copy is found by its content.
+//!
+//! The truncated log is only known by its *mark*: its counted length, with hashes of its first kilobyte (the *head*)
+//! and of its last counted bytes.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -58,6 +61,14 @@ impl UnwatchedFiles {
     }
 }
 
+/// How far a search for a moved file reaches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    SameDirectory,
+    /// The directory and its immediate subdirectories.
+    Subdirectories,
+}
+
 /// The directories that one scan has read.
 #[derive(Default)]
 pub(crate) struct Listings {
@@ -68,14 +79,14 @@ pub(crate) struct Listings {
 }
 
 impl Listings {
-    /// Returns the file's current path and metadata in the directory of `path`; with `deep`, also in the directories
-    /// there.
-    pub(crate) fn find(&mut self, path: &Path, id: FileId, deep: bool) -> Option<(PathBuf, Stamp)> {
+    /// Returns the current path and metadata of the file `id`, which was last seen at `path`.
+    pub(crate) fn find(&mut self, path: &Path, id: FileId, depth: Depth) -> Option<(PathBuf, Stamp)> {
         let directory = path.parent()?;
         if let Some(found) = self.find_in(directory, id) {
             return Some(found);
         }
-        let below = if deep { self.read(directory).subdirectories.clone() } else { Vec::new() };
+        let below =
+            if depth == Depth::Subdirectories { self.read(directory).subdirectories.clone() } else { Vec::new() };
         below.iter().find_map(|directory| self.find_in(directory, id))
     }
 
@@ -132,7 +143,7 @@ impl Listings {
             longer.filter(is_copy).map(|found| FoundFile { watch, ..found.clone() }).collect()
         };
 
-        // A short copy is only recognized by its name.
+        // Try the files that are named after the log first. Any other name needs a full head as evidence.
         let named = unwatched.by_name.get(file_name(beside)).cloned().unwrap_or_default();
         let copies = copies_among(&unwatched.files, &named);
         if !copies.is_empty() || log.mark.head.length < HEAD_BYTES {
@@ -158,6 +169,7 @@ impl Listings {
                     for original in original_names(file_name(&path)) {
                         unwatched.by_name.entry(original).or_default().push(unwatched.files.len());
                     }
+                    // The watch index 0 is a placeholder, which `unwatched_copies` replaces with that of the log.
                     unwatched.files.push(FoundFile::new(path, &metadata, 0));
                 }
             }

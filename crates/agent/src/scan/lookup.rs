@@ -10,6 +10,13 @@
 //! kilobyte (the *head*) and of its last record. For example, a new file of 7,000 bytes matches two marks, of 2,000 and
 //! 5,000 bytes. The result is `UpTo(5000, …)`. If nothing matches, the file may still be an edited version of what was
 //! at its path.
+//!
+//! A new file is compared with the candidates as they are known at that moment. If it begins like a vanished original
+//! but lacks that original's end, a better match may be among the other new files. The result is then `Later`, and the
+//! caller repeats the lookup in a *second pass*, after it has added those files.
+//!
+//! An entry's `path()` is where its file was last seen, and its `origin()` is the first path that it had. The two
+//! differ after a rename.
 
 use std::io;
 
@@ -23,7 +30,7 @@ use crate::scan::edits::Edit;
 use crate::scan::names::{file_name, is_rotated, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::walk::FoundFile;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// Maximum common prefix of two independent logs, in bytes. A longer one means that one log is a copy.
 const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
@@ -33,10 +40,10 @@ const MAX_COMMON_PREFIX_BYTES: u64 = 4 << 10;
 pub(super) struct NewFile<'a> {
     pub(super) found: &'a FoundFile,
     pub(super) file: File,
-    /// The fingerprints of its whole content.
+    /// The mark of the whole file, so `mark.offset` is the file's length.
     pub(super) mark: Mark,
     /// The file's existing entry in the state. It has one if earlier scans found it empty, or took it for a copy.
-    pub(super) before: Option<Tracked>,
+    pub(super) before: Option<FileEntry>,
     /// True if no program is currently writing to it.
     pub(super) is_settled: bool,
 }
@@ -49,14 +56,15 @@ pub(super) struct Lookup<'a> {
     new: &'a NewFile<'a>,
     /// The file's first bytes.
     head: Vec<u8>,
-    /// True if its timestamps are older than the file.
+    /// True if it was copied or restored with its old modification time, so that no program has just logged this text.
     is_restored: bool,
     /// True if its beginning identifies it; a text that only repeats its first line does not.
     is_distinct: bool,
-    /// True if it begins with a hole.
-    is_hollow: bool,
+    /// True if its head consists of NUL bytes. That happens when a log is truncated, and its program keeps writing at
+    /// the old offset.
+    begins_with_hole: bool,
     /// True if all other new files were looked up already.
-    is_last_pass: bool,
+    is_second_pass: bool,
 }
 
 impl<'a> Lookup<'a> {
@@ -64,19 +72,20 @@ impl<'a> Lookup<'a> {
         scan: &'a ScanResult<'a>,
         open_files: &'a OpenFiles,
         new: &'a NewFile<'a>,
-        is_last_pass: bool,
+        is_second_pass: bool,
     ) -> io::Result<Lookup<'a>> {
         let head = bytes_at(&new.file, 0, new.mark.head.length)?.unwrap_or_default();
-        let is_hollow = holes::is_hole(&head);
+        let begins_with_hole = holes::is_hole(&head);
         let is_restored = is_restored(&new.file.metadata()?);
-        let is_distinct = !is_hollow && !is_repetitive(&head);
-        Ok(Lookup { scan, open_files, new, head, is_restored, is_distinct, is_hollow, is_last_pass })
+        let is_distinct = !begins_with_hole && !is_repetitive(&head);
+        Ok(Lookup { scan, open_files, new, head, is_restored, is_distinct, begins_with_hole, is_second_pass })
     }
 
     /// Determines the part of the file that has already been counted.
     pub(super) fn overlap(&self, contents: &Contents) -> io::Result<Overlap> {
-        // Few files begin with a hole, so all of them are compared.
-        let identifies = self.is_distinct || self.is_hollow;
+        // Candidates are searched by head only if it is a full kilobyte and selects few files. A head of NUL bytes does
+        // not identify a log, but it is rare enough to compare all files that have it.
+        let identifies = self.is_distinct || self.begins_with_hole;
         let head = (self.new.mark.head.length == HEAD_BYTES && identifies).then_some(self.new.mark.head);
 
         let mut best = Overlap::Nothing;
@@ -96,7 +105,7 @@ impl<'a> Lookup<'a> {
                 self.compare_with_content(id, original)?
             };
             // Among matches of equal length, an original is preferred to its copies.
-            let rank = (self.length(overlap), original.copy_of.is_none());
+            let rank = (self.score(overlap), original.copy_of.is_none());
             if rank.0 > 0 && rank > best_rank {
                 best = overlap;
                 best_rank = rank;
@@ -108,8 +117,9 @@ impl<'a> Lookup<'a> {
         }
 
         let edit = self.edit();
+        // An edit can move the counted bytes, so search the file for the end of what was at its path before.
         let mut originals = edit.replaced_contents(&candidates);
-        originals.retain(|(_, original)| !self.is_after_truncation(original));
+        originals.retain(|(_, original)| !self.was_refilled(original));
         edit.find_end(&originals)
     }
 
@@ -117,9 +127,10 @@ impl<'a> Lookup<'a> {
         Edit { scan: self.scan, new: self.new, head: &self.head }
     }
 
-    /// Returns the number of known bytes for ranking. An unclear result outranks everything but a match of the whole
-    /// file.
-    const fn length(&self, overlap: Overlap) -> u64 {
+    /// Returns a number by which matches are ranked. For a file of 7,000 bytes, a match of its first 5,000 scores
+    /// 5,000, an undecided result 7,000, and a match of the whole file 7,001. Waiting thus beats a partial match, which
+    /// might count bytes twice, but not a full one, which leaves nothing to count.
+    const fn score(&self, overlap: Overlap) -> u64 {
         match overlap {
             Overlap::Nothing => 0,
             Overlap::UpTo(offset, _) | Overlap::Edited(offset, _) if offset < self.new.mark.offset => offset,
@@ -130,32 +141,37 @@ impl<'a> Lookup<'a> {
 
     /// Returns true if the file's first bytes rule out this content. They cannot if the file has the same path, because
     /// it may have been edited.
-    fn begins_otherwise(&self, original: &Tracked) -> bool {
+    fn begins_otherwise(&self, original: &FileEntry) -> bool {
         let is_comparable = original.mark.head.length <= self.head.len() as u64;
         !self.is_in_place_of(original) && is_comparable && !original.mark.has_head(&self.head)
     }
 
     /// Returns true if the file has the name that the other one had.
-    fn is_in_place_of(&self, original: &Tracked) -> bool {
+    fn is_in_place_of(&self, original: &FileEntry) -> bool {
         self.new.found.path == original.origin() || self.new.found.path == original.path()
     }
 
-    /// Returns true if the log had this content and has been seen empty since. A program would not rewrite that much
-    /// identical text, so the content must have been restored.
-    fn is_after_truncation(&self, original: &Tracked) -> bool {
-        let was_empty = self.scan.file(self.new.found.id).is_some_and(Tracked::is_empty);
+    /// Returns true if this very file once held `original`, was then seen empty, and has been written to again. Its
+    /// text is then new, even if it is the same as before.
+    ///
+    /// This only applies below 64 KiB (`is_long`). A program would not log that much identical text twice, so a longer
+    /// match means that the old content was put back.
+    fn was_refilled(&self, original: &FileEntry) -> bool {
+        let was_empty = self.scan.file(self.new.found.id).is_some_and(FileEntry::is_empty);
         was_empty && original.mark.is_same_file(&self.new.mark) && !original.mark.is_long()
     }
 
     /// Compares with a file that still exists.
-    fn compare_with_file(&self, id: FileId, original: &Tracked) -> io::Result<Overlap> {
+    fn compare_with_file(&self, id: FileId, original: &FileEntry) -> io::Result<Overlap> {
         let known = &original.mark;
         let whole_head = known.head.length == HEAD_BYTES;
         if original.path() != original.origin() && self.new.found.path == original.origin() && !self.is_restored {
-            // The log was renamed and its program started a new one, unless an editor is writing the same content
-            // again.
+            // The original was renamed, and the new file has taken its first path. After a rotation (`app.log` to
+            // `app.log.1`), that is a new log. After any other rename (to `app.log~`), an editor may be saving the same
+            // content again, which only a full and distinct head can show.
             let rotated = is_rotated(original.path(), original.origin());
-            // If the file was only renumbered, its old name now belongs to another rotated file, not to a new log.
+            // After a renumbering (`app.log.1` to `app.log.2`), the path belongs to another rotated file and not to a
+            // new log, so the files are compared in any case.
             let is_renumbered = rotated_log_path(original.path()) == rotated_log_path(original.origin());
             if rotated || !is_renumbered && (!whole_head || !self.is_distinct) {
                 return Ok(Overlap::Nothing);
@@ -169,6 +185,8 @@ impl<'a> Lookup<'a> {
             return Ok(Overlap::Nothing);
         }
 
+        // If the original cannot be opened, its mark has to do. If it has left its path, or no longer matches its mark
+        // after the comparison, it is changing at this moment.
         let Ok(live) = self.open_files.reader(id, original.path()) else {
             return self.compare_with_content(id, original);
         };
@@ -178,15 +196,18 @@ impl<'a> Lookup<'a> {
             return self.unclear_if_alike(known);
         }
 
-        // Anything that a copy has gained since it was scanned is handled by its own lookup.
-        let is_beyond = original.copy_of.is_some() && self.length(shared).min(self.new.mark.offset) > known.offset;
+        // If the original is itself a copy, its bytes beyond its mark may not be counted anywhere yet. They are left to
+        // its own lookup, so the match ends at the mark.
+        let is_beyond = original.copy_of.is_some() && self.score(shared).min(self.new.mark.offset) > known.offset;
         Ok(if is_beyond { Overlap::UpTo(known.offset, id) } else { shared })
     }
 
-    /// Compares the file with the existing file `live`, which has been counted up to `known`.
+    /// Compares the file with the existing file `live`, which has been counted up to `known`. `elsewhere` is true if
+    /// they are in different directories. Either file may be a prefix of the other, or they may diverge.
     fn shared_with(&self, id: FileId, known: &Mark, live: &File, elsewhere: bool) -> io::Result<Overlap> {
         let size = self.new.mark.offset;
-        // A copy made since the last scan holds at least what the original had at that time.
+        // `min_copy_bytes` tells a copy from a log that only has the same header. A copy made since the last scan holds
+        // at least what the original had at that time, but a few kilobytes are always enough evidence.
         let earlier = self.scan.state.files.get(&id).map(|earlier| earlier.mark);
         let min_copy_bytes = match earlier {
             Some(earlier) if earlier.offset > 0 && earlier.matches(live)? => {
@@ -195,6 +216,8 @@ impl<'a> Lookup<'a> {
             Some(_) | None => known.offset.min(HEAD_BYTES),
         };
 
+        // The original contains the whole file. If that is too short for a copy, it may be one that is still being
+        // written, unless the original is both short and in another directory.
         if is_prefix(&self.new.file, live, size)? {
             let is_complete = size >= min_copy_bytes || self.is_restored;
             let related = is_complete || known.head.length == HEAD_BYTES || !elsewhere;
@@ -207,11 +230,12 @@ impl<'a> Lookup<'a> {
         // Either both files grew after the copy was made, or they merely start alike.
         let same = common_length(&self.new.file, live, 0)?;
         let long = same >= min_copy_bytes && same >= HEAD_BYTES;
-        let copied = long && (!self.is_hollow || data_bytes(&self.new.file, 0, same)? >= HEAD_BYTES);
+        let copied = long && (!self.begins_with_hole || data_bytes(&self.new.file, 0, same)? >= HEAD_BYTES);
         Ok(if copied { Overlap::UpTo(same, id) } else { Overlap::Nothing })
     }
 
-    /// Handles an original that was truncated or moved since it was scanned.
+    /// Handles an original that was truncated or moved since it was scanned. If the file may be its copy, the decision
+    /// is left to the next scan.
     fn unclear_if_alike(&self, known: &Mark) -> io::Result<Overlap> {
         let size = self.new.mark.offset;
         Ok(if size < known.head.length || known.shares_head(&self.new.file, size)? {
@@ -222,12 +246,14 @@ impl<'a> Lookup<'a> {
     }
 
     /// Compares with content whose file is gone: only its fingerprints are left.
-    fn compare_with_content(&self, id: FileId, original: &Tracked) -> io::Result<Overlap> {
+    fn compare_with_content(&self, id: FileId, original: &FileEntry) -> io::Result<Overlap> {
         let size = self.new.mark.offset;
         let known = &original.mark;
         let in_place = self.is_in_place_of(original);
+        // A truncated or deleted file is stored under a content id, or is still held open by the agent. Any other
+        // missing file may just be on a disk that was remounted.
         let deleted = id.is_content() || self.open_files.get(id).is_some();
-        if in_place && deleted && (!self.is_distinct || self.is_after_truncation(original)) && !self.is_restored {
+        if in_place && deleted && (!self.is_distinct || self.was_refilled(original)) && !self.is_restored {
             // The log was deleted or truncated, and its program wrote the same text again.
             return Ok(Overlap::Nothing);
         }
@@ -235,18 +261,21 @@ impl<'a> Lookup<'a> {
             return Ok(Overlap::UpTo(known.offset, id));
         }
 
-        // The file may be an older copy, which lacks the end of the counted content.
-        let comparable = self.is_distinct || self.is_hollow && in_place && self.is_restored;
+        // The file does not have the original's end. If it has the same head and is shorter, it may be an older copy,
+        // all of whose bytes are counted. A head alone could be a common header, so that needs further evidence.
+        let comparable = self.is_distinct || self.begins_with_hole && in_place && self.is_restored;
         let alike = comparable && known.head.length == HEAD_BYTES && known.shares_head(&self.new.file, size)?;
-        if alike && !self.is_last_pass {
+        if alike && !self.is_second_pass {
             return Ok(Overlap::Later);
         }
         if alike && size < known.offset && self.was_copied_before_last_count(id, original)? {
             return Ok(Overlap::UpTo(size, id));
         }
-        let long_known =
+        // An old modification time is also evidence, and so are the same first 64 KiB, whose mark (`long`) is stored
+        // for every log of that size. Neither applies if part of this very file has been counted before.
+        let has_known_prefix =
             || Ok::<_, io::Error>(self.new.mark.long(&self.new.file)?.is_some_and(|long| self.scan.knows(&long)));
-        if alike && size < known.offset && self.new.own_offset() == 0 && (self.is_restored || long_known()?) {
+        if alike && size < known.offset && self.new.own_offset() == 0 && (self.is_restored || has_known_prefix()?) {
             if !self.new.is_settled && !self.is_restored {
                 // The rest of the copy may not have been written yet.
                 return Ok(Overlap::Unclear);
@@ -266,9 +295,9 @@ impl<'a> Lookup<'a> {
         Ok(if is_changed { Overlap::Edited(known.offset, id) } else { Overlap::Nothing })
     }
 
-    /// Returns true if rotation made this file before the log was counted last: the log went on between copying and
-    /// truncation.
-    fn was_copied_before_last_count(&self, id: FileId, log: &Tracked) -> io::Result<bool> {
+    /// Returns true if this file is a rotated copy that was made before the log was last counted. For example,
+    /// `copytruncate` copies 4,000 bytes, a scan counts the log up to 5,000, and only then is the log truncated.
+    fn was_copied_before_last_count(&self, id: FileId, log: &FileEntry) -> io::Result<bool> {
         let Some(counted) = self.scan.truncated.get(&id) else { return Ok(false) };
         let stamp = Stamp::from_metadata(&self.new.file.metadata()?);
         Ok(is_rotated(&self.new.found.path, log.path()) && !stamp.is_written_after(counted))
@@ -283,6 +312,7 @@ pub(super) fn is_repetitive(text: &[u8]) -> bool {
         (Some(first), None) => first + 1,
         _ => 1,
     };
+    // `line` is the length of one line. A text repeats with that period if shifting it by that much changes nothing.
     line < text.len() && text[line..] == text[..text.len() - line]
 }
 

@@ -1,4 +1,7 @@
-//! Keeps the list of data that scans know to be missing. It has its own file, which older versions ignore.
+//! Keeps the list of log data that the agent knows it has not counted, for `agent status` and for the cluster.
+//!
+//! An *unreadable* path is listed for as long as scans fail to read it, and its bytes can still count later. A *gap* is
+//! a time whose bytes are lost for good. The list has its own file, which older versions ignore.
 
 use std::fmt;
 use std::path::Path;
@@ -133,7 +136,8 @@ impl MissingList {
         std::mem::replace(&mut self.entries.unreadable, paths)
     }
 
-    /// Writes the list if it has changed. This precedes the write to the spool, after which a gap cannot be found again.
+    /// Writes the list if it has changed. Call this before the scan's result is stored: later scans will not find the
+    /// same gap again, so a crash in between would lose it.
     pub(super) fn save(&mut self) {
         let now_ms = machine::now_ms();
         self.entries.gaps.retain(|gap| now_ms.saturating_sub(gap.found_ms) < MAX_GAP_AGE_MS);

@@ -1,7 +1,8 @@
-//! Finds new data in the watched files. A scan does not change the counted offsets: it produces state changes
-//! (steps) to be written to the spool.
+//! Finds new data in the watched files. A scan does not change the counted offsets itself. It returns state changes
+//! (*steps*), which take effect once they are in the agent's state file (the *spool*).
 //!
-//! `docs/contributing/agent.md` defines the terms, and follows one byte through the agent.
+//! Start with `tailer`, which runs a scan. `docs/contributing/agent.md` defines the terms, and follows one byte through
+//! the agent.
 
 pub(crate) mod archives;
 mod contents;

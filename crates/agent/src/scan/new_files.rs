@@ -3,6 +3,9 @@
 //! A file's *mark* is its counted length, with hashes that recognize those bytes. The mark of a truncated or deleted
 //! file is remembered as a *content*. A new file's *original* is the file or content that it shares bytes with, and its
 //! *origin* is the path under which its bytes are reported.
+//!
+//! To *look up* a file is to search the counted files and contents for its original. A *watch* is a configured path or
+//! pattern, and a *label* is the set of fields under which bytes appear in a usage report.
 
 use std::cmp::Reverse;
 use std::io;
@@ -12,18 +15,29 @@ use crate::files::file::{Comparison, FileId, Mark, growth};
 use crate::files::watched::File;
 use crate::scan::contents::Contents;
 use crate::scan::decision::{Age, Case, Decision, Facts, Overlap, Presence, Retry, decide};
-use crate::scan::existing::Uncounted;
+use crate::scan::existing::UncountedBytes;
 use crate::scan::lookup::{Lookup, NewFile};
 use crate::scan::names::{is_rotated, possible_log_paths, rotated_log_path};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new, skips};
 use crate::scan::walk::FoundFile;
-use crate::spool::state::{Label, Tracked};
+use crate::spool::state::{FileEntry, Label};
+
+/// The result of one attempt to add a file.
+enum Attempt {
+    /// The file is tracked now.
+    Added,
+    /// The file was moved or deleted after it was found, so there is nothing to add.
+    Vanished,
+    /// The file cannot be decided yet.
+    Deferred(Retry),
+}
 
 impl Tailer {
     /// Looks up the content of files, counts what no other file had, and tracks them.
     pub(super) fn add_files(&mut self, scan: &mut ScanResult<'_>, mut files: Vec<FoundFile>) {
-        // A file that still cannot be read must not cost an index of all contents in each scan.
+        // Building the index of contents below is expensive. Drop the files that are still unreadable first, or they
+        // would cause that work in every scan.
         files.retain(|found| {
             if self.notices.has_problem(&found.path)
                 && let Err(error) = self.open_files.reader(found.id, &found.path)
@@ -37,6 +51,7 @@ impl Tailer {
             return;
         }
 
+        // Note which logs have new rotated files. That is evidence that such a log was rotated, and not edited.
         for found in &files {
             let logs = found.rotated_from.clone().map_or_else(|| possible_log_paths(&found.path), |log| vec![log]);
             for log in logs {
@@ -52,16 +67,18 @@ impl Tailer {
             (!is_back, found.rotated_from.is_some(), found.path.as_os_str().len(), Reverse(found.stamp.size))
         });
 
-        for is_last_pass in [false, true] {
+        // The first pass puts a file back into `files` if its original may be another new file that has not been added
+        // yet. The second pass decides those files with what is known by then.
+        for is_second_pass in [false, true] {
             for found in std::mem::take(&mut files) {
                 if scan.is_full() {
                     break;
                 }
-                match self.add_file(scan, &found, &mut contents, is_last_pass) {
-                    Ok(None) => {}
-                    Ok(Some(Retry::AfterOtherFiles)) => files.push(found),
-                    Ok(Some(Retry::NextScan)) => {
-                        self.is_restless |= skips(scan.state, &self.watches[found.watch]);
+                match self.add_file(scan, &found, &mut contents, is_second_pass) {
+                    Ok(Attempt::Added | Attempt::Vanished) => {}
+                    Ok(Attempt::Deferred(Retry::AfterOtherFiles)) => files.push(found),
+                    Ok(Attempt::Deferred(Retry::NextScan)) => {
+                        self.must_skip_again |= skips(scan.state, &self.watches[found.watch]);
                         self.history.postpone(&found.path);
                         self.history.keep_existing_part(found.id);
                     }
@@ -87,30 +104,34 @@ impl Tailer {
     /// A file's own source is its path, or the path of its log if the watch only finds it as a rotated file. On the
     /// first scan of a watch that skips existing content, the file is tracked, but nothing counts. A compressed file
     /// counts only if its watch asks for that. If the file is rewritten while it is read, it is left to the next scan.
+    ///
+    /// `is_second_pass` is true if the file has already been deferred until after the other new files, which cannot
+    /// happen twice.
     fn add_file(
         &mut self,
         scan: &mut ScanResult<'_>,
         found: &FoundFile,
         contents: &mut Contents,
-        is_last_pass: bool,
-    ) -> io::Result<Option<Retry>> {
-        let Some(file) = self.open_files.reader(found.id, &found.path)? else { return Ok(None) };
-        let Some(new) = self.read_new_file(scan, found, file)? else { return Ok(Some(Retry::NextScan)) };
+        is_second_pass: bool,
+    ) -> io::Result<Attempt> {
+        let Some(file) = self.open_files.reader(found.id, &found.path)? else { return Ok(Attempt::Vanished) };
+        let Some(new) = self.read_new_file(scan, found, file)? else { return Ok(Attempt::Deferred(Retry::NextScan)) };
 
         let age = self.age(scan, &new)?;
-        // If content is skipped, only a copy that is still being written matters, because its growth must not count.
+        // An empty file needs no lookup, and neither does one whose content is skipped anyway. The exception is a
+        // rotated copy that is still being written: unless it is recognized now, its remainder would count as growth.
         let may_be_unfinished_copy = !new.is_settled && rotated_log_path(&found.path) != found.path;
         let overlap = if new.mark.offset == 0 || age == Age::Skipped && !may_be_unfinished_copy {
             Overlap::Nothing
         } else {
-            Lookup::new(scan, &self.open_files, &new, is_last_pass)?.overlap(contents)?
+            Lookup::new(scan, &self.open_files, &new, is_second_pass)?.overlap(contents)?
         };
 
         let original = overlap.original().map_or(Presence::Absent, |id| scan.presence(id));
         let facts = Facts { size: new.mark.offset, own_offset: new.own_offset(), overlap, original, age };
         match decide(&facts) {
             Ok(decision) => self.apply(scan, &new, &facts, decision, contents),
-            Err(retry) => Ok(Some(retry)),
+            Err(retry) => Ok(Attempt::Deferred(retry)),
         }
     }
 
@@ -134,14 +155,16 @@ impl Tailer {
         facts: &Facts,
         decision: Decision,
         contents: &mut Contents,
-    ) -> io::Result<Option<Retry>> {
+    ) -> io::Result<Attempt> {
         let found = new.found;
         let original = Original::find(scan, new, facts.overlap)?;
         let grown = growth(&new.file, &new.earlier_mark(), decision.first_new_byte, &new.mark)?;
         if !grown.is_stable && facts.age != Age::Skipped {
-            return Ok(Some(Retry::NextScan));
+            return Ok(Attempt::Deferred(Retry::NextScan));
         }
 
+        // Begin as if the file stood alone. If it continues an original that is gone, it inherits that one's origin and
+        // label, and its new bytes date from the last scan that saw the original (`seen_ms`).
         let mut tracked = self.first_entry(scan, new, facts, decision);
         let mut label = self.label(found.source());
         let mut seen_ms = new.before.as_ref().map(|_| self.last_seen_ms(scan, found.id, &found.path, &new.mark));
@@ -149,7 +172,7 @@ impl Tailer {
             Some(original) if facts.original == Presence::Present => {
                 let is_intact = self.update_original(scan, new, facts, decision, original)?;
                 if !is_intact {
-                    return Ok(Some(Retry::NextScan));
+                    return Ok(Attempt::Deferred(Retry::NextScan));
                 }
             }
             Some(original) => {
@@ -165,7 +188,7 @@ impl Tailer {
         }
         if decision.case != Case::Old {
             let is_whole = decision.first_new_byte == 0;
-            self.count_new_file(scan, new, Uncounted { label, bytes, stamp: grown.stamp, is_whole, seen_ms });
+            self.count_new_file(scan, new, UncountedBytes { label, bytes, stamp: grown.stamp, is_whole, seen_ms });
         }
 
         if let Age::Unpacked(archive) = facts.age
@@ -176,11 +199,11 @@ impl Tailer {
         }
         contents.add(found.id, &tracked);
         self.track(scan, found.id, tracked, &new.file, &grown);
-        Ok(None)
+        Ok(Attempt::Added)
     }
 
     /// Returns the entry for a file, as long as it does not continue one that is gone.
-    fn first_entry(&self, scan: &ScanResult<'_>, new: &NewFile<'_>, facts: &Facts, decision: Decision) -> Tracked {
+    fn first_entry(&self, scan: &ScanResult<'_>, new: &NewFile<'_>, facts: &Facts, decision: Decision) -> FileEntry {
         // A file that had a rotated name before the watch knew it may be another program's log. Under its own path, which
         // no watch selects, its growth does not count.
         let found = new.found;
@@ -189,8 +212,9 @@ impl Tailer {
             && (facts.age == Age::Foreign || facts.size > 0 && (predates_watch || facts.age == Age::RotatedEarlier));
         let origin = if is_stranger && found.rotated_from.is_some() { found.path.as_path() } else { new.origin() };
 
+        // An uncertain mark makes the file count from its first byte if it turns out not to be a copy.
         let mark = if decision.is_provisional { new.mark.uncertain() } else { new.mark };
-        let mut tracked = Tracked::continuing(origin, &found.path, mark);
+        let mut tracked = FileEntry::continuing(origin, &found.path, mark);
         if let Overlap::CopyOf { original, .. } = facts.overlap {
             tracked.copy_of = Some(original);
         }
@@ -221,7 +245,7 @@ impl Tailer {
     }
 
     /// Lets a new file continue one that is gone. Returns the old file's label if that still applies.
-    fn take_over(&self, scan: &mut ScanResult<'_>, original: &Original, new: &mut Tracked) -> Option<Label> {
+    fn take_over(&self, scan: &mut ScanResult<'_>, original: &Original, new: &mut FileEntry) -> Option<Label> {
         let old = &original.tracked;
         let is_in_place = old.origin() == new.path() || old.path() == new.path();
         if is_in_place && original.is_contained && self.open_files.get(original.id).is_none() {
@@ -229,7 +253,7 @@ impl Tailer {
         }
 
         let watch = self.watch_of(old.origin())?;
-        *new = Tracked::continuing(old.origin(), new.path(), new.mark);
+        *new = FileEntry::continuing(old.origin(), new.path(), new.mark);
         Some(watch.label(old.origin()))
     }
 }
@@ -237,7 +261,7 @@ impl Tailer {
 /// The counted file or content that a new file overlaps with.
 struct Original {
     id: FileId,
-    tracked: Tracked,
+    tracked: FileEntry,
     /// True if the new file begins with all of it.
     is_contained: bool,
 }

@@ -1,6 +1,9 @@
 //! Remembers each file's metadata between scans, so that unchanged files are not read again. A file is only skipped
 //! once its metadata is identical in two scans, because timestamps may be too coarse to reveal a change made right
 //! after the first scan.
+//!
+//! For example, scan 7 reads a file with new metadata. Scan 8 finds the same metadata and reads the file once more.
+//! From scan 9 on, it is skipped.
 
 use std::collections::BTreeMap;
 use std::fs::Metadata;
@@ -32,11 +35,12 @@ impl Observations {
     /// Records a file's metadata before it is read.
     pub(crate) fn see(&mut self, id: FileId, stamp: Stamp) {
         let since = self.files.get(&id).filter(|seen| seen.stamp == stamp).map_or(self.round, |seen| seen.since);
+        // `read` is reset until `note_read` confirms the read, so that a failed one is repeated.
         self.files.insert(id, Observation { stamp, since, read: since });
     }
 
     /// Records that all of a file is counted. Without this, the next scan reads it again.
-    pub(crate) fn was_read(&mut self, id: FileId) {
+    pub(crate) fn note_read(&mut self, id: FileId) {
         self.files.entry(id).and_modify(|seen| seen.read = self.round);
     }
 

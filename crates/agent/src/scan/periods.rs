@@ -1,5 +1,8 @@
 //! Derives from the times of a log's archives when the content of each one was written.
 //!
+//! An *archive* is a compressed rotated file. A log's *family* lists all of its rotated files (*members*), oldest
+//! first. The periods decide toward which license days the archives' bytes count.
+//!
 //! gzip and logrotate give an archive the modification time of its content, which is the end of its period. The period
 //! begins after that of the previous archive, at the rotation that separated them.
 //!
@@ -32,7 +35,8 @@ pub(super) fn archive_periods(family: &Family, members: &[usize], since_ms: u64)
     for (position, member) in indexes.into_iter().enumerate() {
         let to_ms = end_ms(&archives, position, delay).max(since_ms);
 
-        // A program may write to its old file for a moment after a rotation, so that rotation was not its beginning.
+        // The period begins at the first rotation after the previous one ended. A rotation close to this period's end
+        // is ignored: it is the one that closed this file, to which the program may have written for another moment.
         let rotation_ms = rotations.get(rotations.partition_point(|at_ms| *at_ms < previous_end_ms));
         let from_ms = rotation_ms.copied().filter(|at_ms| at_ms + MAX_COPY_MS < to_ms).unwrap_or(previous_end_ms);
         periods.push(Period { member, from_ms, to_ms });
@@ -51,6 +55,8 @@ fn compression_delay(archives: &[&Member], plain: &[&Member], since_ms: u64) -> 
         return 0;
     }
 
+    // Each plain file that was already closed when the newest archive was made is one rotation of delay. The file from
+    // which that archive is being made does not count.
     let in_progress = unpacked_path(&newest.path);
     let waiting = since_ms + 1..=newest.stamp.modified_ms() + MAX_COPY_MS;
     plain.iter().filter(|file| waiting.contains(&file.stamp.modified_ms()) && file.path != in_progress).count()

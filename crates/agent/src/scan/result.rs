@@ -1,7 +1,15 @@
-//! The intermediate result of a scan: changes to the agent's state that have not been applied yet.
+//! Collects what one scan of the watched files finds: changes to the agent's table of files, and new bytes to report.
 //!
-//! Besides files, the state has *contents*: the marks of truncated and deleted files, by which their copies are
-//! recognized.
+//! The agent's state may only change once the change is on disk. A scan therefore writes to an overlay, and reads
+//! through that overlay to the state. At the end, `steps` turns the overlay into changes for the caller to store.
+//!
+//! Each entry in the table has a *mark*: the offset up to which a file is counted, with hashes that recognize those
+//! bytes. When a file is truncated or deleted, its mark is kept as a *content*, under an id that is derived from the
+//! hashes. For example, `app.log` is counted up to byte 5,000, and is then copied and emptied. The copy matches the
+//! content, so its first 5,000 bytes do not count again.
+//!
+//! New bytes become the *rows* of usage reports. A row's *weight* is its size in a request, as opposed to the usage
+//! that it reports. A scan ends early when its rows become too heavy, and the next scan finds the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -14,10 +22,11 @@ use crate::files::file::{FileId, Mark, Stamp};
 use crate::scan::decision::Presence;
 use crate::scan::growth::{self, NewBytes, RotationTimes};
 use crate::scan::missing::UnreadablePath;
-use crate::spool::state::{AgentState, Label, Step, Tracked};
+use crate::spool::state::{AgentState, FileEntry, Label, Step};
 
-/// Maximum number of missing files that are remembered, so that they do not count again when a disk is mounted again or
-/// a backup is restored. The clock does not matter: it may be wrong after a boot.
+/// Maximum number of missing files and contents that are remembered, so that they do not count again when a disk is
+/// remounted or a backup is restored. The limit is a number and not an age, because the clock may be wrong after a
+/// boot.
 pub(crate) const MAX_MISSING_FILES: usize = 100_000;
 /// How many of the newest contents stay in any case: their copies may not have been found yet.
 const CONTENTS_KEPT: usize = 20_000;
@@ -25,39 +34,47 @@ const CONTENTS_KEPT: usize = 20_000;
 /// A scan in progress.
 #[derive(Debug)]
 pub(crate) struct ScanResult<'a> {
+    /// The state as it was before this scan.
     pub(crate) state: &'a AgentState,
     pub(crate) now_ms: u64,
-    /// Upper limit for the size of the rows in a request, in bytes.
-    budget: u64,
+    /// The total weight at which the scan ends early.
+    max_weight: u64,
     /// The entries that override those in `state`; `None` removes one.
-    changed: BTreeMap<FileId, Option<Tracked>>,
+    changed: BTreeMap<FileId, Option<FileEntry>>,
     counted: Vec<NewBytes>,
-    /// The size of the rows so far, which `budget` limits.
+    /// The estimated weight of the rows for `counted`.
     pub(crate) weight: u64,
     /// The contents whose files this scan has found truncated or deleted.
     pub(crate) remembered: BTreeSet<FileId>,
-    /// For each truncated one of those, the metadata of its file when it was last counted.
+    /// For each content whose file was truncated, the size and times that the file had when it was last counted.
     pub(crate) truncated: BTreeMap<FileId, Stamp>,
     /// Files that exist, under any name.
     pub(crate) present: BTreeSet<FileId>,
     /// Paths that could not be read, and why.
     pub(super) problems: BTreeMap<PathBuf, String>,
-    /// Those of them that keep a watch from matching any file.
+    /// The paths in `problems` that keep a watch (a configured path or pattern) from matching any file.
     pub(super) blocking: BTreeSet<PathBuf>,
-    /// The archives with uncounted bytes that could not be opened.
+    /// The archives (compressed rotated logs) with uncounted bytes that could not be opened.
     pub(super) unreadable: Vec<UnreadablePath>,
+    /// The directories that contain archives.
     pub(super) archive_directories: BTreeSet<PathBuf>,
     /// The rotated files and archives that have appeared since the previous scan, by the paths of their logs.
     pub(super) rotated: BTreeMap<PathBuf, Vec<PathBuf>>,
+    /// The times at which each log was rotated, which narrow down when its new bytes were written.
     pub(super) rotation_times: RotationTimes,
 }
 
 impl<'a> ScanResult<'a> {
-    pub(crate) fn new(state: &'a AgentState, now_ms: u64, budget: u64, present: BTreeSet<FileId>) -> ScanResult<'a> {
+    pub(crate) fn new(
+        state: &'a AgentState,
+        now_ms: u64,
+        max_weight: u64,
+        present: BTreeSet<FileId>,
+    ) -> ScanResult<'a> {
         ScanResult {
             state,
             now_ms,
-            budget,
+            max_weight,
             changed: BTreeMap::new(),
             counted: Vec::new(),
             weight: 0,
@@ -73,7 +90,8 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    pub(crate) fn file(&self, id: FileId) -> Option<&Tracked> {
+    /// Returns the entry of a file or content, including this scan's changes.
+    pub(crate) fn file(&self, id: FileId) -> Option<&FileEntry> {
         match self.changed.get(&id) {
             Some(changed) => changed.as_ref(),
             None => self.state.files.get(&id),
@@ -95,12 +113,13 @@ impl<'a> ScanResult<'a> {
     }
 
     /// Returns all files and contents.
-    pub(crate) fn files(&self) -> impl Iterator<Item = (&FileId, &Tracked)> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = (&FileId, &FileEntry)> {
         let unchanged = self.state.files.iter().filter(|(id, _)| !self.changed.contains_key(*id));
         unchanged.chain(self.changed.iter().filter_map(|(id, tracked)| Some((id, tracked.as_ref()?))))
     }
 
-    pub(crate) fn put(&mut self, id: FileId, tracked: Tracked) {
+    /// Adds or replaces an entry. One that equals the stored entry needs no write, so it is left out of the overlay.
+    pub(crate) fn put(&mut self, id: FileId, tracked: FileEntry) {
         let same = self.state.files.get(&id) == Some(&tracked);
         if same {
             self.changed.remove(&id);
@@ -109,17 +128,21 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    /// Remembers the beginning of a log that has become long.
-    pub(crate) fn put_long(&mut self, long: Mark, path: &Path) {
-        let id = FileId::of_content(&long);
+    /// Stores the mark of a log's first 64 KiB as a content of its own.
+    ///
+    /// The log's own mark moves on as the log grows, and cannot recognize a copy that ends earlier. This one can, for
+    /// example when an older backup of the log is restored.
+    pub(crate) fn remember_prefix(&mut self, prefix: Mark, path: &Path) {
+        let id = FileId::of_content(&prefix);
         if self.file(id).is_none() {
-            self.put(id, Tracked::new(path, long).missing(self.now_ms));
+            self.put(id, FileEntry::new(path, prefix).missing(self.now_ms));
         }
     }
 
-    /// Records that an archive is not to be unpacked.
+    /// Records that an archive is not to be unpacked. Later scans only check that the entry exists, so its mark is
+    /// empty. Like a content, it is stored as missing, which lets `forget_oldest_missing` remove it eventually.
     pub(super) fn pass_over_archive(&mut self, id: FileId, stamp: Stamp, path: &Path) {
-        self.put(FileId::of_archive(id, &stamp), Tracked::new(path, Mark::default()).missing(self.now_ms));
+        self.put(FileId::of_archive(id, &stamp), FileEntry::new(path, Mark::default()).missing(self.now_ms));
     }
 
     /// Returns true if this content is counted.
@@ -127,6 +150,7 @@ impl<'a> ScanResult<'a> {
         self.file(FileId::of_content(content)).is_some()
     }
 
+    /// Removes an entry. A file behind a symbolic link has a second entry with its real path, which is removed too.
     pub(crate) fn forget(&mut self, id: FileId) {
         self.changed.insert(id, None);
         let link_target = FileId::of_link_target(id);
@@ -135,8 +159,8 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    /// Forgets a file that was deleted or truncated, and remembers what it held: a copy of that may turn up.
-    pub(crate) fn remember(&mut self, id: FileId, tracked: &Tracked) {
+    /// Replaces the entry of a deleted or truncated file with a content, because a copy of the file may turn up.
+    pub(crate) fn remember(&mut self, id: FileId, tracked: &FileEntry) {
         self.forget(id);
         let content = FileId::of_content(&tracked.mark);
         if tracked.mark.offset > 0 && self.file(content).is_none() {
@@ -160,14 +184,18 @@ impl<'a> ScanResult<'a> {
         contents.sort_unstable();
         files.sort_unstable();
 
-        // Files that were certainly deleted precede those whose disk may be mounted again.
+        // Contents are forgotten first, except for the newest ones. Their files are certainly gone, whereas a file that
+        // is merely missing may be on a disk that will be mounted again.
         contents.truncate(contents.len().saturating_sub(CONTENTS_KEPT));
         tracing::debug!(files = excess, "no longer tracking some deleted files; they will be recounted if restored");
         contents.into_iter().chain(files).take(excess).for_each(|(_, id)| self.forget(id));
     }
 
+    /// Adds new bytes to the usage that this scan reports.
     pub(crate) fn count(&mut self, new: NewBytes) {
         if new.usage.bytes > 0 {
+            // The bytes will be divided into one row for each day on which they can have been written. The shares are
+            // not known yet, so each row is weighed with the longest possible number.
             let days = 1 + new.usage.divided_ms(self.now_ms) / DAY_MS;
             self.weight += days * weight(&new.usage.label, u64::MAX);
             self.counted.push(new);
@@ -176,12 +204,12 @@ impl<'a> ScanResult<'a> {
 
     /// Returns true if the size limit is reached.
     pub(crate) fn is_full(&self) -> bool {
-        self.weight >= self.budget
+        self.weight >= self.max_weight
     }
 
     /// Returns the steps that apply this scan to the state, and the usage to report.
     pub(crate) fn steps(self) -> (Vec<Step>, Vec<Usage>) {
-        let step = |(id, tracked): (FileId, Option<Tracked>)| match tracked {
+        let step = |(id, tracked): (FileId, Option<FileEntry>)| match tracked {
             Some(tracked) => Some(Step::Tracked(id, Box::new(tracked))),
             None => self.state.files.contains_key(&id).then_some(Step::Forgotten(id)),
         };
@@ -203,6 +231,6 @@ pub(crate) fn row(label: &Label, bytes: u64) -> Row {
 
 /// Returns the size of a row in a request, in bytes.
 pub(crate) fn weight(label: &Label, bytes: u64) -> u64 {
-    // Strings and numbers always serialize to JSON.
+    // Strings and numbers always serialize to JSON. The extra byte is the comma between two rows.
     serde_json::to_vec(&row(label, bytes)).map_or(0, |json| json.len() as u64 + 1)
 }

@@ -1,16 +1,26 @@
-//! Works out what rotation has done to a log since the previous scan, and which of its rotated files have to be counted.
+//! Works out what rotation has done to a log since the previous scan, and which of its rotated files have to be
+//! counted.
 //!
-//! The method follows the file that was the log at that scan, the *previous log*, to its *successor*: the rotated file
-//! that begins with its content. Files that are older than the successor were counted before, and newer ones were never
-//! seen. If the agent has been away and one of those cannot be read, or there is no successor, the log has a gap.
+//! This runs early in each scan, after the *walk* has listed the watched files and their plain rotated files, such as
+//! `app.log.1`. It deals with the rest: *archives* (compressed files), files in subdirectories, and unusual names. All
+//! files that are named after a log are the *members* of its *family*. They are sorted from oldest to newest, and every
+//! `usize` below is an index into that list.
 //!
-//! For example, `app.log` was counted up to byte 5,000 before three rotations with `delaycompress`. `app.log.3.gz` begins
-//! with those bytes, so the rest of it counts. `app.log.2.gz` is newer and counts in full, while `app.log.4.gz` is left
-//! alone. The walk finds `app.log.1` and the new `app.log` by itself.
+//! The method follows the file that was the log at the previous scan, the *previous log*, to its *successor*: the
+//! member that begins with its content. That content is recognized by its *mark*, which is its counted length with
+//! hashes of its first bytes (the *head*) and its last. Members that are older than the successor were counted before,
+//! and newer ones were never seen.
 //!
-//! A log's *family* consists of the files that are named after it, its *members*. A *series* is those members in one
-//! directory whose names differ only in digits. An ambiguous series, such as `app.1.log`, is *foreign* unless something
-//! shows that it is the log's *own*.
+//! For example, `app.log` was counted up to byte 5,000 before three rotations. `app.log.3.gz` begins with those bytes,
+//! so the rest of it counts. `app.log.2.gz` is newer and counts in full, while `app.log.4.gz` is left alone. The walk
+//! finds `app.log.1` and the new `app.log` by itself.
+//!
+//! If the log was not read for over a minute, the agent was *away*. A newer member that cannot be unpacked, or a
+//! missing successor, is then reported as a *gap*: a time whose usage is lost.
+//!
+//! Some names are *ambiguous*: `app.1.log` may be a rotated file, or the live log of another worker process. This is
+//! decided for a whole *series*, the members in one directory whose names differ only in digits. An ambiguous series is
+//! *foreign*, and does not count, unless something shows that it is the log's *own*.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +37,7 @@ use crate::scan::periods::archive_periods;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{FoundFile, Walk};
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// The size of the largest archive without content, which is that of xz.
 const MAX_EMPTY_ARCHIVE_BYTES: u64 = 32;
@@ -48,7 +58,7 @@ enum Fate {
 #[derive(Debug, Clone, Copy)]
 struct PreviousLog<'a> {
     id: FileId,
-    tracked: &'a Tracked,
+    tracked: &'a FileEntry,
 }
 
 /// What is known about the rotations of one log.
@@ -58,11 +68,12 @@ struct Rotation<'a> {
     fate: Fate,
     /// The last scan that could read all files of the log.
     since_ms: u64,
-    /// True if a later scan has failed to read one of them.
+    /// True if a scan after `since_ms` has failed to read one of the log's files.
     was_unreadable: bool,
-    /// True if that scan was too long ago for a running agent.
+    /// True if `since_ms` is more than a minute ago.
     was_away: bool,
-    /// The stamp of the previous log, if it was deleted but is still open, so that it is counted to its end.
+    /// The size and times of the previous log, if it has left the log's path but the agent still has it open. It is
+    /// then counted to its end, even if it was deleted.
     open_stamp: Option<Stamp>,
 }
 
@@ -79,9 +90,11 @@ impl Tailer {
         files
     }
 
+    /// Does the work of `follow_rotations` for one log.
     fn follow_rotation(&mut self, scan: &mut ScanResult<'_>, family: &Family, logs: &Logs<'_>) -> Vec<FoundFile> {
         let watch = &self.watches[family.watch];
         let is_first_scan = is_new(scan.state, watch);
+        // `target` differs from `log` if that is a symbolic link. `None` means never read, and is less than any time.
         let read_ms = self.history.family_read_ms(&family.log).min(self.history.family_read_ms(&family.target));
         let since_ms = if is_first_scan { scan.now_ms } else { read_ms.unwrap_or(self.history.started_ms(watch)) };
 
@@ -90,6 +103,8 @@ impl Tailer {
         if unseen.is_empty() {
             return Vec::new();
         }
+
+        // Archives that are older than the watch (the configured path) are never unpacked.
         if is_first_scan {
             for member in unseen.iter().map(|at| &family.members[*at]).filter(|member| member.is_archive) {
                 scan.pass_over_archive(member.id, member.stamp, &member.path);
@@ -104,9 +119,11 @@ impl Tailer {
 
         // Plain files are looked up like any new file, while archives go into the queue.
         let mut files = Vec::new();
-        let (own, foreign): (Vec<usize>, Vec<usize>) = unseen.iter().partition(|at| is_own(&family.members[**at]));
-        for member in own.iter().map(|at| &family.members[*at]) {
+        let (unseen_own, unseen_foreign): (Vec<usize>, Vec<usize>) =
+            unseen.iter().partition(|at| is_own(&family.members[**at]));
+        for member in unseen_own.iter().map(|at| &family.members[*at]) {
             scan.rotated.entry(family.log.clone()).or_default().push(member.path.clone());
+            // The insertion fails if the walk has already found the file.
             if !member.is_archive && rotation.may_be_uncounted(member) && scan.present.insert(member.id) {
                 let Member { id, stamp, .. } = *member;
                 let rotated_from = Some(family.log.clone());
@@ -114,13 +131,15 @@ impl Tailer {
             }
         }
 
-        let members: Vec<usize> = (0..family.members.len()).filter(|at| is_own(&family.members[*at])).collect();
-        // An archive that an earlier scan could not read may hold the previous log.
+        let all_own: Vec<usize> = (0..family.members.len()).filter(|at| is_own(&family.members[*at])).collect();
+        // An archive that is still queued from an earlier scan may hold the previous log, so it is too early to report
+        // that log as deleted. This is checked before the new archives join the queue.
         let has_waiting_archive = family.members.iter().any(|member| self.archives.contains(member.id, &member.stamp));
-        self.queue_archives(scan, &rotation, &members, &own);
-        self.report_foreign(scan, &rotation, &foreign);
-        if !has_waiting_archive && let Some(next) = rotation.first_file_after_deletion(&own) {
+        self.queue_archives(scan, &rotation, &all_own, &unseen_own);
+        self.report_foreign(scan, &rotation, &unseen_foreign);
+        if !has_waiting_archive && let Some(next) = rotation.first_file_after_deletion(&unseen_own) {
             let reason = "it was rotated and deleted before the agent could read it".to_owned();
+            // The gap ends when the oldest surviving file begins: at the earlier of its two times, if both are known.
             let to_ms = next.stamp.created_ms().unwrap_or(u64::MAX).min(next.stamp.modified_ms());
             self.missing.add_gap(&family.log, since_ms, to_ms, reason);
         }
@@ -141,7 +160,7 @@ impl Tailer {
         &self,
         scan: &ScanResult<'_>,
         family: &'a Family,
-        entries: &[(FileId, &'a Tracked)],
+        entries: &[(FileId, &'a FileEntry)],
         since_ms: u64,
     ) -> Rotation<'a> {
         let previous = previous_log(family, entries);
@@ -160,6 +179,7 @@ impl Tailer {
         }
     }
 
+    /// Looks for the previous log at its own path, then among the members by its inode, and finally by its head.
     fn fate(&self, family: &Family, previous: PreviousLog<'_>, since_ms: u64) -> Fate {
         let mark = &previous.tracked.mark;
         if family.live.as_ref().is_some_and(|live| self.is_unrotated(live, mark, since_ms)) {
@@ -178,7 +198,8 @@ impl Tailer {
     }
 
     fn is_unrotated(&self, live: &FoundFile, mark: &Mark, since_ms: u64) -> bool {
-        // An empty log may have been filled, copied and emptied again.
+        // An empty log has no content to compare, and may have been filled, copied and emptied again. It is only known
+        // to be unrotated if it has not been modified.
         if mark.offset == 0 {
             return mark.may_belong_to(&live.stamp) && !is_recent_stamp(&live.stamp, since_ms);
         }
@@ -196,12 +217,14 @@ impl Tailer {
     ) {
         let Rotation { family, since_ms, .. } = *rotation;
         for period in archive_periods(family, members, since_ms) {
-            // The rotation comes after the archive's last byte, which may also be counted from a file that is still open.
+            // Bytes that follow a rotation are dated no earlier than it. The rotation is placed 1 ms after the
+            // archive's last write, so that this does not affect the archived bytes if they are counted from a file
+            // that is still open.
             for log in [&family.log, &family.target] {
                 scan.rotation_times.entry(log.clone()).or_default().insert(period.to_ms + 1);
             }
             let member = &family.members[period.member];
-            if unseen.binary_search(&period.member).is_err() || self.counts_as_it_is(member) {
+            if unseen.binary_search(&period.member).is_err() || self.counts_compressed_size(member) {
                 continue;
             }
 
@@ -216,11 +239,12 @@ impl Tailer {
                 continue;
             }
 
-            // The successor's new bytes are younger than the last scan that saw it as the log, even if another file was
-            // unreadable.
+            // An unreadable member holds `since_ms` back, although the log itself may have been read later. The
+            // successor's new bytes were written after that later read.
             let log_read_ms = self.history.last_read_ms(&family.log).unwrap_or(since_ms);
             let was_log = matches!(role, Role::Successor(_)) && log_read_ms < member.stamp.modified_ms();
             let from_ms = if was_log { log_read_ms.max(since_ms) } else { period.from_ms };
+            // A program that writes straight to `app-2026-11-25.log` has no `app.log`, so the dated name is reported.
             let is_dated = family.live.is_none() && self.watch_index(&unpacked_path(&member.path)).is_some();
             self.archives.push(PendingArchive {
                 file: member.id,
@@ -237,7 +261,7 @@ impl Tailer {
     }
 
     /// Returns true if a watch counts an archive's size on disk.
-    fn counts_as_it_is(&self, archive: &Member) -> bool {
+    fn counts_compressed_size(&self, archive: &Member) -> bool {
         self.watch_of(&archive.path).is_some_and(|watch| watch.count_compressed)
     }
 
@@ -273,13 +297,14 @@ impl Tailer {
 }
 
 impl Rotation<'_> {
-    /// Returns the ambiguous directories and namings that this log is known to be rotated to.
-    fn own_series(&self, entries: &[(FileId, &Tracked)]) -> BTreeSet<Series> {
+    /// Returns the series that this log is known to be rotated to: those that one of its tracked files (`entries`) has
+    /// moved to, and that of the successor. If the previous log was not found, weaker evidence is accepted too.
+    fn own_series(&self, entries: &[(FileId, &FileEntry)]) -> BTreeSet<Series> {
         let members = &self.family.members;
-        let mut open: BTreeSet<Series> =
+        let mut ambiguous: BTreeSet<Series> =
             members.iter().filter(|member| member.is_ambiguous).map(|member| Series::of(&member.path)).collect();
-        if open.is_empty() {
-            return open;
+        if ambiguous.is_empty() {
+            return ambiguous;
         }
 
         let moved = entries.iter().filter(|(_, tracked)| tracked.path() != tracked.origin());
@@ -289,18 +314,19 @@ impl Rotation<'_> {
         }
 
         if self.fate == Fate::Unknown {
-            open.retain(|series| !own.contains(series) && self.is_own_series(series, entries));
-            own.append(&mut open);
+            ambiguous.retain(|series| !own.contains(series) && self.is_own_series(series, entries));
+            own.append(&mut ambiguous);
         }
         own
     }
 
     /// Looks for evidence that a series is the log's, although the previous log has no successor in it.
-    fn is_own_series(&self, series: &Series, entries: &[(FileId, &Tracked)]) -> bool {
+    fn is_own_series(&self, series: &Series, entries: &[(FileId, &FileEntry)]) -> bool {
         let members = self.family.members.iter().filter(|member| Series::of(&member.path) == *series);
         let mut members: Vec<&Member> = members.collect();
 
-        // Another worker's live log would be older than the previous scan, or would be written after this one.
+        // A file such as `app.1.log` was rotated if it was created since the previous scan, and has not been written to
+        // after the live log. Another worker's log would be older, or would still be growing.
         let is_fresh_copy = |member: &&Member| {
             member.naming == Naming::InnerNumber
                 && member.path.parent() == self.family.target.parent()
@@ -327,10 +353,12 @@ impl Rotation<'_> {
         member.stamp.modified_ms() > self.since_ms && (self.fate != Fate::Unrotated || self.was_unreadable)
     }
 
-    /// Places the archive with this index in the sequence of the log's files.
+    /// Places the archive with this index relative to the previous log. An `Earlier` archive is taken to be counted
+    /// already, a `Later` one is new, and an `Unknown` one is judged by its content alone.
     fn role(&self, index: usize) -> Role {
         let members = &self.family.members;
-        // A plain file that is younger than its content has been unpacked.
+        // `is_after` is true if this archive is at least as new as `other`, which is or was an archive too. A plain
+        // file that was created after its last modification has been unpacked from one.
         let was_archive = |file: &Member| file.is_archive || file.stamp.created_ms() > Some(file.stamp.modified_ms());
         let is_after = |other: &Member| was_archive(other) && !other.stamp.is_written_after(&members[index].stamp);
         match (self.fate, self.previous) {
@@ -352,7 +380,8 @@ impl Rotation<'_> {
         plain.is_some_and(|plain| plain.stamp.created_ms() <= archive.stamp.created_ms())
     }
 
-    /// Returns true if a file may hold more than the few seconds of the log that a running agent can miss.
+    /// Returns true if failing to count this member would be a gap. That requires the agent to have been away, because
+    /// the few seconds that a running agent can lose to a rotation are not reported.
     fn is_missed(&self, member: &Member) -> bool {
         let is_written = |member: &Member| member.stamp.modified_ms() > self.since_ms && has_content(member);
         if !self.was_away || !is_written(member) {
@@ -362,6 +391,8 @@ impl Rotation<'_> {
         // The oldest such file may be the previous log, of which nothing is lost while it is open.
         let is_oldest =
             self.family.members.iter().find(|other| is_written(other)).is_some_and(|oldest| oldest.id == member.id);
+        // A member that was not modified before its creation has the time of its copying or compression. It can then
+        // look recent although the open log has been idle.
         let has_own_time = member.stamp.created_ms().is_some_and(|created_ms| created_ms <= member.stamp.modified_ms());
         let is_open = self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_own_time);
         !(is_oldest && is_open)
@@ -375,7 +406,9 @@ impl Rotation<'_> {
             return None;
         }
 
-        // The previous log may be in a file that cannot be read, or in an old one if it was idle until its rotation.
+        // Rule out the harmless reasons for a missing successor. An empty log has no head to be found by, so it may
+        // still be the live file, or be in any archive. Any other log may be in a file that cannot be read, or in one
+        // that looks old because the log was idle until its rotation.
         let mut unseen = unseen.iter().map(|at| &members[*at]).filter(|member| has_content(member));
         let newest_old = members.iter().rfind(|member| !is_recent(member, self.since_ms) && has_content(member));
         let is_accounted_for = if previous.is_empty() {
@@ -390,7 +423,7 @@ impl Rotation<'_> {
 }
 
 /// Returns the newest file that existed at the log's path, or else at that path with a date in it.
-fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a Tracked)]) -> Option<PreviousLog<'a>> {
+fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a FileEntry)]) -> Option<PreviousLog<'a>> {
     let existing = entries.iter().filter(|(id, tracked)| !id.is_content() && tracked.gone_ms.is_none());
     let at_path = existing.clone().filter(|(_, tracked)| tracked.path() == family.log);
 
@@ -415,6 +448,7 @@ fn is_recent(member: &Member, since_ms: u64) -> bool {
     is_recent_stamp(&member.stamp, since_ms)
 }
 
+/// Returns true if a file may have been modified since `since_ms`, allowing for coarse file times.
 fn is_recent_stamp(stamp: &Stamp, since_ms: u64) -> bool {
     stamp.modified_ms() + CLOCK_MARGIN_MS >= since_ms
 }

@@ -1,5 +1,12 @@
-//! Runs the steps of a scan, and holds what the agent remembers from one scan to the next. A scan does not change the
-//! agent's state; the resulting steps are applied only after they have been written to disk.
+//! Runs a *scan*: one pass over the files that the *watches* (configured paths or patterns) select, which finds the
+//! bytes that were written since the previous pass. `Tailer` holds what the agent remembers in between, and its other
+//! methods are in the neighboring modules.
+//!
+//! A *tracked* file has a *mark*: its counted length, with hashes that recognize those bytes. The mark of a truncated
+//! or deleted file is remembered as a *content*, so that its copies do not count again.
+//!
+//! A scan does not change the agent's state. It returns changes (*steps*), which are applied once they have been
+//! written to the state file (the *spool*).
 
 use std::io;
 use std::path::Path;
@@ -23,7 +30,7 @@ use crate::scan::result::ScanResult;
 use crate::scan::usage_log;
 use crate::scan::walk::{Walk, walk};
 use crate::spool::Spool;
-use crate::spool::state::{AgentState, Label, Step, Tracked};
+use crate::spool::state::{AgentState, FileEntry, Label, Step};
 
 /// The result of a scan.
 #[derive(Debug)]
@@ -49,8 +56,9 @@ pub(crate) struct Tailer {
     pub(super) history: ScanHistory,
     pub(super) archives: ArchiveQueue,
     pub(crate) missing: MissingList,
-    /// True if a file that is to be skipped changed too fast to be read.
-    pub(super) is_restless: bool,
+    /// True if a file whose existing content is to be skipped changed too fast to be read. The next scan must then be
+    /// treated as the watch's first scan again, or that content would count.
+    pub(super) must_skip_again: bool,
 }
 
 impl Tailer {
@@ -65,7 +73,7 @@ impl Tailer {
             history: ScanHistory::open(spool),
             archives: ArchiveQueue::open(spool.disk()),
             missing: MissingList::open(spool.disk()),
-            is_restless: false,
+            must_skip_again: false,
         }
     }
 
@@ -135,7 +143,7 @@ impl Tailer {
 
     fn begin_scan(&mut self, state: &AgentState, now_ms: u64) -> Walk {
         self.observations.round += 1;
-        self.is_restless = false;
+        self.must_skip_again = false;
 
         let walk = self.walk();
         self.notices.log_unmatched(&self.watches, &walk.unmatched);
@@ -152,7 +160,7 @@ impl Tailer {
         walk
     }
 
-    /// Returns true if a file belongs to a watch with a format.
+    /// Returns true if a file is a license usage log, whose lines are parsed instead of its bytes being counted.
     pub(super) fn is_read_elsewhere(&self, path: &Path) -> bool {
         self.others.iter().any(|other| other.covers(path) || other.covers(&rotated_log_path(path)))
     }
@@ -181,7 +189,7 @@ impl Tailer {
         let state = scan.state;
         let is_complete = !scan.is_full();
         let (mut steps, usage) = scan.steps();
-        if is_complete && !self.is_restless {
+        if is_complete && !self.must_skip_again {
             self.notices.log_existing(&self.watches);
             let new_watches = self.watches.iter().filter(|watch| is_new(state, watch));
             steps.extend(new_watches.map(|watch| Step::Begun(watch.name.clone())));
@@ -192,11 +200,12 @@ impl Tailer {
     /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.
     pub(super) fn last_seen_ms(&self, scan: &ScanResult<'_>, id: FileId, path: &Path, mark: &Mark) -> u64 {
         // The file may have been unreadable under its previous name.
-        let previous_path = scan.state.files.get(&id).or_else(|| scan.file(id)).map_or(path, Tracked::path);
+        let previous_path = scan.state.files.get(&id).or_else(|| scan.file(id)).map_or(path, FileEntry::path);
         let read_ms = [path, previous_path].into_iter().filter_map(|path| self.history.last_read_ms(path)).min();
         let read_ms = read_ms.unwrap_or(self.history.scanned_ms());
+        // If the same file is back after it was missing, the scans in between have not read it.
         match scan.state.files.get(&id) {
-            Some(Tracked { gone_ms: Some(gone_ms), mark: old, .. })
+            Some(FileEntry { gone_ms: Some(gone_ms), mark: old, .. })
                 if !id.is_content() && old.created_ns == mark.created_ns =>
             {
                 read_ms.min(*gone_ms)
@@ -216,19 +225,20 @@ impl Tailer {
         &mut self,
         scan: &mut ScanResult<'_>,
         id: FileId,
-        tracked: Tracked,
+        tracked: FileEntry,
         file: &File,
         grown: &Growth,
     ) {
         if scan.file(id).is_none_or(|before| before.mark != tracked.mark) {
             self.syncs.add(id, file);
         }
+        // The mark of the file's first 64 KiB is kept separately, to recognize older copies of it.
         if let Some(long) = grown.long {
-            scan.put_long(long, tracked.path());
+            scan.remember_prefix(long, tracked.path());
         }
         links::record_target(scan, id, tracked.path());
         scan.put(id, tracked);
-        self.observations.was_read(id);
+        self.observations.note_read(id);
         self.open_files.set_counted(id, grown.stamp);
     }
 
@@ -237,7 +247,7 @@ impl Tailer {
         &mut self,
         id: FileId,
         file: &File,
-        before: Option<&Tracked>,
+        before: Option<&FileEntry>,
         now_ms: u64,
     ) -> io::Result<Comparison> {
         self.observations.see(id, Stamp::from_metadata(&file.metadata()?));

@@ -4,6 +4,9 @@
 //! with a mark at 5,000 now has 7,000 bytes. If both hashes still match, 2,000 bytes count. Otherwise, it was
 //! rewritten. Its mark is then remembered, in case a copy turns up, and the file is *looked up*: compared with all
 //! counted content like a new one.
+//!
+//! A *watch* is a configured path or pattern. A file's *origin* is the first path that it had, under which its bytes
+//! are reported even after a rename. A remembered mark without a file is called a *content*.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,12 +16,12 @@ use crate::files::file::{Comparison, FileId, Mark, Stamp, growth};
 use crate::files::watched::{self, File};
 use crate::scan::growth::{NewBytes, is_written_beside};
 use crate::scan::links;
-use crate::scan::listings::Listings;
+use crate::scan::listings::{Depth, Listings};
 use crate::scan::names::{Naming, possible_logs};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::scan::walk::FoundFile;
-use crate::spool::state::Tracked;
+use crate::spool::state::FileEntry;
 
 /// The time without growth after which a deleted file is closed. Until then, a program may still write to it.
 const QUIET_MS: u64 = 40_000;
@@ -91,6 +94,7 @@ impl Tailer {
     /// Searches for the tracked files that no watch has found. Returns those whose content must be looked up.
     pub(super) fn find_missing_files(&mut self, scan: &mut ScanResult<'_>, listings: &mut Listings) -> Vec<FoundFile> {
         let state = scan.state;
+        // Scans are numbered from 1, so the first one after a start searches for everything.
         let searches_all = self.observations.round % SEARCH_EVERY == 1;
         let missing = state.files.iter().filter(|(id, tracked)| {
             let is_due = searches_all || tracked.gone_ms.is_none_or(|since| scan.now_ms.abs_diff(since) < SEARCH_MS);
@@ -160,7 +164,7 @@ impl Tailer {
         &mut self,
         scan: &mut ScanResult<'_>,
         id: FileId,
-        before: &Tracked,
+        before: &FileEntry,
         path: &Path,
     ) -> io::Result<Option<FoundFile>> {
         let Some(file) = self.open_files.reader(id, path)? else { return Ok(None) };
@@ -180,7 +184,7 @@ impl Tailer {
         &mut self,
         scan: &mut ScanResult<'_>,
         id: FileId,
-        before: &Tracked,
+        before: &FileEntry,
         file: &File,
     ) -> io::Result<Option<FoundFile>> {
         match self.compare(id, file, Some(before), scan.now_ms)? {
@@ -196,7 +200,8 @@ impl Tailer {
             }
             Comparison::Rewritten(_) => {
                 self.open_files.close(id);
-                // The old content was never seen under the file's new name, which may have been that of its copy.
+                // Remember the content under the path that it had before this scan. `before` may already have the
+                // inode's new path, at which that content was never seen.
                 scan.remember(id, scan.state.files.get(&id).unwrap_or(before));
                 // The inode may now belong to the next copy of the log, which must still be found.
                 scan.present.remove(&id);
@@ -232,7 +237,7 @@ impl Tailer {
     }
 
     /// Counts what was appended to a file since it was scanned. Returns false if it was truncated.
-    pub(super) fn catch_up(&mut self, scan: &mut ScanResult<'_>, id: FileId, tracked: Tracked) -> io::Result<bool> {
+    pub(super) fn catch_up(&mut self, scan: &mut ScanResult<'_>, id: FileId, tracked: FileEntry) -> io::Result<bool> {
         let Some(file) = self.open_files.reader(id, tracked.path())? else { return Ok(false) };
         let Comparison::Grown(mark) = self.compare(id, &file, Some(&tracked), scan.now_ms)? else { return Ok(false) };
         self.advance(scan, id, tracked, &file, mark)
@@ -244,7 +249,7 @@ impl Tailer {
         &mut self,
         scan: &mut ScanResult<'_>,
         id: FileId,
-        mut tracked: Tracked,
+        mut tracked: FileEntry,
         file: &File,
         mark: Mark,
     ) -> io::Result<bool> {
@@ -257,18 +262,20 @@ impl Tailer {
         if grown.bytes > 0
             && let Some(log) = self.abandoned_log(&tracked, &grown.stamp)
         {
-            tracked = Tracked::continuing(&log, tracked.path(), tracked.mark);
+            tracked = FileEntry::continuing(&log, tracked.path(), tracked.mark);
         }
 
         if grown.bytes > 0 && self.is_another_log(&tracked, &grown.stamp) {
             self.notices.log_another_log(tracked.path());
-            tracked = Tracked::new(tracked.path(), mark);
+            tracked = FileEntry::new(tracked.path(), mark);
         } else {
             let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
             let scanned_ms = self.last_seen_ms(scan, id, tracked.path(), &mark);
             scan.count(NewBytes::new(self.label(tracked.origin()), bytes, grown.stamp, Some(scanned_ms), scan.now_ms));
         }
 
+        // An uncertain mark says that the file was taken for a copy, and has not been counted. The new mark lacks that
+        // flag, so it only replaces such a mark if the file has grown.
         if !tracked.mark.is_uncertain() || mark.offset > tracked.mark.offset {
             tracked.mark = mark;
         }
@@ -278,7 +285,7 @@ impl Tailer {
 
     /// Returns the log that a growing file was renamed from before its watch started, if its program has never reopened
     /// the log. That is then empty and younger than the file.
-    fn abandoned_log(&self, tracked: &Tracked, stamp: &Stamp) -> Option<PathBuf> {
+    fn abandoned_log(&self, tracked: &FileEntry, stamp: &Stamp) -> Option<PathBuf> {
         let path = tracked.path();
         if self.watch_of(tracked.origin()).is_some() || self.watch_of(path).is_some() {
             return None;
@@ -294,7 +301,7 @@ impl Tailer {
     }
 
     /// Returns true if a growing file is only watched for its rotated name, and has never been the log.
-    fn is_another_log(&self, tracked: &Tracked, stamp: &Stamp) -> bool {
+    fn is_another_log(&self, tracked: &FileEntry, stamp: &Stamp) -> bool {
         self.watch_of(tracked.path()).is_none()
             && (self.watch_of(tracked.origin()).is_none() || is_written_beside(tracked.path(), stamp, tracked.origin()))
     }
@@ -304,11 +311,12 @@ impl Tailer {
 fn find_moved(
     scan: &ScanResult<'_>,
     id: FileId,
-    before: &Tracked,
+    before: &FileEntry,
     listings: &mut Listings,
 ) -> Option<(PathBuf, Stamp)> {
     let has_just_left = before.gone_ms.is_none();
-    if let Some(moved) = listings.find(before.path(), id, has_just_left) {
+    let depth = if has_just_left { Depth::Subdirectories } else { Depth::SameDirectory };
+    if let Some(moved) = listings.find(before.path(), id, depth) {
         return Some(moved);
     }
 
@@ -317,10 +325,10 @@ fn find_moved(
     if target.is_none() && has_just_left {
         target = links::current_target(before.path());
     }
-    listings.find(&target?, id, has_just_left)
+    listings.find(&target?, id, depth)
 }
 
 /// Returns true if a file's new bytes may be another file's. A file that was empty could not be recognized as a copy yet.
-const fn may_be_growing_copy(before: &Tracked, mark: &Mark) -> bool {
+const fn may_be_growing_copy(before: &FileEntry, mark: &Mark) -> bool {
     mark.offset > before.mark.offset && (before.mark.offset == 0 || before.copy_of.is_some())
 }

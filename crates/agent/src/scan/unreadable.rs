@@ -2,6 +2,10 @@
 //!
 //! Most hosts have a few private files and directories among their logs. Such a path only matters once something is
 //! written to it. Its size and times show that, and need no permission to read it.
+//!
+//! This runs at the end of each scan. A path that matters is listed as *unreadable*, and its bytes still count once it
+//! can be read. If it is deleted or truncated before that, it leaves a *gap*: a time whose usage is lost. To notice
+//! growth in a file that was never readable, its first size is recorded as its *existing part*.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +15,7 @@ use crate::dating::SLOT_MS;
 use crate::files::file::{FileId, Stamp};
 use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
-use crate::scan::listings::Listings;
+use crate::scan::listings::{Depth, Listings};
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
 use crate::scan::names::{possible_log_paths, unpacked_name};
 use crate::scan::result::ScanResult;
@@ -31,6 +35,7 @@ impl Tailer {
             return;
         }
         let still_listed: BTreeSet<FileId> = unreadable.iter().filter_map(|entry| entry.file).collect();
+        // Store the new list, and check what has become of each file on the previous one.
         for UnreadablePath { data, file, size } in self.missing.replace_unreadable(unreadable) {
             let Some(id) = file else { continue };
             let path = Path::new(&data.path);
@@ -115,7 +120,7 @@ impl Tailer {
             Ok(metadata) => FileId::from_metadata(&metadata).inode() == id.inode(),
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
-        if is_in_place || scan.present.contains(&id) || listings.find(path, id, true).is_some() {
+        if is_in_place || scan.present.contains(&id) || listings.find(path, id, Depth::Subdirectories).is_some() {
             return false;
         }
 

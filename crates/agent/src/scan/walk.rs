@@ -1,5 +1,9 @@
 //! Finds the files that match the watch patterns, or did so before they were rotated.
 //!
+//! A *watch* is a configured path or pattern. Each scan begins with this *walk*, which matches every pattern one
+//! component at a time, starting at `/`. For example, `/var/log/*.log` finds `app.log`. It also finds `app.log.1` as a
+//! rotated form of that log, because its last bytes may not be counted yet.
+//!
 //! Symbolic links to files are followed. Links to directories could form a cycle, so they are only followed if a
 //! pattern names them. A file with several names is counted once, under the first name found.
 
@@ -143,6 +147,7 @@ impl Walk {
             }
 
             let directory = self.directories.entry(path.to_owned()).or_default();
+            // The watch selects files in this directory, unless its last component names a subdirectory.
             directory.is_watched |=
                 !matches!(last, Part::Name(name) if directory.subdirectories.contains(OsStr::from_bytes(name)));
         }

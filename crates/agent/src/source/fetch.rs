@@ -1,4 +1,4 @@
-//! Fetches JSON from one address of a source.
+//! Fetches JSON from one address of a *source*, another license server that the agent polls.
 
 use quartermaster_types::api::SourceProblem as Problem;
 use reqwest::{StatusCode, Url};

@@ -32,7 +32,8 @@ pub(super) fn text(value: &Value) -> Option<String> {
     value.as_str().map(tidy).filter(|text| !text.is_empty())
 }
 
-/// Returns a meter. One that measures bytes starts from zero each day, and any other is a gauge.
+/// Returns a meter, which is a quantity that a license server limits. One that measures bytes starts from zero each
+/// day, and any other shows what is in use at the moment.
 pub(super) fn meter(name: &str, unit: &str, limit: Option<u64>, used: Option<u64>) -> SourceMeter {
     SourceMeter { name: tidy(name), unit: unit.to_owned(), daily: unit == "bytes", limit, used, read_at: None }
 }

@@ -1,4 +1,4 @@
-//! The data that a product's reader collects from a source.
+//! The data that is collected in one *reading* (poll) of a *source*, another license server that the agent monitors.
 
 use quartermaster_types::api::{
     Severity, SourceHolders, SourceLicense, SourceMessage, SourceMeter, SourceSurvey, SourceVerdict,
@@ -12,6 +12,7 @@ use crate::http::ReadError;
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) licenses: Vec<SourceLicense>,
+    /// The quantities that the server limits, each with its limit and its usage.
     pub(super) meters: Vec<SourceMeter>,
     /// The server's own view of its state: violations, warnings and messages.
     pub(super) verdict: SourceVerdict,
@@ -19,6 +20,7 @@ pub(super) struct Findings {
     pub(super) is_verdict_partial: bool,
     /// The hosts that hold seats, if the source was read with a status program.
     pub(super) holders: Option<SourceHolders>,
+    /// The details from a status program such as `lmstat`: each holder of seats, and whether the output was complete.
     pub(super) survey: Option<SourceSurvey>,
     /// The lines of a status program that were not understood. In a partial survey, the first says what is down.
     pub(super) unclear: Vec<String>,

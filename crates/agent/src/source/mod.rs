@@ -1,6 +1,10 @@
 //! Reads other license servers through their documented APIs, using only GET requests, or with their status programs.
 //! It builds a vendor-neutral report for each server.
 //!
+//! Such a server is a *source*, and one poll of it is a *reading*. A reading has the source's licenses, its *meters*
+//! (quantities with a limit and a usage), and its *verdict* (the server's own violations, warnings and messages). A
+//! status program such as `lmstat` also yields a *survey* of who holds the seats.
+//!
 //! Only known fields are copied. Response bodies are never logged, because some contain the license text.
 
 mod elastic;
@@ -44,7 +48,8 @@ const URL_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CONCURRENT_READS: usize = 200;
 /// Maximum number of licenses, and of meters, that are read from an API.
 const MAX_PER_SOURCE: usize = 1_000;
-/// The same for a status program. The cluster keeps fewer, but only it knows which features are bound.
+/// The same for a status program. The cluster keeps fewer, but must choose them itself, because only it knows which
+/// features it queues jobs for.
 const MAX_PER_PROGRAM: usize = 30_000;
 /// A daily counter is not read this close to midnight, because the server's clock may be on the other side of it.
 const MIDNIGHT: Duration = Duration::from_secs(120);
@@ -196,7 +201,8 @@ impl Reader {
             }
         }
 
-        // A complete reading clears the verdict without this field, which saves a second request to older nodes.
+        // The cluster takes a complete reading without a verdict to have an empty one. An empty verdict is therefore
+        // left out, because older nodes reject the field and would need a second request.
         let is_implied = partial.is_none() && verdict == Default::default();
         let verdict = (!is_verdict_partial && !is_implied).then_some(verdict);
 

@@ -9,6 +9,11 @@
 //! Each response names the journal position (`record`) that includes its reports, and the position of the cluster's
 //! last backup (`backup`). For example, a segment with the positions 90 to 120 stays while the backup is at 100, and is
 //! deleted once a backup is at 120 or later.
+//!
+//! Segments are numbered in order. After a restore, those up to `resend_to` have to be sent again, and their journal
+//! positions mean nothing in the new cluster. A *frame* is a record with a checksum. *Pending* reports are those that
+//! are not acknowledged yet; they are in the agent's state file (the *spool*), with which the segments share one size
+//! limit.
 
 use std::collections::VecDeque;
 use std::io;
@@ -220,7 +225,8 @@ impl RetainedReports {
         while let Some(number) = self.segments.get(first).map(|segment| segment.number) {
             let summary = self.summary(first).unwrap_or_default();
             let is_covered = backup.is_some_and(|backup| summary.last_record <= backup);
-            // A backlog is already old when it is acknowledged.
+            // Use the file's time and not that of its reports, which may already have been days old when they were
+            // sent.
             let acknowledged_ms = self.disk.modified_ms(&name(number)).unwrap_or(summary.newest_ms);
             let is_old = acknowledged_ms.saturating_add(KEPT_MS) < now_ms;
             if !is_covered && !is_old {
@@ -230,8 +236,10 @@ impl RetainedReports {
         }
     }
 
-    /// Deletes the oldest segments until the rest fits into `room`. While reports are sent again, they are kept again
-    /// before their old segment is deleted: a segment's size is left free for that.
+    /// Deletes the oldest segments until the rest fits into `room` bytes.
+    ///
+    /// Resent reports are stored anew before their old segment is deleted. The size of one segment is reserved for
+    /// that, and may only be used while there is something to resend.
     pub(crate) fn make_room(&mut self, room: u64) {
         let spare = if self.to_resend().is_some() { 0 } else { self.segment_bytes };
         while !self.is_empty() && self.segments.iter().map(|segment| segment.size).sum::<u64>() + spare > room {
@@ -298,7 +306,7 @@ impl RetainedReports {
         let Some(segment) = self.segments.iter_mut().find(|segment| segment.number == number) else { return };
         segment.refused_ms = Some(now_ms);
 
-        // No backup covers these reports.
+        // The cluster has not counted these reports, so they get a position that no backup can reach.
         let frame = Frame { record: u64::MAX, reports: refused };
         let bytes = frames::frame(FORMAT, &frame);
         match self.disk.replace(&name(number), &bytes) {

@@ -1,6 +1,9 @@
 //! Persists the id of the cluster that the agent reports to, and the ids of the clusters it was restored from. After a
 //! restore, the agent resends its retained reports and never reports to the old cluster again, unless an operator
 //! deletes the `cluster` file.
+//!
+//! A cluster gets a new id when it is restored from a backup. The retained reports are acknowledged ones that the
+//! backup may lack. They are stored in numbered files called *segments*; see `kept.rs`.
 
 use std::io;
 use std::sync::Arc;

@@ -1,6 +1,10 @@
-//! The agent's state on disk: a single file that consists of frames. The first frame holds the whole state, and each
-//! later frame holds a group of state changes (steps). Since all steps of a frame are written in one sync, offsets,
-//! reports and acknowledgements stay consistent.
+//! The *spool*, which is the agent's state on disk: how far each file is counted, and the usage reports that the
+//! cluster has not acknowledged.
+//!
+//! It is a single file of *frames*, which are records with a checksum. The first frame holds a snapshot of the state,
+//! and each later frame holds a group of changes (*steps*). Since all steps of a frame are written in one sync,
+//! offsets, reports and acknowledgements stay consistent. When the file has grown enough, it is compacted into a new
+//! snapshot.
 //!
 //! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame at the end
 //! of the file. That frame is ignored. Any other error means that the file is damaged and the state is lost.

@@ -1,6 +1,11 @@
 //! The agent's persistent state: each file's counted offset, usage that has been measured but not reported, and reports
 //! that have not been acknowledged. The state is only modified through steps, which are written to disk before they are
 //! applied.
+//!
+//! The file that holds the steps is the *spool*. Usage passes through it as follows. `Measured` adds bytes to a slave's
+//! *open* report. `Sealed` freezes that report, and gives it the next sequence number of the slave's *epoch*, a named
+//! run of numbers by which the cluster recognizes duplicates. `Sent` is written before the report leaves, and `Counted`
+//! or `SetAside` removes it. A *watch* is a configured path or pattern of files to measure.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;
@@ -23,9 +28,9 @@ pub(crate) struct Label {
     pub(crate) index: String,
 }
 
-/// A tracked file.
+/// What the agent knows about a file that it tracks, or about the counted content of one that is gone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Tracked {
+pub(crate) struct FileEntry {
     /// The offset up to which the file has been counted.
     pub(crate) mark: Mark,
     /// The path under which its bytes are reported: the first one it had.
@@ -39,10 +44,10 @@ pub(crate) struct Tracked {
     pub(crate) gone_ms: Option<u64>,
 }
 
-impl Tracked {
-    pub(crate) fn new(path: &Path, mark: Mark) -> Tracked {
+impl FileEntry {
+    pub(crate) fn new(path: &Path, mark: Mark) -> FileEntry {
         let origin = path.as_os_str().as_bytes().to_vec();
-        Tracked { mark, origin, renamed: None, copy_of: None, gone_ms: None }
+        FileEntry { mark, origin, renamed: None, copy_of: None, gone_ms: None }
     }
 
     pub(crate) fn origin(&self) -> &Path {
@@ -54,8 +59,8 @@ impl Tracked {
     }
 
     /// Returns a file at `path` that continues one that was first found at `origin`.
-    pub(crate) fn continuing(origin: &Path, path: &Path, mark: Mark) -> Tracked {
-        let mut tracked = Tracked::new(origin, mark);
+    pub(crate) fn continuing(origin: &Path, path: &Path, mark: Mark) -> FileEntry {
+        let mut tracked = FileEntry::new(origin, mark);
         tracked.seen_at(path);
         tracked
     }
@@ -66,7 +71,7 @@ impl Tracked {
     }
 
     /// Returns the same file, missing since `now_ms` if it was there until now.
-    pub(crate) fn missing(mut self, now_ms: u64) -> Tracked {
+    pub(crate) fn missing(mut self, now_ms: u64) -> FileEntry {
         self.gone_ms.get_or_insert(now_ms);
         self
     }
@@ -128,7 +133,7 @@ pub(crate) struct AgentState {
     /// True if an earlier spool was lost. Content that files have when their watch starts is then not counted: it was
     /// counted before or is lost.
     pub(crate) after_loss: bool,
-    pub(crate) files: BTreeMap<FileId, Tracked>,
+    pub(crate) files: BTreeMap<FileId, FileEntry>,
     /// Watches whose files have been scanned at least once.
     pub(crate) scanned_watches: BTreeSet<String>,
     /// The report that is collecting rows.
@@ -176,7 +181,7 @@ pub(crate) struct LogPosition {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
     /// A file is tracked from now on, or its counted offset has moved.
-    Tracked(FileId, Box<Tracked>),
+    Tracked(FileId, Box<FileEntry>),
     /// A file is no longer tracked.
     Forgotten(FileId),
     /// A watch's files have been scanned for the first time.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::files::file::{FileId, Fingerprint, Mark};
 use crate::scan::result::{MAX_MISSING_FILES, ScanResult};
-use crate::spool::state::{AgentState, Step, Tracked};
+use crate::spool::state::{AgentState, FileEntry, Step};
 use crate::tests::fixture::{Fixture, bytes};
 use crate::tests::race::operations;
 
@@ -16,7 +16,7 @@ fn deleted(path: &Path, number: u64, is_content: bool) -> Step {
     let head = Fingerprint::of(&text);
     let mark = Mark { offset: 40, created_ns: number, head, tail: head };
     let id = if is_content { FileId::of_content(&mark) } else { FileId::made_up(number) };
-    Step::Tracked(id, Box::new(Tracked::new(path, mark).missing(number)))
+    Step::Tracked(id, Box::new(FileEntry::new(path, mark).missing(number)))
 }
 
 #[test]

@@ -147,13 +147,13 @@ fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scrap
     added(&mut fixture, JUST_STARTED);
     added(&mut fixture, "b{t=\"a\"} 5\n");
     fixture.send_all();
-    for (is_down, is_tracked, heartbeat, reports) in
+    for (is_down, can_check_in, heartbeat, reports) in
         [(false, false, false, 1), (false, true, true, 1), (false, false, true, 2), (true, false, true, 2)]
     {
         if is_down {
             fixture.meter().scrape_failed(&counter(), 1, None).unwrap();
         }
-        fixture.meter().is_tracked = is_tracked;
+        fixture.meter().can_check_in = can_check_in;
         fixture.meter().seal_teams(1, heartbeat).unwrap();
         fixture.send_all();
         assert_eq!(fixture.cluster.accepted.len(), reports);
@@ -164,7 +164,7 @@ fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scrap
 fn an_idle_team_from_an_older_agent_becomes_transient_with_one_empty_report() {
     let mut fixture = Fixture::new();
     fixture.meter().spool.commit(vec![Step::Sealed { at_ms: 1 }.for_slave(Some(&"a@h".to_owned()))]).unwrap();
-    fixture.meter().is_tracked = true;
+    fixture.meter().can_check_in = true;
     added(&mut fixture, "b{t=\"a\"} 5\n");
     for _ in 0..3 {
         fixture.meter().seal_teams(1, true).unwrap();
@@ -265,7 +265,7 @@ fn the_state_stops_growing_while_names_come_and_go() {
     assert_eq!((slaves["pay@h"], slaves["pr-20-000@h"], slaves.len()), (5_000, 3, 20_001));
 
     fixture.now_ms += 2 * 86_400_000;
-    fixture.meter().is_tracked = true;
+    fixture.meter().can_check_in = true;
     added(&mut fixture, "");
     fixture.restart();
     assert_eq!((fixture.state().others.len(), fixture.state().counted_bytes), (0, 25_002));

@@ -5,7 +5,8 @@
 //! i="18F9C3EA-EBB2-497C-801A-098D0C52F9E2" pool="auto_generated_pool_enterprise" b=2034451 poolsz=53687091200
 //! ```
 //!
-//! `i` is the indexer's GUID and `b` the number of bytes. `s` and `h` are empty if Splunk has squashed them. Daily
+//! `i` is the indexer's GUID and `b` the number of bytes. The source `s` and the host `h` are empty if Splunk has
+//! dropped them because there were too many combinations. The text before `b` is called the line's *series*. Daily
 //! summaries (`type=RolloverSummary`) only repeat these lines, and are ignored.
 
 use chrono::NaiveDate;

@@ -1,4 +1,7 @@
 //! Reads a license usage log, and checks after each read that the file is still the same log.
+//!
+//! Such a log has a line for each amount that an indexer has used. It is identified by the hash of its first line,
+//! which survives a rename, and changes if rotation truncates the file and the next log begins in it.
 
 use std::io;
 use std::path::Path;

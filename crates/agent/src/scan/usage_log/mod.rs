@@ -4,6 +4,10 @@
 //! For each log, the spool stores the read offset and [which lines](crate::spool::seen) it contained. An edited file is
 //! read again, but lines seen in any log are skipped. This state is written together with the reports, so each line
 //! counts exactly once.
+//!
+//! The *spool* is the agent's state file, and a `Step` is one change to it. A *watch* is a configured path or pattern,
+//! and has up to two stored times. Lines before its *start* are existing content, which follows the `existing` setting.
+//! With `existing = "recent"`, it also has a *cutoff* three days earlier, before which lines are skipped.
 
 mod line;
 mod log_file;
@@ -88,6 +92,7 @@ impl UsageLogs {
         for found in self.ordered(files).into_iter().chain(second_walk) {
             let result = LogFile::open(&found.path).and_then(|file| {
                 let Some(file) = file else { return Ok(None) };
+                // Any further file with the same first line is a copy.
                 let is_main = present.insert(file.id);
                 reading.read(&file, counting_rules(state, &self.watches[found.watch], is_main, now_ms))
             });

@@ -8,6 +8,10 @@
 //! For example, a log with lines from 10:00 to 11:00 has been read. Somebody deletes a line in the middle, and lines up
 //! to 11:05 are appended. The whole file is read again, but the retired summary covers everything up to 11:00, so only
 //! the last five minutes count.
+//!
+//! Lines from before the agent began to watch the log are treated differently if their license day is *final*, which
+//! means that the cluster no longer accepts ordinary reports for it. They count toward the current day if the operator
+//! has asked for existing content (`Origin::Requested`), and are otherwise left out.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -171,8 +175,9 @@ impl<'a> Reading<'a> {
         let start = cursor.offset;
         let result = if start < file.length { self.read_lines(&mut cursor, tail) } else { Ok(()) };
 
-        // Content that is skipped must be read in full, or the remainder would be counted later. Without an error, and
-        // if the file is still the same log, only an incomplete last line can remain.
+        // The offset is only saved once it is past the content to skip, or the next pass would count the remainder. It
+        // may fall short by an incomplete last line. That is the case if there was no error and the file is still the
+        // same log, which the empty read `before(0)` checks.
         let has_skipped_all = cursor.offset >= cursor.counts_from;
         if cursor.offset > start && (has_skipped_all || (result.is_ok() && file.before(0)?.is_some())) {
             self.changed.insert(file.id, (cursor.offset, cursor.seen.clone()));

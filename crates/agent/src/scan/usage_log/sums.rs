@@ -1,6 +1,11 @@
 //! Sums usage lines by indexer, label and 15-minute interval, and turns the sums into reports.
 //!
 //! A *series* is the text in a line that names its indexer and label. Many lines repeat it, so it is parsed only once.
+//!
+//! The lines come from a license usage log, and each indexer is reported as a slave. A *label* is the source,
+//! sourcetype, host and index of a report's row. No license day begins within a quarter of an hour, so each sum belongs
+//! to one day. Lines from before the agent began to watch the log have another `Origin`, and get separate reports. To
+//! *seal* a report is to give it its sequence number, after which it can be sent.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -79,6 +84,7 @@ impl Sums {
     pub(super) fn add(&mut self, series: usize, origin: Origin, at_ms: Option<u64>, bytes: u64) {
         let at_ms = at_ms.unwrap_or(0);
         let sum = self.sums.entry(SumKey { series, origin, slot: at_ms / SLOT_MS }).or_insert_with(|| {
+            // The sum can still grow, so the row's size is estimated with the longest possible number.
             self.weight += weight(&self.series[series].label, u64::MAX);
             Sum::default()
         });

@@ -1,4 +1,8 @@
 //! Reads a license server by running a status program. The names of users are left out unless a setting asks for them.
+//!
+//! A status program, such as `lmstat`, lists the server's *features* (its seat types) and the *holders* of their seats.
+//! Each feature becomes a *meter*, which is a limit with its usage, and a license for each of its expiry dates. The
+//! holders are sent to the cluster as the *survey*.
 
 pub mod flexnet;
 mod json;
@@ -31,7 +35,7 @@ use crate::program::{self, RunError};
 
 /// Maximum size of a program's output. `lmstat` prints about 100 bytes for each holder.
 const MAX_OUTPUT_BYTES: usize = 16 << 20;
-/// Maximum number of checkouts in a survey. The cluster keeps fewer, but prefers those of bound features.
+/// Maximum number of checkouts in a survey. The cluster keeps fewer, and prefers the features that it queues jobs for.
 const MAX_CHECKOUTS: usize = 50_000;
 /// Time for which expiry dates are reused while the numbers of seats stay the same.
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
