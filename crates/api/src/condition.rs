@@ -1,4 +1,7 @@
 //! Conditional writes (RFC 9110): `ETag`, `If-Match`, and `If-None-Match: *`.
+//!
+//! A tag is the version of an object, such as a pool. This module only parses the headers and attaches the condition to
+//! the command. The state machine checks it when it applies the command, so no other write can come in between.
 
 use hyper::header::{IF_MATCH, IF_NONE_MATCH};
 use quartermaster_core::domain::command::Command;
@@ -15,7 +18,7 @@ use super::response::Response;
 /// Maximum number of tags in `If-Match`.
 const MAX_TAGS: usize = 16;
 
-/// Returns an object's quoted entity tag, or `None` before rules version 7.
+/// Returns an object's quoted entity tag. There are no tags until the cluster has been upgraded to rules version 7.
 pub(super) fn etag(state: &State, object: VersionedObject<'_>) -> Option<String> {
     object.version(state).map(quoted)
 }

@@ -161,8 +161,8 @@ pub enum Needs {
     Authenticated,
     /// Valid credentials with this right.
     Right(Right),
-    /// Any valid credentials, including the token of a closing session, which all other endpoints reject. This lets the
-    /// session poll the status of its jobs.
+    /// Any valid credentials, including the token of a Nuix session that has logged out but stays open for its jobs.
+    /// All other endpoints reject that token. This lets the session poll the status of its jobs.
     Job,
 }
 
@@ -178,7 +178,8 @@ pub struct Call {
     /// The caller; `None` for public endpoints only.
     pub caller: Option<Caller>,
     pub credentials: Option<Credentials>,
-    /// The state that the caller was authenticated against. Reads are served from it. Submitting a write releases it.
+    /// A snapshot of the state that the caller was authenticated against. Reads are served from it. Submitting a write
+    /// sets it to `None`, because the state machine must copy whatever it modifies while a snapshot shares it.
     pub view: Option<View>,
 }
 

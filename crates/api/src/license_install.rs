@@ -50,9 +50,11 @@ impl Call {
             other => other?,
         };
 
-        // A program license is only valid at the sites that it names.
+        // A license for a vendor's own program names the *sites*, or installations, at which it is valid. A node takes
+        // its site id from its cluster's certificates.
         if let Some(terms) = license.program() {
-            // Until the cluster is upgraded, a license for the right site would not help.
+            // If the cluster needs an upgrade to accept such licenses, report that first. Otherwise the user might
+            // obtain a license for the right site, only to have it rejected too.
             let install = Command::InstallLicense { license: Box::new(license.clone()), replaced: None };
             check_rules_version(self.view().state.rules, &install)?;
 

@@ -57,8 +57,9 @@ pub async fn check_password(
     Ok((caller, local.state.settings.session_ms))
 }
 
-/// Creates a token. Only its hash is stored, so a retry cannot return the original token. Instead, `decide` rotates the
-/// token and the retry returns the new one.
+/// Creates a token, and returns its secret and its metadata. Only the secret's hash is stored, so a retry with the same
+/// idempotency key cannot return the original secret. Instead, the state machine gives the existing token the retry's
+/// new secret.
 ///
 /// # Errors
 /// Fails if the command is refused, or this node cannot serve it.
@@ -69,6 +70,7 @@ pub async fn make_token(
     request: &TokenRequest,
 ) -> Result<(String, Token), ApiError> {
     let (token, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
+    // This text takes the place of the request's body, which may contain a password, in recognizing a retry.
     let scope = format!("token {} {:?} {} {}", request.user, request.kind, request.label, request.ttl_ms);
     let key = idempotency_key(head, scope.as_bytes())?;
 

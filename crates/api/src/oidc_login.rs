@@ -1,7 +1,10 @@
 //! Signs in with OpenID Connect: finds the account for a verified ID token, and creates its login.
 //!
-//! A public provider signs tokens for everybody, so a sign-in is proposed only if it would succeed. Failures go to the
-//! node's log instead of the journal.
+//! A *job* signs in as an existing user, who must have a *trust rule* whose claims the token matches. A *person* gets
+//! an account of their own, if one of their groups at the provider is *linked* to a user group.
+//!
+//! A public provider signs tokens for everybody, so strangers could fill the journal with refusals. A sign-in is
+//! therefore tried on a copy of the state before it is submitted, and failures go to the node's log.
 
 use quartermaster_core::domain::account::oidc::sign_in::{Holder, SignIn};
 use quartermaster_core::domain::account::oidc::{Fingerprint, Identity, OidcCommand, OidcRefusal, TrustRule};
@@ -125,7 +128,8 @@ pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<
     sign_in(cx, head, view, user, identity, holder).await
 }
 
-/// Returns the fingerprints of a job's claims. The list of all claims is bounded, so those that `rules` name are added.
+/// Returns hashes of a job's claims, with which the cluster can match later trust rules without storing the claims.
+/// `Claims::pairs` may cut the list short, so the claims that `rules` name are added explicitly.
 fn fingerprints(provider: &str, claims: &Claims, rules: &Set<TrustRule>) -> Vec<Fingerprint> {
     let named = rules.iter().flat_map(|rule| &rule.claims).filter(|(name, value)| claims.has(name, value));
     let all = claims.pairs().into_iter().chain(named.map(|(name, value)| (name.to_string(), value.to_string())));
@@ -257,7 +261,8 @@ async fn sign_in(
     drop(view);
 
     let reply = submit(cx, head, &actor, None, &command).await?;
-    // A person who has left all linked groups is only removed from them.
+    // If a person has left all linked groups, the command succeeds in order to remove their memberships, but creates no
+    // token.
     let token = created_token(&reply).ok_or(Refusal::Oidc(OidcRefusal::NoLinkedGroup))?;
     Ok((if head.dry_run { String::new() } else { secret }, token))
 }

@@ -1,4 +1,9 @@
 //! The pipeline that every request passes through: routing, authentication, the handler, error formatting and metrics.
+//!
+//! It is generic over the *dialect*, which is the native API or a vendor's. A route that is marked *quick* normally
+//! runs on the thread that received the request, and others are *offloaded* to a second runtime if the node has one. A
+//! *long* route, such as a stream or a long poll, gets an extended deadline. A *view* is a snapshot of the replicated
+//! state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -104,6 +109,7 @@ pub(super) async fn serve<D: Dialect>(cx: Arc<Context>, request: Request) -> Res
         Err(error) => ("other", Err(error), body),
     };
 
+    // A client can ask for headers with the cluster's id and members, which it uses for failover.
     let disclosure = route.and_then(|route| Disclosure::of(&head, route, &result));
     let mut response = match result {
         Ok(response) => response,
@@ -225,8 +231,8 @@ async fn authenticate_and_handle<D: Dialect>(
         call.log_rejection(error);
     }
 
-    // A long read may have waited for a record, or for its turn to scan the journal. The future is boxed, so that it
-    // does not enlarge that of every request.
+    // The caller may have lost access while a long read waited, so check again before returning the data. The future is
+    // boxed, so that it does not enlarge that of every request.
     if result.is_ok()
         && (is_read(&call.head, route) || call.head.dry_run)
         && (route.is_long || D::is_long(&call.head))
@@ -341,6 +347,8 @@ async fn check_access(
 ) -> Result<Caller, Denial> {
     let queue = if shedding::is_for_agents(route) { PasswordQueue::Agents } else { PasswordQueue::General };
     let caller = cx.access.authenticate_in(queue, credentials, &view.state, head.peer).await?;
+    // Some tokens outlive their login for one purpose: to poll the jobs of a closing session, or to keep seats. They
+    // are invalid on all other routes.
     if (caller.closing && route.needs != Needs::Job) || (caller.is_lapsed && !route.is_for_lapsed) {
         return Err(AuthError::Wrong.into());
     }

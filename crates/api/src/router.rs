@@ -58,7 +58,7 @@ pub struct Route {
     /// True if the owners of pools may call the route without its right. The handler must then limit its response to
     /// their pools.
     pub is_for_owners: bool,
-    /// True if a token that is now good only for its seats may call the route.
+    /// True if the route accepts a *lapsed* token, which is no longer valid except to let a job keep its seats.
     pub is_for_lapsed: bool,
     /// The query parameters of a native route.
     pub query: &'static [Parameter],

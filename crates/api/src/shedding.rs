@@ -2,6 +2,9 @@
 //!
 //! The listener keeps part of its connections in reserve, and tells each request how much of it is left. Waiting
 //! clients are turned away first, then usage reports and other requests. Held seats and administrators come last.
+//!
+//! The *last reserve* is the final eighth of the connections. It is divided into *shares*, such as the requests about
+//! one user's seats. Each share has a limit, so that one user cannot take the whole reserve.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -92,7 +95,7 @@ pub(super) fn extra_report_delay_ms(call: &Call, settings: &Settings) -> u64 {
     }
     record(&call.cx, &call.head, Work::Usage);
 
-    // The delay must not make a slave look silent.
+    // A slave counts as silent after `silent_after_ms` without a report, so the delay is at most a quarter of that.
     let interval = settings.report_interval_ms;
     interval * MAX_SKIPPED_INTERVALS.min(settings.silent_after_ms / interval / 4)
 }
@@ -102,7 +105,8 @@ pub(super) fn own_seat_id(call: &Call) -> Option<u64> {
     let user = &call.caller().actor.user;
     let state = &call.view().state;
     let id = match call.route.path.strip_prefix("/api/v1/sessions")? {
-        // A repeated checkout has no id in its path, but the reply stored for its idempotency key has one.
+        // A repeated checkout has no id in its path. The reply stored for its idempotency key has the id of whatever
+        // the first request created, in the field `token`.
         "" => state.replies.keys.get(user, &call.head.header("idempotency-key")?.into())?.0.token?,
         _ => call.number().ok()?,
     };

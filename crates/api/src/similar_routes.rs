@@ -20,7 +20,7 @@ const OTHER_SEGMENTS: [&str; 3] = ["nuix-restful-service", "servicesNS", "v2"];
 
 /// Returns a question such as `did you mean /svc/about?`, if a route with the request's method has a similar path.
 pub(super) fn suggestion(head: &Head) -> Option<String> {
-    // Following the suggestion would make the change for real.
+    // A suggested path would lack the `dry-run` segment, so a user who followed it would make the change for real.
     if head.dry_run {
         return None;
     }

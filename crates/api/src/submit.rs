@@ -1,4 +1,9 @@
 //! Submits commands to the replicated log, together with the idempotency key and origin from the request's headers.
+//!
+//! A client that sends an *idempotency key* can retry a write without applying it twice. The *origin* tells the journal
+//! where a request came from, and why. In a dry run, the command is applied only to a copy of the state.
+//!
+//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
 
 use hyper::header::USER_AGENT;
 use quartermaster_core::codec::sha256::sha256;
@@ -47,6 +52,7 @@ pub(super) fn origin(head: &Head) -> Result<Origin, BadRequest> {
     let client = head.header(USER_AGENT).unwrap_or_default();
     Ok(Origin {
         request: head.id_text().into(),
+        // Origins are stored only since rules version 6, so the address always has that version's form.
         address: client_address(RULES_6, head.peer),
         client: client.chars().take(MAX_NAME_CHARS).collect::<String>().into(),
         reason: reason.into(),
@@ -82,6 +88,7 @@ impl Call {
     /// Fails if the command is refused, or this node cannot serve it.
     pub async fn submit(&mut self, mut command: Command, body: &[u8]) -> Result<Reply, ApiError> {
         let rules = self.view.as_ref().map_or(RULES_6, |view| view.state.rules);
+        // Clear the fields that an older cluster cannot store, if they would change nothing.
         command.adapt_to(rules);
         debug_assert!(
             self.route.is_versioned == VersionedObject::of(&command).is_some()
@@ -98,8 +105,8 @@ impl Call {
 
         self.view = None;
         let mut key = idempotency_key(&self.head, body)?;
-        // A repeated heartbeat must renew again, or its response would promise a lease that began earlier. The
-        // keys of a long queue would also displace those of the account's checkouts.
+        // Heartbeats ignore the key. A retry must renew the lease again instead of getting the first response. An
+        // account's keys are also limited in number, and those of heartbeats would displace those of checkouts.
         if matches!(command, Command::Seat(SeatCommand::Heartbeat { .. })) {
             key = None;
         }
@@ -108,7 +115,8 @@ impl Call {
         let is_usage = matches!(command, Command::ReportUsage { .. });
         let origin = if is_usage { None } else { Some(origin(&self.head)?) };
         if !rules.has_record_details() && origin.as_ref().is_some_and(|origin| !origin.reason.is_empty()) {
-            // If the command is too new as well, sending it without the reason would not help.
+            // The cluster needs an upgrade to store a reason. If the command itself needs one too, report that instead,
+            // because dropping the reason would not help.
             check_rules_version(rules, &command)?;
             return Err(needs_upgrade("giving a reason").into());
         }
@@ -155,7 +163,7 @@ impl Call {
             return check_outcome(first);
         }
 
-        // `submit` has dropped the command, so decode it from the intent that was proposed.
+        // `submit` has dropped the command, so decode it from the proposed bytes, which the reply keeps.
         let command = first.command().map_err(|error| Unavailable::NotServing(error.to_string()))?;
         submit(&self.cx, &self.head, &caller.actor, key, &command).await
     }

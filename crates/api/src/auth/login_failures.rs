@@ -1,4 +1,8 @@
 //! Counts this node's failed logins by user and address. The table is bounded, and entries expire after the lockout time.
+//!
+//! An administrator can unlock a user on any node, but this table is not replicated. Callers therefore pass `unlocked`,
+//! a replicated number that grows with each unlock of the user (`None` if none is recorded). Failures that were counted
+//! under a smaller number no longer apply.
 
 use std::collections::HashMap;
 use std::time::Duration;

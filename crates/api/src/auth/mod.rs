@@ -1,6 +1,11 @@
 //! Authentication: resolves passwords and tokens to callers with rights, and locks users out after failed logins.
 //!
-//! These checks are not final. `decide` checks the credential again when a command is applied.
+//! A token is looked up by its hash. Hashing a password is slow, so it is first looked up in a cache of verified
+//! passwords, and otherwise queued for the hashing threads. Each node counts failed logins itself, and replicates only
+//! the resulting lockout.
+//!
+//! These checks are not final, because this node's state may be stale. The state machine checks the credential again
+//! when it applies a command.
 
 pub(crate) mod failure_log;
 pub mod login_failures;
@@ -81,9 +86,11 @@ pub struct Caller {
     pub rights: Set<Right>,
     /// If set, the only slave that the caller may report for.
     pub slave: Option<SlaveId>,
-    /// True if the token belongs to a closing session. Such a caller may only query the status of its jobs.
+    /// True if the token's session has logged out, but stays open for its jobs. Such a caller may only query their
+    /// status.
     pub closing: bool,
-    /// True if the token has outlived its source, and is good only for its seats.
+    /// True if the token has *lapsed*: it has expired, or the token that it was obtained with has ended, but it is
+    /// still accepted for its seats, so that a running job does not lose them.
     pub is_lapsed: bool,
 }
 
@@ -406,6 +413,7 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only a log entry
     // can end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
+    // `step_ms` is 0 unless cluster time was lagging behind the clocks when the token was created.
     let has_expired = !has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)));
     if !token.is_alive(state) || (has_expired && !state.accounts.derived.survives_expiry(token.id)) {
         return Err(if token.kind == TokenKind::Seat {

@@ -1,4 +1,6 @@
 //! Tracks when tokens were last used. Uses are written to the log in batches, so that requests never wait for this.
+//!
+//! The time is only approximate: a use is *due* to be recorded only if the token has no recent recorded use.
 
 use std::collections::BTreeSet;
 

@@ -125,8 +125,10 @@ impl Counts {
     }
 }
 
-/// The signed bytes: [`PURPOSE`] followed by `files.json`. A reader rebuilds them from the entries that it finds, so the
-/// list needs no size limit, but its layout must never change.
+/// The list of the archive's entries in the form that is signed: [`PURPOSE`] followed by `files.json`.
+///
+/// A reader does not parse `files.json`, which therefore needs no size limit. It builds the same text from the entries
+/// that it finds, and compares the hashes. The JSON is formatted by hand, because not even its whitespace may change.
 struct Listing(Vec<u8>);
 
 impl Listing {

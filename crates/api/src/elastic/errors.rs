@@ -1,5 +1,7 @@
-//! Errors in Elasticsearch's format: `{"error":{"root_cause":[…],"type","reason"},"status"}`. All matches are
-//! exhaustive, so every new error must be handled here.
+//! Errors in Elasticsearch's format: `{"error":{"root_cause":[…],"type","reason"},"status"}`.
+//!
+//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
+//! decision against a write: it is translated by the status that it has in the native API.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -76,7 +78,8 @@ fn with_root_cause(mut members: Vec<(&str, Node)>) -> Vec<(&str, Node)> {
     members
 }
 
-/// Returns an error whose `error` member is a sentence, as in Elasticsearch's routing errors.
+/// Returns an error whose `error` member is a sentence, as in Elasticsearch's routing errors. If `with_status` is true,
+/// the body repeats the HTTP status.
 fn sentence(status: StatusCode, sentence: String, with_status: bool) -> ErrorBody {
     let mut members = vec![("error".to_owned(), sentence.into())];
     if with_status {

@@ -1,4 +1,9 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+//! Handlers for Elasticsearch's license API.
+//!
+//! A cluster has one Elasticsearch license at a time, the license *in force*. It is replaced by an uploaded license, or
+//! by a *grant*, which the cluster issues itself: the free basic license or the trial. The client must confirm some
+//! changes, such as those that lose features, with `acknowledge=true`. A *mode* is the feature tier of a license type,
+//! such as basic or gold.
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};
@@ -88,7 +93,8 @@ fn response(call: &Call, status: StatusCode, text: String) -> Response {
 }
 
 async fn check_no_body(call: &mut Call) -> Result<()> {
-    media::check(&call.head, false)?;
+    let expects_body = false;
+    media::check(&call.head, expects_body)?;
     if call.body.read_unpacked(&call.head, MAX_STRAY_BYTES).await?.is_empty() {
         return Ok(());
     }
@@ -326,7 +332,8 @@ async fn verify(call: &Call, document: Document) -> Result<Option<License>> {
 /// Replaces the license in force with the free basic license.
 pub(super) async fn delete(call: &mut Call) -> Result {
     let options = output_options(call)?;
-    match start_grant(call, BuiltinGrant::ElasticBasic, "basic", true).await {
+    let acknowledged = true;
+    match start_grant(call, BuiltinGrant::ElasticBasic, "basic", acknowledged).await {
         Ok(()) | Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
             Ok(render(call, &options, object([("acknowledged", true.into())])))
         }

@@ -1,5 +1,8 @@
-//! Errors in the format of Boom, the hapi server's error library: `{"statusCode", "error", "message"}`. All matches are
-//! exhaustive, so every new error must be handled here.
+//! Errors in Immuta's format, which is that of Boom, the hapi web server's error library:
+//! `{"statusCode", "error", "message"}`.
+//!
+//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
+//! decision against a write, and has a message that the APIs share.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -58,8 +61,8 @@ fn describe(head: &Head, api_error: &ApiError) -> Response {
     }
 }
 
-/// An expired key, or one signed by an untrusted key, is reported as invalid. Other refusals have the status that they
-/// have in all dialects.
+/// Converts a refusal. A license that has expired or has an untrusted signer gets status 422. Other refusals keep the
+/// status that they have in the native API.
 fn refused(refusal: &Refusal) -> Response {
     let texts = refusal_messages::refusal(refusal);
     let invalid =

@@ -1,4 +1,7 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+//! Handlers for Immuta's licenses and logins.
+//!
+//! Immuta licenses user accounts, so a *seat* here is an account and not a concurrent use. A *license key* is the text
+//! of a signed license. The API identifies a license by a number that the cluster assigns, and not by its hash.
 
 use quartermaster_core::domain::account::license::{installed, notices, seats};
 use quartermaster_core::domain::account::restricted::restricted_token;
@@ -106,7 +109,8 @@ pub(super) async fn add(call: &mut Call) -> Result {
     }
     let text = key_of(&members)?;
 
-    // A key that cannot be read is refused, and counted, by `install_license`.
+    // Errors are ignored here, because `install_license` reads the key again, reports them and counts them in the
+    // metrics.
     if call.read_license(&text).await.is_ok_and(|license| license.format != Format::Immuta) {
         return Err(LicenseError::Unreadable("the license key is for another product".to_owned()).into());
     }
@@ -166,7 +170,8 @@ pub(super) async fn by_api_key(call: &mut Call) -> Result {
 
     let view = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let caller = call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await?;
-    // A restricted key cannot create a login, so the client goes on with the key itself.
+    // A restricted token may not create other credentials, so the response returns the API key itself as the login
+    // token.
     if let Credentials::Token(key) = credentials
         && let Some(token) = restricted_token(&view.state, caller.actor.credential)
     {

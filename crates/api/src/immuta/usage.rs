@@ -45,8 +45,8 @@ struct Counts {
     active_count: u64,
 }
 
-/// Users who never take a seat are policy owners. Users who take one while enabled are data consumers; `licenseStatus`
-/// counts the active ones of these.
+/// Lists the accounts in Immuta's two categories. A *data consumer* counts against the licensed number of accounts
+/// while it is enabled, and a *policy owner* never does. Accounts that report for a slave are left out.
 pub(super) fn usage(call: &Call) -> Result {
     let state = &call.view().state;
     let offset = call.head.number("offset")?.unwrap_or(0);

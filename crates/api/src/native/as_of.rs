@@ -1,4 +1,7 @@
-//! As-of queries (`?at=`). The caller is authorized against the current state, and the handler gets the historical one.
+//! As-of queries (`?at=`), which show what a read would have returned at an earlier time or journal record.
+//!
+//! The caller is authorized against the current state. The node then rebuilds the earlier state from the journal, puts
+//! it in place of the call's snapshot (`call.view`), and runs the route's ordinary handler.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
@@ -53,13 +56,15 @@ pub(super) async fn respond(call: &mut Call) -> Result {
     if !is_supported(call.route) {
         return Err(invalid_at("not supported for writes, backups or signed files"));
     }
-    // A pool may have had other owners and slaves in the past, so owning it today is not enough.
+    // These routes also admit the owners of pools, who lack the `view` permission. For the past, it is required,
+    // because their pools may have had other owners and slaves then.
     if call.route.is_for_owners {
         call.caller().must(Right::View)?;
     }
 
     let current = call.view();
     let when = parse(call.head.param(AT).unwrap_or_default(), &current.state)?;
+    // The collection is the segment after `/api/v1`.
     let collection = call.head.path.get(2).map_or("", String::as_str);
     let scope = if WITHOUT_USAGE.contains(&collection) { Scope::WithoutUsage } else { Scope::Everything };
     let query = Query::new(&current.state, when, scope);

@@ -1,4 +1,11 @@
 //! The route table of `/api/v1`: one route for each endpoint.
+//!
+//! A route has a method, a path, the required permission and a handler. `operation`, `request`, `response` and `query`
+//! describe it in the OpenAPI document.
+//!
+//! A `quick` route may run on the thread that received the request, a `long` one gets an extended deadline, and a
+//! `versioned` one supports `ETag` and `If-Match`. `for_owners` also admits the owners of pools who lack the
+//! permission. `for_lapsed` also admits tokens that are no longer valid except for their seats.
 
 use std::sync::LazyLock;
 

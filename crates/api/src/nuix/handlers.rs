@@ -1,4 +1,6 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+//! Handlers for the Nuix routes that need no login: the health check, the license types and the server's description.
+//!
+//! Nuix's *license type* is a seat type, and its *workers* are the parallel tasks that the sessions share.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::state::State;
@@ -40,6 +42,7 @@ async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
         Ok(credentials) => call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await.ok(),
         Err(_) => None,
     };
+    // A token that remains valid only for its jobs or its seats does not count as a login.
     Ok((view, caller.filter(|caller| !caller.closing && !caller.is_lapsed)))
 }
 

@@ -1,4 +1,7 @@
 //! Login, which checks out a seat, and logout, which returns it.
+//!
+//! Nuix clients send no heartbeats, so their ordinary requests renew the lease. A session that still has jobs at logout
+//! is *closing*: it keeps its seat until they are done.
 
 use std::time::Duration;
 
@@ -92,7 +95,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
         short_lease: false,
     });
     let reply = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await;
-    // This route is public, so the pipeline does not know the user.
+    // The pipeline normally logs forbidden writes. It does not know the user of a public route, so that is done here.
     let reply = reply.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
 
     let session = granted_session(&reply)

@@ -1,5 +1,8 @@
-//! Errors in Redis Enterprise's format: `{"error_code","description","message"}`. All matches are exhaustive, so every
-//! new error must be handled here.
+//! Errors in Redis Enterprise's format: `{"error_code","description","message"}`. The last two have the same text.
+//!
+//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
+//! decision against a write: only some refusals of a license are translated, and all others keep the status and code
+//! that they have in the native API.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -58,6 +61,7 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
         ApiError::Refused(refusal) => refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
+        // The license is the only object in this API.
         ApiError::NotFound { .. } => error(StatusCode::NOT_FOUND, "no_license", "no license is installed"),
         ApiError::License(problem) => {
             error(StatusCode::BAD_REQUEST, "invalid_license", explain(problem, Format::Redis))

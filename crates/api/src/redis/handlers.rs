@@ -1,4 +1,7 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+//! Handlers that show and replace the Redis Enterprise license. A cluster has one at a time, the license *in force*.
+//!
+//! It limits the number of database shards, and the features that may be used. Slaves report both as *levels*, which
+//! are named current values such as `ram_shards = 3`. A new license is refused if it does not cover them.
 
 use std::sync::Arc;
 
@@ -140,6 +143,7 @@ async fn replace(call: &mut Call) -> Result {
     }
 
     let in_use = in_use(call.view()).await?.levels(&license);
+    // This API has no step in which the client confirms a change, so every change counts as acknowledged.
     let request = ReplaceLicense { license: Box::new(license), acknowledged: true, in_use };
     match call.submit(Command::ReplaceLicense(request), &body).await {
         // The same license again is no change.

@@ -1,4 +1,8 @@
-//! Request handlers: each reads the request, submits a command or reads the state, and renders the response.
+//! Handlers for Splunk's API. All routes enter through `handle`, which dispatches on the route's `Action`.
+//!
+//! A *collection* is a kind of object, such as `licenser/pools`. Splunk's API responds with a *feed*, which is a list
+//! of *entries*. Each entry describes one object, with metadata and a *content* of keys and values. The *mode* is the
+//! response's format, XML or JSON, which either the query or the form in the body can select.
 
 use hyper::{Method, StatusCode};
 use quartermaster_core::domain::account::user::Right;
@@ -42,7 +46,8 @@ pub(super) async fn handle(call: &mut Call) -> Result {
         // The pipeline renders an error in the format that the query asks for, which is correct here.
         Err(error) if !is_write && mode == Mode::of(&call.head) => Err(error),
         Err(error) => {
-            // The pipeline only sees a response, so it cannot do this itself.
+            // The pipeline does not know the form's mode, so the error is rendered here. The pipeline then sees no
+            // error, so it must also be counted and logged here.
             count_error("splunk", &error);
             call.log_rejection(&error);
             Ok(errors::reply(&call.head, mode, &error))

@@ -1,4 +1,8 @@
 //! The authorization code flow with PKCE, by which people sign in. Nodes keep nothing between its two steps.
+//!
+//! `start` sends the browser to the provider, which sends it back with a code. `finish` exchanges that code for an ID
+//! token. The values that tie the steps together are derived from a secret in the browser's cookie, so any node can
+//! finish a sign-in.
 
 use std::sync::Arc;
 
@@ -129,7 +133,8 @@ impl Attempt<'_> {
                     info.0.extend(claims.0);
                     claims = info;
                 }
-                // AD FS rejects its own access tokens there. Missing groups stay an error, because "none" would be a guess.
+                // AD FS rejects its own access tokens at the UserInfo endpoint. That is tolerated if the ID token has
+                // the groups. Otherwise the sign-in fails, because the person's groups are unknown.
                 Err(error) if error.is_unauthorized && claims.get(groups).is_some() => {}
                 Err(RequestError { cause, .. }) => {
                     let cause =

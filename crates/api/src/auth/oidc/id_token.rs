@@ -132,7 +132,8 @@ fn check_further(claims: Claims, settings: &ProviderSettings) -> Result<Claims, 
     if authorized_party.as_ref().is_some_and(|authorized_party| authorized_party != audience) {
         return Err(rejected("the ID token was issued to another client (claim azp)"));
     }
-    // Any other audience could present the token here. A person's token is bound to this client by `azp` instead.
+    // A token with several audiences is also known to other services, which could replay it here. It is accepted only
+    // if it is a person's token whose `azp` claim names this client.
     if authorized_party.is_none() && claims.list("aud").iter().any(|other| other != audience) {
         return Err(describe(&ErrorKind::InvalidAudience, &claims, settings));
     }

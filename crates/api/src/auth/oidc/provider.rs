@@ -1,4 +1,9 @@
-//! One provider, and the node's copy of its keys.
+//! One OpenID Connect provider, and the node's copy of the metadata and signing keys that it publishes.
+//!
+//! A background task reads them regularly. A token that no known key has signed causes an extra read, because the
+//! provider may have rotated its keys. If a read fails, the previous copy stays in use for a limited time.
+//!
+//! The node is also the provider's OAuth *client*. It remembers whether and how the provider last accepted its secret.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -108,6 +113,7 @@ impl Provider {
     pub(super) async fn keep_current(self: &Arc<Self>) {
         loop {
             self.read(Occasion::Routine).await;
+            // Sleep in short steps, to notice a problem that a request runs into before the next read is due.
             let due = Instant::now() + REFRESH_INTERVAL;
             sleep(RETRY_INTERVAL).await;
             while self.problem().is_none() && Instant::now() < due {
@@ -137,6 +143,7 @@ impl Provider {
         let provider = Arc::clone(self);
         let task = tokio::spawn(async move {
             provider.store(fetch(&provider.settings).await);
+            // The task owns the lock's guard, so that no other read starts until this one has been stored.
             drop(last_demand);
         });
         drop(task.await);

@@ -74,6 +74,8 @@ impl ProviderSettings {
         self.client_id.is_some()
     }
 
+    /// Returns true if anybody can get a token from this issuer. This is unrelated to a public client, which has no
+    /// secret.
     #[must_use]
     pub fn is_public(&self) -> bool {
         PUBLIC_ISSUERS.contains(&self.issuer.trim_end_matches('/'))

@@ -2,6 +2,10 @@
 //! succeed, and what has happened since.
 //!
 //! The rule and the [`Subject`]s come from the record alone. The historical state then provides a table for each subject.
+//!
+//! For example, the subject of a refused checkout is its seat type, and the tables show who held the seats and who
+//! waited. The state before the record is rebuilt from the journal, and the record is applied to a copy to get the
+//! state after it.
 
 mod refusals;
 mod rules;
@@ -127,6 +131,7 @@ pub(super) async fn explain(call: &mut Call, stored: &StoredRecord, record: &Rec
     // Holding the state would force the state machine to copy whatever it modifies. The response only needs its age.
     call.view = Some(View { state: Arc::default(), usage: Arc::default(), age: call.view().age });
     let before = match record.seq {
+        // The first record starts from the empty state.
         1 => Ok(Arc::default()),
         _ => call.cx.replica.as_of(query).await.map(|view| view.state),
     };

@@ -1,6 +1,9 @@
 //! Explains each refusal: its rule, its subjects, and the conditions under which the request would have succeeded.
 //!
 //! Each condition starts with "if" and follows "It would have succeeded". Messages and hints are in `refusal_messages`.
+//!
+//! A *refusal* is the cluster's decision against a write. Its *subjects* are the objects whose state at that time the
+//! explanation shows.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -477,7 +480,8 @@ fn oidc(refusal: &OidcRefusal) -> Reason {
     }
 }
 
-/// The record does not name the stack. Under the first rules version it does not name the pool either, so all are shown.
+/// Explains a quota that does not fit into its stack. The record does not name the stack, so the subject is the pool.
+/// The oldest records do not name the pool either. The name is then empty, which shows all pools.
 fn beyond_stack(asked: u64, free: u64, record: &Record) -> Reason {
     let request = record.details.as_ref().and_then(|details| details.refused_request.as_ref());
     let pool = request.map(|request| request.object.clone()).unwrap_or_default();

@@ -1,4 +1,9 @@
-//! Searches later audit records for changes to a record's subjects.
+//! Finds what has happened since a journal record, for the last part of its explanation.
+//!
+//! The record's *subjects* are the objects that it concerns, such as a pool or a seat type. The search reads the later
+//! audit records (edits and checkouts, but not usage reports), and writes a sentence, called a *finding*, for each
+//! event that affects a subject. For a refused checkout, it may find that one of the seats was freed, and then that the
+//! refused user got a seat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -100,7 +105,8 @@ impl LaterSearch<'_> {
         let mut findings: Vec<String> = found.take(MAX_FINDINGS).collect();
 
         let is_retry = later.kind == self.record.kind && *actor == self.record.actor.user;
-        // A successful checkout may only have been queued.
+        // A checkout also succeeds if it only joins the queue. It therefore does not count here, but in `Self::seat`,
+        // once the seat is granted.
         if is_retry && later.kind != CommandKind::TakeSeat && self.awaits_success {
             self.awaits_success = false;
             if findings.is_empty() {

@@ -1,4 +1,7 @@
 //! Explains successful records: their subjects, the numbers that they changed, and the warnings of a closed day.
+//!
+//! A record's *subjects* are the objects that it concerns. An explanation consists of named numbers, tables, and the
+//! conditions under which a refusal or a warning would have been avoided (`would_pass_if`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -90,7 +93,7 @@ fn count_report(explanation: &mut Explanation, report: &ReportCounted) {
     }
 }
 
-/// Adds what the state after the record no longer shows.
+/// Adds the details that need the state before the record, such as a pool's previous quota or the sessions that ended.
 pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &State, after: &State) {
     let Outcome::Done(events) = &record.outcome else { return };
     warnings(explanation, record, before);

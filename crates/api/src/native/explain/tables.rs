@@ -1,4 +1,7 @@
 //! Builds the tables of an explanation: the rows of a historical state that concern a record's subjects.
+//!
+//! The *subjects* are the objects that a journal record concerns, such as one pool or all licenses. Each table filters
+//! a collection of the state by them. Empty tables are dropped, so most are added unconditionally.
 
 use std::sync::Arc;
 
@@ -242,7 +245,8 @@ fn volumes(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &S
     if let Some(Subject::Gauge(gauge)) = relevant.0.first() {
         let slaves = state.usage.slaves_with_gauges.iter().filter_map(|id| state.slaves.get(id));
         let levels = slaves.flat_map(|slave| slave.levels.iter().map(move |level| (slave, level)));
-        // A limit may be for the sum of several gauges.
+        // A gauge, stored as a `level`, is a current value that a slave reports. Gauges of other features are left out.
+        // Those that count something, such as shards, are all shown, because a limit may apply to their sum.
         let levels = levels.filter(|(_, level)| feature_of(&level.name).is_none_or(|feature| feature == &**gauge));
         explanation.table("gauges", levels, |(slave, level)| {
             let reported = slave.last_report.to_string();

@@ -1,4 +1,8 @@
 //! Pagination and streaming for lists. A complete list is streamed from a single state snapshot.
+//!
+//! A handler supplies a function that returns the rows after a given key, such as a pool's name. For a page, it is
+//! called once, and the last key becomes the *cursor* that the client passes as `after`. For a stream, it is called
+//! once per chunk.
 
 use bytes::Bytes;
 use futures_util::stream;

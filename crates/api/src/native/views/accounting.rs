@@ -1,4 +1,7 @@
 //! Converts adjustments and late usage to their API form.
+//!
+//! An *adjustment* is an operator's correction of a day's usage, and *late usage* is usage that arrived after its day
+//! had become final. The API shows both as a `UsageAdjustment`.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +48,7 @@ pub(in crate::native) fn refused_usage<'a>(
 ) -> Vec<UsageAdjustment> {
     let mut sums: BTreeMap<_, u64> = BTreeMap::new();
     for refused in all {
+        // An entry with 0 bytes stands for refusals that were too many to store individually.
         let reason = if refused.bytes == 0 {
             "more late usage was refused than can be listed".to_owned()
         } else {

@@ -1,4 +1,8 @@
 //! Converts the order and the limits of a seat type's queue, and the reasons for waiting, to their API form.
+//!
+//! Limits count *tokens*: one for each seat, or for each of the seats that a job needs from another license server. A
+//! type that queues jobs for such a server (its *source*) is *bound* to one of the server's features, and grants seats
+//! only while an agent delivers *readings* of that feature.
 
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding;
@@ -46,5 +50,6 @@ fn is_unlisted(state: &State, seat_type: &Name) -> bool {
     let Some(read) = source.read.filter(|read| state.now < read.plus_ms(binding::MAX_INTERVAL_MS)) else {
         return false;
     };
+    // `read` is the time of the source's last reading, and `series.at` that of the last one that included the feature.
     source.problem.is_empty() && source.series.get(&bound.binding.feature).is_none_or(|series| series.at < read)
 }

@@ -2,6 +2,9 @@
 //!
 //! If the requested order differs from the stored order, the list is sorted in several passes, each of which buffers
 //! and writes a limited number of rows. Memory use therefore depends on the page size, not on the length of the list.
+//!
+//! A *row* refers to an object in the state, such as a pool. It is converted to an *entry* when it is written into the
+//! *feed*, which is Splunk's format for a list.
 
 pub(super) mod filter;
 pub(super) mod query;
@@ -54,6 +57,7 @@ pub(super) async fn reply(request: ListRequest) -> Response {
     if is_short(&request) {
         let mut writer = ChunkWriter::default();
         return match write(&request, &mut writer).await {
+            // This writer only collects text in memory, so it has no reader that could disconnect.
             Ok(()) | Err(ReaderGone) => render::response(mode, hyper::StatusCode::OK, writer.text),
         };
     }

@@ -1,5 +1,9 @@
 //! Iterates over the rows of each collection in their stored order. Rows are converted to entries one at a time, so a
 //! list of a million slaves is never held in memory.
+//!
+//! A *collection* is a kind of object in Splunk's API, such as `licenser/pools`. A *row* refers to one such object in
+//! the state, and an *entry* is its form in a response. The *license master* is this cluster, which also appears as a
+//! slave.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -106,6 +110,7 @@ impl<'a> RenderContext<'a> {
             Kind::Users => state.accounts.users.len(),
             Kind::Licenses => state.licensing.licenses.len(),
             Kind::Messages => {
+                // A pool can have a message for each recent day, and a few about its current state.
                 let closed = state.pools.histories.len().saturating_mul(messages::MESSAGE_DAYS as usize);
                 closed
                     + 3 * state.pools.by_name.len()

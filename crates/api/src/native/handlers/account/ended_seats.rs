@@ -17,7 +17,8 @@ pub(super) fn warn(response: Response, outcome: &Outcome) -> Response {
     let mut parts = Vec::new();
     for (index, event) in events.iter().enumerate() {
         let Event::Seat(SeatEvent::Ended { ids, .. }) = event else { continue };
-        // Held seats are followed by the end of their tokens, whereas queue positions have none.
+        // The same kind of event ends seats and queue positions. Only held seats have tokens, so the event is about
+        // seats if the next one ends tokens.
         let has_tokens = matches!(events.get(index + 1), Some(Event::TokensEnded { .. }));
         parts.push(counted(ids.len() as u64, if has_tokens { "seat" } else { "queue position" }));
     }

@@ -60,7 +60,8 @@ pub(in crate::native) fn get_user(call: &Call) -> Result {
         let mentions = seats::mentions(state, &Principal::User(name.into()));
         user.named_in = mentions.into_iter().map(|(seat_type, kind)| format!("{seat_type}: {kind}")).collect();
     } else {
-        // Unrelated jobs may share a user, and need not learn about each other.
+        // The trust rules say which jobs may sign in as this user. They are hidden, because unrelated jobs may share a
+        // user, and need not learn about each other.
         user.trust.clear();
         user.broad_trust.clear();
         user.intended_trust.clear();
@@ -231,6 +232,8 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let slave = &request.slave;
     let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
 
+    // To ask for an account without a password, the command line sends a random one with this prefix. A cluster that
+    // has not been upgraded to support such accounts stores it like any other.
     let is_passwordless = request.password.0.starts_with(quartermaster_presentation::credentials::DISCARDED)
         && call.view().state.rules.guards_accounts();
     let password = if is_passwordless { NO_PASSWORD.into() } else { call.cx.access.hash(request.password.0).await? };
@@ -350,7 +353,8 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let user = request.user.map_or_else(|| actor.user.clone(), Name::from);
     require_self_or(call, &user, Right::ManageUsers)?;
 
-    // The tokens of a person who signs in through a provider are always restricted, and have a shorter lifetime.
+    // The tokens of a person who signs in through an identity provider have a shorter lifetime, and are always
+    // *restricted*, which means that they cannot create further credentials.
     let person = call.view().state.accounts.oidc.person(&user);
     let is_person = person.is_some();
     let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);

@@ -1,4 +1,8 @@
 //! Handlers for OpenID Connect: a job's login, trust rules, group links, and the state of this node's providers.
+//!
+//! A *trust rule* lets a job sign in as a user if its ID token has certain claims. The rule is *broad* if none of them
+//! identifies the job's owner, so that strangers may match it. An administrator who wants that marks the rule as
+//! *intended*. A *group link* makes the people in one of a provider's groups members of a user group.
 
 use std::collections::BTreeSet;
 
@@ -56,8 +60,8 @@ pub(in crate::native) async fn set_trust(call: &mut Call) -> Result {
     account::one_user(&submit(call, command, &body).await?.view.state, &user, StatusCode::OK)
 }
 
-/// Refuses a new broad rule for a public issuer unless it is marked. The state machine cannot decide this, because only
-/// the nodes' configuration says which issuer a provider has.
+/// Rejects a new broad rule that is not marked as intended, if anybody can get tokens from its issuer. The state
+/// machine cannot decide this, because only the nodes' configuration says which issuer a provider has.
 fn check_breadth(call: &Call, user: &str, rules: &Set<TrustRule>, intended: &Set<TrustRule>) -> Result<()> {
     if let Some(rule) = intended.iter().find(|rule| !rules.contains(*rule)) {
         return Err(bad_body(format!("`{}` is marked as intended, but is not one of the rules", rule.label())));
@@ -117,7 +121,8 @@ pub(in crate::native) async fn set_links(call: &mut Call) -> Result {
 
     let state = &reply.view.state;
     let stored = state.accounts.user_groups.get(&group).ok_or_else(|| missing("user group", &group))?;
-    let mut response = user_group::group(state, &group, stored, true);
+    let with_members = true;
+    let mut response = user_group::group(state, &group, stored, with_members);
     for event in reply.outcome.events().iter() {
         if let Event::UserGroupMembers { left, .. } = event {
             response.left.extend(left.iter().map(ToString::to_string));
@@ -202,7 +207,7 @@ fn broad_rules(state: &State) -> impl Iterator<Item = (&Name, &TrustRule)> {
     oidc.trust.keys().flat_map(|user| oidc.unintended_of(user).map(move |rule| (user, rule)))
 }
 
-/// Returns a warning for each broad rule. Others must not see them, because they say how to get in.
+/// Returns a warning for each broad rule. Only callers who manage users get them, because they reveal how to sign in.
 pub(in crate::native) fn broad_rule_attention(call: &Call) -> impl Iterator<Item = AttentionItem> {
     let rules = broad_rules(&call.view().state).take_while(|_| call.caller().may(Right::ManageUsers));
     rules.map(|(user, rule)| {

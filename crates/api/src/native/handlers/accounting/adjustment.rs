@@ -1,4 +1,8 @@
 //! `PUT /usage/adjustments`: corrects the usage of a day.
+//!
+//! An *adjustment* adds or subtracts bytes for a day and a pool, and optionally for an *index*, which is the
+//! destination of the data in a usage report. It replaces any earlier adjustment for the same day, pool and index, and
+//! 0 bytes removes it. The checks here catch likely mistakes before the command is submitted.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::accounting::late_usage;
@@ -30,7 +34,8 @@ pub(in crate::native) async fn put(call: &mut Call) -> Result {
         reason: reason.clone(),
     }));
 
-    // The checks below read data that older rules do not keep, so their errors would mislead.
+    // If the cluster needs an upgrade to support adjustments, say so first. Such a cluster lacks the data that the
+    // checks below read, so their errors would mislead.
     check_rules_version(state.rules, &command)?;
     if reason.is_empty() {
         let what = "an adjustment requires a reason (--reason on the command line)".to_owned();
@@ -53,6 +58,7 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     let of_pool: Vec<UsageAdjustment> = all.filter(|other| other.pool == request.pool).collect();
     let Some(other) = of_pool.first() else { return Ok(()) };
 
+    // The pool already has an adjustment on this day. The request may replace it, or add one if both name an index.
     let is_replacement = of_pool.iter().any(|other| other.index == request.index);
     let adds_an_index = request.bytes != 0 && request.index.is_some() && other.index.is_some();
     if is_replacement || adds_an_index {
@@ -64,7 +70,8 @@ fn check_others(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     Err(bad_body(format!("the pool has an adjustment {description} on {day}; change or undo that one")))
 }
 
-/// Catches a misspelled index. The state machine cannot, because it has no totals by index.
+/// Rejects a request that subtracts more than its index has on that day, which usually means that the name is
+/// misspelled. The state machine cannot check this, because it has no totals by index.
 fn check_index(call: &Call, day: Day, request: &NewAdjustment) -> Result<()> {
     let Some(index) = &request.index else { return Ok(()) };
     let reported = call.view().usage.on(day, Dimension::Index).get(index.as_str()).copied().unwrap_or(0);

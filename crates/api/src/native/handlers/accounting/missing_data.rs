@@ -1,4 +1,8 @@
 //! Shows the slaves with missing data in statements, the renewal view and `status`.
+//!
+//! A bill is too low if a slave has stopped reporting, or its agent could not read a log. A `Shortfall` is a run of
+//! days on which one slave lacks data for one such reason. Unless the slave is silent, it comes from a *notice*, in
+//! which the agent has reported the problem.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +59,7 @@ pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Ce
     text("missing_data", &listed)
 }
 
-/// Returns an item for each of the `limit` slaves that lack data on the most days, and one for the rest.
+/// Returns a warning for each of the `limit` slaves with the longest shortfalls, and one for the rest.
 pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     let period = missing_data::recent_period(state);
     let length = |shortfall: &Shortfall<'_>| shortfall.days.length(state);

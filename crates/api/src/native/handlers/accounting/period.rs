@@ -1,4 +1,8 @@
 //! The period of a request, and how much of it the cluster has data for.
+//!
+//! The figures of a day are *unknown* if some are missing, *provisional* while reports can still change them, and
+//! *final* after that. A period's *coverage* lists these states, so that the reader of a bill knows how far to rely on
+//! it.
 
 use quartermaster_core::domain::accounting::late_usage::has_refusal;
 use quartermaster_core::domain::accounting::seats::Unit;
@@ -94,7 +98,8 @@ impl<'a> CoverageNotes<'a> {
         CoverageNotes { state, period, notes: open.into_iter().collect() }
     }
 
-    /// `kept_from` is the first day for which the volume is kept in the grouping that is asked for.
+    /// Returns the coverage of the volume. Days before `kept_from` count as unknown, because the requested grouping,
+    /// such as by index, is not retained for them.
     pub(in crate::native) fn of_volume(&mut self, kept_from: Day) -> PeriodCoverage {
         let state = self.state;
         let days: Vec<Day> = self.period.volume_days(state).filter(|day| *day >= kept_from).collect();
@@ -108,6 +113,7 @@ impl<'a> CoverageNotes<'a> {
         self.coverage("Volume", &days, &refused, |day| day_state::of_volume(state, day))
     }
 
+    /// Returns the coverage of the time for which seats, or their workers, were held.
     pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
         let state = self.state;
         let (measure, is_measured, rules) = match unit {
@@ -127,7 +133,10 @@ impl<'a> CoverageNotes<'a> {
         coverage
     }
 
-    /// `days` are those with any data, and `state_of` is asked only about them. The `explained` days already have a note.
+    /// Returns the coverage of one measure, such as "Volume", and adds notes about its gaps.
+    ///
+    /// `days` are the days with any data, in ascending order. `state_of` gives their states, and all other days are
+    /// unknown. The `explained` days already have a note, and get no second one.
     fn coverage(
         &mut self,
         measure: &str,

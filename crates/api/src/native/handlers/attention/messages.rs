@@ -1,4 +1,8 @@
 //! Attention items for the worst messages of each category.
+//!
+//! A *message* describes a problem with a license, stack, pool or slave, and is computed from the state. An *attention
+//! item* is its entry in `status` and the console. It adds a next step, a command, and a *remedy*, which is the action
+//! that the console offers.
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::pool;
@@ -15,10 +19,12 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 const FAR_OVER_FACTOR: u64 = 2;
 
 pub(super) fn items(state: &State) -> Vec<AttentionItem> {
-    // A closed day's warning is already covered by its pool's warning count.
+    // `LicenseWindow` messages report single past days over quota. They are skipped, because the message with the
+    // pool's warning count covers them.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
 
     let mut items = Vec::new();
+    // Fetch one message more than is listed, because the summary of the rest takes its severity from that one.
     for Shortlist { messages, total } in by_category(state, &categories, MAX_PER_KIND + 1) {
         items.extend(messages.iter().take(MAX_PER_KIND).map(|message| of_message(state, message)));
         if let Some(worst_omitted) = messages.get(MAX_PER_KIND) {

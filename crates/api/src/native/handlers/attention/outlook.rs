@@ -1,4 +1,8 @@
 //! Attention items for the quotas and seats that have run out, or are forecast to.
+//!
+//! An *attention item* is a problem that `status` and the console show, with a next step for the operator. A pool is in
+//! *violation* once it has too many warnings. A *bound* seat type gets its seats from another license server (its
+//! *source*) instead of from a license.
 
 use std::cmp::Reverse;
 
@@ -18,7 +22,8 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage);
     let to_item = |prediction: &Item<'_>| of_forecast(state, prediction);
 
-    // The item about a pool's coming violation includes its warning count.
+    // The item about a pool's coming violation includes its warning count, so the separate item with that count is
+    // removed.
     let violations = shortlist::of_one_kind(&violations, to_item);
     let is_superseded = |item: &AttentionItem| {
         item.kind == Category::PoolWarningCount.name()
@@ -27,7 +32,8 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
     };
     items.retain(|item| !is_superseded(item));
 
-    // Of two equally urgent items, the earlier one is listed first, and a violation is worse than a day over quota.
+    // The caller's sort keeps equally urgent items in order. Violations go to the front, because they are worse than a
+    // day over quota.
     items.splice(0..0, violations);
     items.extend(shortlist::of_one_kind(&stacks, to_item));
     items.extend(shortlist::of_one_kind(&pools, to_item));

@@ -1,4 +1,6 @@
 //! Handlers for the cluster's settings and policies.
+//!
+//! A *policy* selects the behavior to follow where a vendor's product and its documentation disagree.
 
 use std::time::Duration;
 
@@ -44,7 +46,8 @@ pub(in crate::native) async fn change(call: &mut Call) -> Result {
     }
 
     let old_calendar = call.view().state.calendar;
-    // Since rules version 7, the current day keeps its end.
+    // In a cluster that has not been upgraded to rules version 7, a new time zone also moves the end of the current
+    // day. The leader does that in a separate write, which the response should include.
     let moves_day_end = !call.view().state.rules.defers_zone_changes()
         && request.zone.as_ref().is_some_and(|zone| **zone != *call.view().state.settings.zone);
 

@@ -1,4 +1,8 @@
 //! Replays recent usage under a previewed change (`replay=30d` in a dry run), to show what effect it would have had.
+//!
+//! This runs after the handler, which has left the states before and after the change in `head.preview`. For example,
+//! if a pool used 8, 12 and 9 GB, a replay with a quota of 10 GB reports one day over quota. A *meter* here is a stack
+//! or a pool.
 
 use std::sync::Arc;
 
@@ -71,7 +75,8 @@ pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> 
 
     let from = before.state.calendar.today.back(days);
     let last_seq = before.state.heads.seq;
-    // A license that is replaced must not count for the rest of its last day either.
+    // Recompute the quotas for the time at which a future license starts. With `instead_of`, recompute them in any
+    // case, because a removed license would otherwise count for the rest of the day.
     let as_of = starts.or(call.head.param(INSTEAD_OF).map(|_| after.now));
 
     // The lock moves into the task, which keeps running if the request is cancelled.

@@ -1,4 +1,8 @@
-//! Handlers for the agents that have counters or a gate.
+//! Handlers for the agents that enforce log budgets.
+//!
+//! Such an agent reads each team's volume from the *counters* of a log pipeline, or writes a *gate*, which tells the
+//! pipeline which pools have spent their budget. It *checks in* once a minute with its problems and the gates that are
+//! closed or nearly so.
 
 use std::ops::Bound;
 
@@ -121,8 +125,9 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
     items
 }
 
-/// Returns an item if an agent of version 0.4 reports for a team. Such an agent does not check in, but only that version
-/// gives a `TEAM@HOST` slave an epoch that ends in `-usage`.
+/// Returns a note for `status` if an agent of version 0.4 reports for a team. Such an agent does not check in, so it is
+/// recognized by its reports: only that version gives a `TEAM@HOST` slave an epoch (a series of report numbers) whose
+/// name ends in `-usage`.
 pub(in crate::native) fn outdated(state: &State) -> Option<AttentionItem> {
     let is_outdated = |slave: &Slave| {
         slave.id.contains('@') && slave.epochs.last().is_some_and(|epoch| epoch.name.ends_with("-usage"))

@@ -1,5 +1,7 @@
 //! Handlers for the gates of pools. Agents divert a pool's logs while its gate is closed, and an administrator can hold
 //! the gate open for a while.
+//!
+//! A gate's *policy* sets the percentages of the budget at which it warns (`near_at`) and closes (`close_at`).
 
 pub(crate) mod agent;
 
@@ -38,6 +40,7 @@ pub(in crate::native) async fn cancel_opening(call: &mut Call) -> Result {
     call.submit(command, b"").await.map(|_| done())
 }
 
+/// Parses the time until which a gate stays open: a time, a date (meaning its end), or a duration from now.
 fn end_of_opening(state: &State, text: &str) -> Result<Moment> {
     if let Some((_, last)) = times::span(text, &Zone::named(&state.settings.zone)) {
         return Ok(last);

@@ -1,4 +1,8 @@
 //! Handlers for signed journal positions and true-up reports.
+//!
+//! A *signed position* is a node's signature of the journal's length and hashes, with which an auditor can later check
+//! that history was not rewritten. A *true-up report* is a signed usage summary for a vendor, with an excerpt of the
+//! journal as evidence. Both rest on the *audit records*, which are kept forever and form a hash chain.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +29,7 @@ const YEAR: u32 = 364;
 /// Number of records per chunk of a report.
 const CHUNK_RECORDS: usize = 1_000;
 
+/// Returns the current signed position.
 pub(in crate::native) fn checkpoint(call: &Call) -> Result {
     let position = Position::of(&call.view().state);
     Ok(Response::ok(&schema::SignedPosition {
@@ -130,6 +135,7 @@ fn scope(call: &Call) -> Result<Scope> {
     if is_anonymous && !people.is_empty() {
         return Err(bad("person", "cannot be combined with anonymous".to_owned()));
     }
+    // `None` lets the report name everybody, and an empty set nobody.
     Ok(Scope { from, to, people: (is_anonymous || !people.is_empty()).then_some(people) })
 }
 

@@ -1,5 +1,8 @@
-//! Says what the records of a page changed. Events have only the new values, so the old ones are looked up in earlier
-//! records, which is much cheaper than an as-of query for each record.
+//! Describes in words what the records on a page of the journal changed.
+//!
+//! Events contain only new values, so the old ones are looked up in earlier records, which is much cheaper than
+//! rebuilding the state before each record. For example, if record 90 sets a pool's quota to 20 GB, the search goes
+//! backwards until it finds that record 40 set it to 10 GB. One search serves the whole page.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +42,7 @@ impl Changes {
                 && let Some(after) = Properties::set_by(event)
             {
                 let is_new = creates || matches!(event, Event::PoolCreated { .. });
+                // A new object has no old values, and `Standalone` values are shown without a comparison.
                 let needs_old_values = !is_new && after.kind != Kind::Standalone;
                 self.0.push(Change { seq: stored.seq, after, before: None, needs_old_values });
             }
@@ -49,11 +53,13 @@ impl Changes {
     /// Returns a line for each changed object, by record number.
     pub(super) async fn describe(mut self, replica: &Replica) -> Result<BTreeMap<String, Vec<String>>> {
         // Search backwards until every change has its old values. Beyond the limits, only new values are shown.
+        // `before` is the oldest record read so far, and is unbounded at first.
         let mut before = u64::MAX;
         let mut records = 0;
         let mut bytes = 0;
         while records < MAX_SCANNED_RECORDS && bytes < MAX_SEARCHED_BYTES {
             let Some(newest) = self.newest_incomplete() else { break };
+            // Skip ahead to the newest incomplete change, because only earlier records can have its old values.
             let chunk = PageBack { before: before.min(newest), limit: CHUNK, audit_only: true };
             let earlier = replica.journal_back(chunk).await?;
             if earlier.is_empty() {
@@ -83,6 +89,7 @@ impl Changes {
     /// Completes the later changes of a record's objects. Records must be passed newest first.
     fn take_old_values(&mut self, stored: &StoredRecord) -> Result<()> {
         let Some((_, events)) = events_of(stored)? else { return Ok(()) };
+        // An event may set an object's values, or reset them, as a deletion does. The latest such event counts.
         let all = events.iter().rev().flat_map(|event| [Properties::set_by(event), Properties::reset_by(event)]);
         for old in all.flatten() {
             for change in &mut self.0 {
@@ -98,7 +105,7 @@ impl Changes {
 
 /// Returns the command and the events of a record that may have edited something.
 fn events_of(stored: &StoredRecord) -> Result<Option<(CommandKind, Vec<Event>)>> {
-    // Closing a day edits nothing, and its record can be very large.
+    // Bulk records, such as usage reports, edit nothing. Neither does closing a day, whose record can be very large.
     if stored.class == Class::Bulk
         || Record::decode_without_events(&stored.bytes).is_some_and(|record| record.kind == CommandKind::CloseDay)
     {

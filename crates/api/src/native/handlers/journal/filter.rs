@@ -1,4 +1,8 @@
 //! Parses the filters of a journal query, and narrows the range of positions that can match.
+//!
+//! A *position* is a record's sequence number, starting at 1. *Audit records*, such as edits and logins, are kept
+//! forever, whereas *bulk records*, such as usage reports, are deleted after a while. Audit records can be read on
+//! their own, which is much faster.
 
 use std::cell::LazyCell;
 use std::ops::{Range, RangeInclusive};
@@ -42,7 +46,7 @@ pub(in crate::native) struct Filter {
     pub(in crate::native) is_brief: bool,
     /// The range of positions that can match.
     pub(in crate::native) positions: Range<u64>,
-    /// The historical state of an as-of query. It determines the end of the journal and the names of pools.
+    /// The earlier state that `?at=` selects, if any. It determines the end of the journal and the names of pools.
     pub(in crate::native) past_state: Option<Arc<State>>,
 }
 
@@ -57,7 +61,8 @@ impl Filter {
         let is_audit_kind = kind.as_deref().is_some_and(|kind| {
             !CommandKind::ALL.iter().any(|known| known.name() == kind && known.class() == Class::Bulk)
         });
-        // Demoted records have these kinds too, but searching them means reading all usage records, so it is opt-in.
+        // A query for a kind of audit record reads only audit records by default. That misses refusals that were stored
+        // as bulk records because there were too many. `audit=false` finds those too, but reads all usage reports.
         let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;
 
@@ -148,7 +153,7 @@ async fn positions_of(
     for run in replica.runs(end - 1, times_set).await? {
         let first = first_position_from(replica, *times.start(), run.clone()).await?;
         let beyond = first_position_from(replica, times.end().plus_ms(1), first..run.end).await?;
-        // More records may still be appended.
+        // If the period reaches the end of the journal, leave the range open, because new records may match too.
         let beyond = if beyond == end { u64::MAX } else { beyond };
         if first < beyond {
             positions = positions.start.min(first)..beyond;

@@ -1,4 +1,12 @@
 //! Handlers for the journal: paging, filters, long polling and digests.
+//!
+//! A *position* is a record's sequence number, and a *digest* is the journal's hash at a position. *Audit records*,
+//! such as edits and logins, are kept forever, whereas *bulk records*, such as usage reports, are deleted after a
+//! while.
+//!
+//! A page is filled by reading chunks of records and filtering them. Its cursor, `next`, is the last position that was
+//! examined, whether or not it matched. For example, if a request with `after=100` scans up to 900 and only record 250
+//! matches, `next` is 900. When paging backwards with `before`, the cursor is `previous`.
 
 pub(crate) mod audit;
 mod changes;
@@ -193,6 +201,7 @@ async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
 
     page.changes = changes.describe(&call.cx.replica).await?;
     page.records.reverse();
+    // No record precedes position 1, so that value tells the client that there are no more pages.
     page.previous = Some(if previous > first { previous } else { 1 });
     Ok(Response::ok(&page))
 }
@@ -204,6 +213,7 @@ async fn read_next_chunk(call: &mut Call, filter: &Filter, page: &mut PageBuilde
 
     let chunk = Page { after: page.next, limit: CHUNK };
     let last = filter.positions.end - 1;
+    // If no record is returned, `searched_to` is the position up to which there is none, so the cursor can skip there.
     let (stored, searched_to) = if page.next >= last {
         (Vec::new(), last)
     } else if filter.is_audit_only {
@@ -253,6 +263,7 @@ fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Opt
         return Ok(None);
     }
 
+    // A brief list also omits the events of a large record that describes a monitored license server.
     let is_description = record.kind == CommandKind::DescribeSource;
     let mut converted = match &brief {
         Some(brief) if filter.is_brief => show(brief),

@@ -1,4 +1,8 @@
 //! Handlers for issuer keys, licenses, groups and stacks.
+//!
+//! A *group* is a set of stacks, and only the stacks of the active group are used. A *grant* is a built-in license,
+//! such as a trial, which needs no signature. A license's *meters* are its daily quotas, and its *levels* are its
+//! limits on other quantities that slaves report, such as nodes.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
@@ -121,6 +125,7 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
     stored.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
 }
 
+/// Converts a license to its API form. `installed` is false in a dry run, which omits the time of installation.
 fn license(license: &License, state: &State, installed: bool) -> schema::License {
     schema::License {
         id: hex(&license.id),
@@ -196,7 +201,8 @@ async fn preview_install(call: &mut Call, text: &str) -> Result {
         Err(error) => return Err(error),
     }
 
-    // A refusal leaves no preview behind, so a duplicate gets one without changes.
+    // A successful dry run has stored the states before and after it in `head.preview`. An installed license is refused
+    // and stores nothing, so it gets two equal states here.
     let view = call.view();
     let starts = Some(verified.starts).filter(|starts| *starts > view.state.now);
     call.head.preview.get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));

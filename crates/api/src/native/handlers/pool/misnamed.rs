@@ -1,6 +1,9 @@
 //! Finds the entries of pools that are probably meant for a slave, but do not match its id.
 //!
 //! For example, a pool may list `web-1`, while the slave has a GUID as its id and `Web-1.example.com` as its label.
+//!
+//! Pools match only ids, so the slave's usage would not be counted in that pool. The functions here return warnings
+//! (*attention items*) for `status` and the console.
 
 use std::collections::BTreeSet;
 
@@ -97,6 +100,7 @@ pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<Atte
 /// If no pool lists a slave, returns the pool that lists its label, or the label in lower case and without a domain. Also
 /// returns the name that matched.
 fn intended_pool<'a>(state: &'a State, slave: &Slave) -> Option<(&'a Pool, String)> {
+    // The empty argument means that no pool is requested, so only the pools' lists of slaves are consulted.
     if chosen_pool(state, &slave.id, "").is_some() {
         return None;
     }

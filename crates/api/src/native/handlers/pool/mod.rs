@@ -1,4 +1,10 @@
-//! Handlers for pools.
+//! Handlers that list, show, create, edit and delete pools, and move slaves between them.
+//!
+//! A pool has three forms here. `Pool` is what the cluster stores, `PoolView` adds computed figures such as the
+//! effective quota and the warnings, and `schema::Pool` is the JSON of a response.
+//!
+//! A pool's *gate* tells log pipelines whether the pool has spent its budget. The request fields `near_at`, `close_at`
+//! and `warn_only` configure it.
 
 pub(super) mod misnamed;
 pub(super) mod owned;
@@ -28,38 +34,47 @@ use crate::response::Response;
 /// Maximum number of slaves in the `slaves_used_bytes` of one response.
 const MAX_SLAVES: usize = 10_000;
 
+/// Lists the pools that match all filters of the query: in pages by name, or the fullest ones with `sort=fullest`.
 pub(in crate::native) fn list(call: &Call) -> Result {
     let stack = call.head.param("stack").map(str::to_lowercase);
     let state = &call.view().state;
     let search = list::search(call);
+    // A caller without the `view` permission sees only the pools that they own. For other callers, this is `None`.
     let owned = owned::pools(call);
-    let filter = call.head.param("state").filter(|word| !word.is_empty()).map(PoolFilter::from);
-    let in_state = filter.map(|filter| names_in_state(state, filter));
+    // The `state` parameter is a condition such as `over` or `violating`, and is unrelated to the cluster's `state`.
+    let condition = call.head.param("state").filter(|word| !word.is_empty()).map(PoolFilter::from);
+    let in_condition = condition.map(|condition| names_in_condition(state, condition));
 
-    let count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
-    let total = (stack.is_none() && search.is_empty() && filter.is_none()).then_some(count);
+    // The total of a filtered page is omitted, because counting it would require a scan.
+    let visible_count = owned.as_ref().map_or(state.pools.by_name.len(), BTreeSet::len);
+    let total = (stack.is_none() && search.is_empty() && condition.is_none()).then_some(visible_count);
     let matches = move |pool: &&Pool| {
         stack.as_deref().is_none_or(|stack| *pool.stack == *stack)
             && search.is_in(&pool.name)
             && owned.as_ref().is_none_or(|owned| owned.contains(&pool.name))
-            && in_state.as_ref().is_none_or(|names| names.contains(&pool.name))
+            && in_condition.as_ref().is_none_or(|names| names.contains(&pool.name))
     };
 
     if let Some(limit) = list::sorted(call, "fullest")? {
         let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
         let fullest = pools::views(state, pools::fullest(state, &matching, limit));
-        return Ok(list::top(fullest.map(|view| pool(state, &view)), matching.len()));
+        return Ok(list::top(fullest.map(|view| to_schema(state, &view)), matching.len()));
     }
 
-    list::response(call, total, move |view, after, limit| {
-        let later = view.state.pools.by_name.range::<_, str>(list_after(after));
+    // The closure returns one page: up to `limit` matching pools whose names follow `after`. It selects them first, so
+    // that it computes the figures of those pools only.
+    list::response(call, total, move |snapshot, after, limit| {
+        let state = &snapshot.state;
+        let later = state.pools.by_name.range::<_, str>(list_after(after));
         let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
-        Rows { items: pools::views(&view.state, items).map(|pool_view| pool(&view.state, &pool_view)).collect(), next }
+        Rows { items: pools::views(state, items).map(|view| to_schema(state, &view)).collect(), next }
     })
 }
 
-fn names_in_state(state: &State, filter: PoolFilter) -> BTreeSet<Name> {
-    let matching = pools::pools(state).filter(|view| filter.matches(&pool(state, view)));
+/// Returns the names of the pools that meet a condition. Conditions are defined on the API form, so every pool is
+/// converted.
+fn names_in_condition(state: &State, condition: PoolFilter) -> BTreeSet<Name> {
+    let matching = pools::pools(state).filter(|view| condition.matches(&to_schema(state, view)));
     matching.map(|view| view.pool.name.clone()).collect()
 }
 
@@ -86,7 +101,8 @@ fn quota(value: &QuotaWord) -> Result<Quota> {
     }
 }
 
-/// Parses the members of a pool, where `*` means all slaves. GUIDs keep their case.
+/// Parses the members of a pool, where `*` means all slaves. Unlike stack names, slave ids are not converted to lower
+/// case.
 fn slaves(names: &[String]) -> Members {
     let named = names.iter().filter(|name| *name != "*").map(|name| SlaveId::from(name.trim()));
     Members { all: names.iter().any(|name| name == "*"), named: named.collect() }
@@ -117,6 +133,7 @@ pub(in crate::native) async fn edit(call: &mut Call) -> Result {
         members: request.slaves.as_deref().map(slaves),
         append: request.append_slaves,
         description: request.description.map(Into::into),
+        // A missing field keeps the owner, and null removes it.
         owner: request.owner.map(|owner| owner.map(Name::from)),
         policy: gate::change(request.near_at, request.close_at, request.warn_only),
     };
@@ -134,10 +151,11 @@ pub(in crate::native) async fn move_slaves(call: &mut Call) -> Result {
 /// Responds with one pool, including a page of its slaves' usage that starts after the slave `after`.
 pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
     let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
-    let mut converted = pool(state, &view);
+    let mut converted = to_schema(state, &view);
 
     let (used, next) = slaves_used(state, view.pool, after);
     converted.slaves_used_bytes = Some(used);
+    // The outer `Some` includes the field in the JSON. Its value is null on the last page.
     converted.slaves_next = Some(next.as_deref().map(list::cursor));
 
     let named = view.pool.members.named.iter();
@@ -159,9 +177,11 @@ fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<Str
     (used, None)
 }
 
-fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
+/// Converts a pool to its API form, without the usage and labels of its slaves, which only `one` adds.
+fn to_schema(state: &State, view: &PoolView<'_>) -> schema::Pool {
     let pool = view.pool;
-    let change = adjustment::sum(state, state.calendar.today, Some(pool.uid));
+    // Operators can correct wrongly reported usage. The response shows the corrected figure beside the reported one.
+    let correction = adjustment::sum(state, state.calendar.today, Some(pool.uid));
     schema::Pool {
         name: pool.name.to_string(),
         stack: pool.stack.to_string(),
@@ -169,10 +189,11 @@ fn pool(state: &State, view: &PoolView<'_>) -> schema::Pool {
         quota_bytes: view.quota_bytes,
         effective_quota_bytes: view.effective_quota_bytes,
         used_bytes: view.used_bytes,
-        adjusted_bytes: (change != 0).then(|| view.used_bytes.saturating_add_signed(change)),
+        adjusted_bytes: (correction != 0).then(|| view.used_bytes.saturating_add_signed(correction)),
         state: Some(QuotaState::of(view.used_bytes, view.effective_quota_bytes)),
         gate: state.rules.has_gates().then(|| gate::view(state, pool)),
         slaves: pool.members.written(),
+        // These ids end in `*`, but are not patterns, because they were entered before the cluster supported patterns.
         literal_slaves: pool.members.named.iter().filter(|id| pattern::is_literal(id)).map(Name::to_string).collect(),
         owner: state.pools.owners.get(&pool.name).map(Name::to_string),
         slaves_used_bytes: None,

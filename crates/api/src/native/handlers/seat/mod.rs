@@ -1,4 +1,8 @@
 //! Handlers for seat types: their licenses, rules, reservations, queues and history.
+//!
+//! A *principal* is the user or user group to which a rule or a reservation applies. *Workers* are the parallel tasks
+//! that a session may run. A *bound* seat type gets its seats from another license server (its *source*) instead of
+//! from a license. Its sessions store the number of that server's seats as their workers.
 
 pub(crate) mod binding;
 pub(crate) mod proof;
@@ -102,6 +106,7 @@ pub(super) fn one(state: &State, name: &str) -> Result {
     let view = find_type(state, name)?;
     let mut converted = to_schema(state, &view);
 
+    // The order and the limits are omitted until the cluster has been upgraded to support them.
     let is_shared = state.rules.has_shared_queues();
     let order = is_shared.then(|| shown_order(state.seats.sharing.order_of(name)));
     converted.rules = Some(schema::SeatRules { order, ..rules(&state.seats.rules_of(name)) });
@@ -206,9 +211,10 @@ pub(in crate::native) fn days(call: &Call) -> Result {
 }
 
 fn seat_day(state: &State, day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
+    let is_whole_day = true;
     schema::SeatDay {
         day: day.into(),
-        state: Some(day_state::of_measured(state, day, true)),
+        state: Some(day_state::of_measured(state, day, is_whole_day)),
         count: stats.count,
         peak_used: stats.peak_held,
         peak_seats: is_bound.then_some(stats.peak_workers),

@@ -1,4 +1,8 @@
 //! Issues signed proofs that a held seat is covered by a vendor's licenses.
+//!
+//! A vendor's program asks for a proof, with a random nonce that rules out replays. The node signs a *statement* about
+//! the seat, and attaches its certificates and the seat's *basis*: the licenses that it counts against, and their
+//! renewals.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -71,8 +75,8 @@ fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -
     }
 }
 
-/// Returns the claims of a license only if it is bound to sites. Any other license could be copied from the proof and
-/// installed wherever its key is trusted.
+/// Returns the signed content of a license, but only if it has program terms, which tie it to specific installations.
+/// Any other license could be copied from the proof and installed wherever its key is trusted.
 fn signed_claims(license: &License) -> Option<SignedClaims> {
     license.program()?;
 

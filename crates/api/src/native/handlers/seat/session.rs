@@ -1,4 +1,11 @@
 //! Handlers for sessions: taking, waiting for, renewing, claiming, borrowing and returning seats.
+//!
+//! A *checkout* results in a session, or in a queue entry that later becomes a session with the same id. Heartbeats
+//! renew both. To *claim* a session is to give it a new token, which is a credential for that seat. A *borrowed* seat
+//! is held until a fixed time without heartbeats, for offline use.
+//!
+//! A *bound* seat type gets its seats from another license server (its *source*) instead of from a license.
+//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,7 +60,7 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     } else if state.seats.evidence.sessions.contains_key(&id) {
         reported
     } else {
-        // Only the seats of bound types keep track of how their jobs end.
+        // Only sessions of bound types are in `evidence`. For other sessions, it does not matter how the job ended.
         None
     };
     end(call, id, SeatCommand::Return { id, ending }, b"").await
@@ -72,8 +79,8 @@ fn reported_ending(head: &Head) -> Result<Option<Ending>> {
     }
 }
 
-/// Returns true if the client never used the seat. This has a header of its own, because older nodes reject a job
-/// result that they do not know.
+/// Returns true if the job never started, because it must wait for a seat of another type. This has a header of its
+/// own, because older nodes reject a job result that they do not know.
 fn says_unused(head: &Head) -> Result<bool> {
     match head.header("quartermaster-seat") {
         None => Ok(false),
@@ -315,6 +322,7 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     };
 
     let id = seat_id(&reply.outcome).ok_or_else(|| missing("seat or place in line", "for this request"))?;
+    // Wait if the request was queued. If there is still no session afterwards, respond with the queue entry.
     let state = wait::wait(call, reply.view, id, wait).await?.state;
     let Some(session) = state.seats.sessions.get(&id) else { return seat_response(&state, id, None) };
     count_checkout(&call.head, &session.seat_type, "granted", "ok");

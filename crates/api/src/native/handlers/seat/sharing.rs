@@ -1,4 +1,11 @@
-//! Handlers for sharing a seat type among its users: the order of its queue, limits in tokens, and cancelling.
+//! Handlers that keep one user from taking all seats of a type.
+//!
+//! An administrator can limit how much a user or a group holds at once, cancel a user's waiting jobs, and choose the
+//! order of the queue. In `arrival` order, the job that came first is next. In `fair` order, the user who holds the
+//! least is next.
+//!
+//! Limits count *tokens*, which are not credentials here. A job normally holds one token, its seat. If the type gets
+//! its seats from another license server, a job holds one token for each seat that it needs there.
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
@@ -16,6 +23,8 @@ use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema::{self, AttentionItem, QueueOrder, Severity, Topic};
 use crate::response::Response;
 
+/// Handles `PUT /seats/{type}/limits/{for}`, where `for` is `user:NAME` or `group:NAME`. A limit of 0 removes the
+/// limit. Responds with the updated seat type.
 pub(in crate::native) async fn limit(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::NewSeatLimit>().await?;
     let seat_type = call.path_param(0).into();
@@ -24,6 +33,8 @@ pub(in crate::native) async fn limit(call: &mut Call) -> Result {
     one(&reply.view.state, call.path_param(0))
 }
 
+/// Removes the waiting jobs of the user in the path from one type's queue, or from all queues if the body names no
+/// type. Responds with the number of jobs.
 pub(in crate::native) async fn cancel_waiting(call: &mut Call) -> Result {
     let (request, body) = call.json_or_none::<schema::CancelWaitingRequest>().await?;
     let seat_type = requested_type(request.unwrap_or_default().seat_type);
@@ -39,17 +50,22 @@ pub(in crate::native) async fn cancel_waiting(call: &mut Call) -> Result {
     Ok(Response::ok(&schema::CancelledWaiting { cancelled }))
 }
 
-/// Converts a requested order. Asking for the only order that the cluster has needs no upgrade.
+/// Converts the `order` field of a request for the command that changes a type's rules. `None` leaves the order as it
+/// is.
 pub(super) fn requested_order(state: &State, order: Option<QueueOrder>) -> Result<Option<Order>> {
     match order {
         None => Ok(None),
-        Some(QueueOrder::Arrival) => Ok(state.rules.has_shared_queues().then_some(Order::Arrival)),
+        // Until a cluster has been upgraded to support orders, it rejects every command that contains one. Its queues
+        // are always in arrival order, so the field is dropped, and the request succeeds.
+        Some(QueueOrder::Arrival) if !state.rules.has_shared_queues() => Ok(None),
+        Some(QueueOrder::Arrival) => Ok(Some(Order::Arrival)),
         Some(QueueOrder::Fair) => Ok(Some(Order::Fair)),
         Some(QueueOrder::Other) => Err(bad_body("`order` must be `arrival` or `fair`")),
     }
 }
 
-/// Suggests the fair order for each type in which one user's backlog blocks others.
+/// Returns a warning for `status` and the console about each type in which one user's waiting jobs block other users.
+/// It suggests the fair order.
 pub(in crate::native) fn attention(state: &State) -> impl Iterator<Item = AttentionItem> {
     state.seats.types.keys().filter_map(|name| {
         let Backlog { user, jobs, blocked_users } = queue::blocking_backlog(&state.seats, name)?;

@@ -85,6 +85,7 @@ pub(in crate::native) fn admit(call: &Call, wait: Duration) -> Result<()> {
 
     let lease_ms = state.seats.rules_of(&entry.seat_type).place_ms;
     let max_age_ms = MAX_RENEWAL_AGE_MS.min(lease_ms / 10);
+    // An entry ends one lease after its renewal, so this is true if the renewal is more than `max_age_ms` old.
     let needs_renewal = entry.ends < state.now.plus_ms(lease_ms - max_age_ms);
     if needs_renewal || may_wait(call.head.load, state, entry) {
         return Ok(());
@@ -97,6 +98,8 @@ pub(in crate::native) fn admit(call: &Call, wait: Duration) -> Result<()> {
     Err(shedding::turn_away(&call.cx, &call.head, Work::Waiting, retry_after_s))
 }
 
+/// Returns true if the node can keep this client's connection open. `load` says how close it is to its connection
+/// limit.
 fn may_wait(load: Load, state: &State, entry: &QueueEntry) -> bool {
     match load {
         Load::Normal => true,

@@ -1,4 +1,8 @@
 //! The requests with which an agent reports missing data, and checks the id of its slave.
+//!
+//! A *notice* says that something is wrong with a slave's usage during a span of time, for example because a log is
+//! unreadable. The agent can send it again to update it, or withdraw it. The response names the slaves for which the
+//! caller may not report.
 
 use std::collections::BTreeSet;
 
@@ -35,6 +39,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 /// Converts a report to a command, with the license days of its times.
 fn to_command(state: &State, report: NoticeReport) -> Result<ReportNotices> {
     let zone = Zone::named(&state.settings.zone);
+    // Times in the future are capped at the end of the current license day.
     let latest = state.calendar.ends;
     let day = |at: Timestamp| day_of(Date(zone.local(Moment(at.millis()).min(latest).into()).date()));
 

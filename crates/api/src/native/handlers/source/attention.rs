@@ -1,4 +1,8 @@
 //! Attention items about sources: expiring licenses, verdicts, meters near their limit, and failed readings.
+//!
+//! An *attention item* is a problem that `status` and the console show, with a next step for the operator. A *source*
+//! is another vendor's license server that an agent monitors. Each poll is a *reading*, a *meter* is a quantity that
+//! the server limits, and the *verdict* is what the server says about its own compliance.
 
 use quartermaster_core::domain::source::verdict::Warnings;
 use quartermaster_core::domain::source::{Meter, Source, SourceLicense};
@@ -120,6 +124,7 @@ fn of_verdict(name: &str, source: &Source, now: Moment) -> Vec<RankedItem> {
 
 fn of_warnings(name: &str, warnings: &Warnings) -> RankedItem {
     let step = "keep usage on that server within its quota";
+    // Warnings without a known limit rank last.
     let remaining = warnings.limit.map_or(u64::MAX, |limit| limit.saturating_sub(warnings.count));
     let item = if remaining <= 1 {
         let text = format!("{}; one more will cause a violation", warnings_text(warnings));
@@ -164,7 +169,8 @@ fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<RankedItem> {
     let percent = u128::from(usage.used) * 100 / u128::from(usage.limit.max(1));
     let (severity, kind) = match percent {
         _ if usage.used > usage.limit => (Severity::Warn, "source_over_limit"),
-        // A gauge can legitimately stay at its limit.
+        // A daily counter keeps growing, so it is about to run out. Other meters, such as a number of nodes, can stay
+        // at their limit without harm.
         NEARLY_FULL.. if usage.daily => (Severity::Warn, "source_runs_out"),
         NEARLY_FULL.. => (Severity::Info, "source_near_limit"),
         _ => return None,
@@ -172,6 +178,7 @@ fn of_usage(name: &str, usage: &Usage<'_>, step: &str) -> Option<RankedItem> {
 
     let amounts = usage_text(usage.used, usage.limit, usage.unit);
     let text = format!("{} is at {amounts}{}", usage.label, if usage.estimated { " (estimate)" } else { "" });
+    // Invert the percentage, so that the fullest meter gets the smallest rank and comes first.
     let rank = u64::MAX - u64::try_from(percent).unwrap_or(u64::MAX);
     Some(RankedItem { rank, item: source_item(name, severity, kind, &text, step) })
 }

@@ -1,4 +1,9 @@
 //! Lists the features of sources, and their holders.
+//!
+//! A *source* is another vendor's license server that an agent monitors. On servers such as FlexNet, a *feature* is a
+//! product with a number of seats, and is stored as a `Meter`. The agent's latest poll (a *reading*) includes a
+//! `survey` of the *holders*, who have checked out, reserved or queued for those seats. A seat type that is *bound* to
+//! a feature queues jobs for it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -76,7 +81,7 @@ pub(in crate::native) fn features(call: &Call) -> Result {
             continue;
         }
 
-        // A feature that the last reading lacks may be on a server that is down.
+        // If the last reading lacks the feature, its server may be down, so its use is shown as unknown.
         let read_at = source.series.get(&meter.name).map(|series| series.at);
         let used = if read_at == source.read { current(source, meter, state.now) } else { None };
         let seats_in = |holding| {
@@ -98,6 +103,7 @@ pub(in crate::native) fn features(call: &Call) -> Result {
         });
     }
 
+    // Sort by the share that is taken, in parts per million. A feature without a limit counts as empty.
     rows.sort_by_key(|row| {
         let taken: u128 = [row.used, row.reserved, row.queued].into_iter().flatten().map(u128::from).sum();
         Reverse((taken * 1_000_000 / u128::from(row.issued.unwrap_or(u64::MAX).max(1)), row.used))

@@ -1,4 +1,11 @@
 //! Handlers for sources, which are other license servers that agents monitor.
+//!
+//! An agent polls its source, and sends each result as a *reading*. The cluster stores three parts of it: the
+//! *description* (the licenses and the *meters*, which are the quantities that the server limits), the meters' current
+//! values, and the *verdict*, which is what the server says about its own compliance. A failed reading has a `problem`
+//! instead.
+//!
+//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
 
 pub(super) mod attention;
 pub(crate) mod feature;
@@ -99,8 +106,8 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     call.submit(Command::Source(command), &body).await.map(|_| done())
 }
 
-/// Rejects an account that is bound to another source. Nothing is proposed, because a misconfigured agent would add a
-/// journal record every minute.
+/// Returns an error response if the account may only report on another source, and `None` if it may proceed. This is
+/// checked before submitting, because a misconfigured agent would otherwise add a refusal to the journal every minute.
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let user = call.caller().actor.user.clone();
     let requested = Name::from(call.path_param(0));
@@ -111,7 +118,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
         return Ok(None);
     }
 
-    // The binding may just have been corrected on another node.
+    // The account may just have been corrected on another node.
     let latest = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let Some(scope) = other_scope(&latest.state) else { return Ok(None) };
 
@@ -226,8 +233,10 @@ pub(in crate::native) fn licenses(call: &Call) -> Result {
     })
 }
 
-/// Returns the copies of each license by their cursor, which is the license's id, followed by the first of their sources
-/// if an earlier source has another license with that id.
+/// Groups the licenses of all sources. A license that is installed on several sources has one *copy* for each.
+///
+/// The key serves as the cursor of the list, and is normally the license's id. If a different license already has that
+/// key, the name of the first source is appended.
 pub(super) fn watched(state: &State) -> BTreeMap<String, Vec<LicenseCopy<'_>>> {
     let mut all = BTreeMap::new();
     for copies in copies(state) {

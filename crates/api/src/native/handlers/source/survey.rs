@@ -1,5 +1,9 @@
-//! Stores a successful run of a source's status program. Such a run is called a survey, and lists the features of a
-//! license server with their holders.
+//! Stores a *survey*: an agent's successful poll of another license server (a *source*), such as FlexNet, which lists
+//! the server's features and who holds their seats.
+//!
+//! The source's *description* has its licenses and a *meter* with the limit of each feature. The *values* are the seats
+//! in use, and the *verdict* has messages for the operator. A feature is *bound* if a seat type queues jobs for it.
+//! Those jobs start only while surveys arrive, so bound features take precedence whenever a size limit is reached.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,9 +49,11 @@ pub(in crate::native) async fn submit(
 
     // The survey has its own copy of the bound features' limits, so that they do not depend on the description.
     let bound = description.meters.iter().filter(|meter| meter.unit == UNIT && observed.bound.contains(&meter.name));
+    // `u64::MAX` stands for a feature without a limit.
     let issued = bound.map(|meter| (meter.name.clone(), meter.limit.unwrap_or(u64::MAX))).collect();
     let survey = Survey { interval_ms, age_ms: details.age_ms, issued, holders: holders(&details, &observed.bound)? };
     survey.check()?;
+    // Drop the values of features that are not in the merged description, whose meters are sorted by name.
     reading.values.retain(|(name, _)| merged.meters.binary_search_by(|meter| meter.name.cmp(name)).is_ok());
 
     let mut verdict = report.verdict.unwrap_or_default();
@@ -70,7 +76,8 @@ pub(in crate::native) async fn submit(
         amended = crate::submit(&call.cx, &call.head, &call.caller().actor, None, &command).await.map(drop);
     }
 
-    // Bound features are counted even if the description exceeds a limit of the cluster.
+    // The description may have been refused, for example because it exceeds a limit. If there are bound features, the
+    // survey is submitted anyway, so that their queues keep moving. The description's error is returned afterwards.
     let mut response = done();
     if amended.is_ok() || !survey.issued.is_empty() {
         let command = SourceCommand::Survey { source: source.clone(), reading, verdict, survey: Box::new(survey) };

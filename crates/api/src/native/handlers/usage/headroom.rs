@@ -1,4 +1,8 @@
 //! `POST /headroom`: tells a reporter how much of its pools' quotas is left.
+//!
+//! An agent that enforces budgets sends the ids of its slaves. The response gives the pool of each slave and of slave
+//! patterns such as `web-*`, and each pool's usage, quota and *gate*, which says when to divert its logs. It also has
+//! the times that an agent needs to report a backlog to `POST /usage/late`.
 
 use std::sync::Arc;
 
@@ -32,6 +36,7 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
     let user = call.caller().actor.user.clone();
     let now = call.cx.replica.now().unwrap_or_default().max(state.now);
 
+    // The empty prefix selects all patterns.
     let patterns = state.pools.patterns.within("").take(MAX_QUICK_ITEMS).count();
     if slaves.len() + state.pools.by_name.len() + patterns > MAX_QUICK_ITEMS
         && let Some(offload) = call.cx.offload.clone()
@@ -64,7 +69,9 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
         late_usage: state.rules.has_late_usage().then(|| schema::LateUsageTerms {
             zone: state.settings.zone.to_string(),
             final_before: state.calendar.starts[MAX_LATE_DAYS].into(),
-            // Unlike this node's clock, the time of the last record cannot be ahead of any later record.
+            // The agent attaches this time to reports that it has not sent yet, to show that they cannot have been
+            // counted earlier. It is the time of the last record, because this node's clock could be ahead of later
+            // records.
             unsent_at: state.now.into(),
         }),
     })

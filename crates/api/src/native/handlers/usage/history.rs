@@ -1,4 +1,12 @@
 //! Handlers for usage history: by hour, or by license day and pool, stack, slave, sourcetype, host, source or index.
+//!
+//! A `Breakdown` reads the history in one of these groupings, optionally for some pools only, and has data from the day
+//! `kept_from`. An *owner* is a caller who lacks the `view` permission, and sees only the pools that their user groups
+//! own.
+//!
+//! An *adjustment* is an operator's correction of a day's usage, and *late usage* is usage that arrived after its day
+//! had become final. The *adjusted* figures include both, and the *reported* figures neither. Not every grouping can
+//! include them, so responses list the days on which they are left out.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -113,7 +121,8 @@ pub(in crate::native) fn hours(call: &Call) -> Result {
 
 /// Returns the largest changes of a day against the same weekday a week before.
 pub(in crate::native) fn changes(call: &Call) -> Result {
-    let day = day(call, 1)?;
+    let default_days_ago = 1;
+    let day = day(call, default_days_ago)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
     let limit = limit(call, DEFAULT_ROWS)?;
@@ -135,7 +144,8 @@ pub(in crate::native) fn changes(call: &Call) -> Result {
 
 /// Returns the largest users of a day.
 pub(in crate::native) fn top(call: &Call) -> Result {
-    let day = day(call, 0)?;
+    let default_days_ago = 0;
+    let day = day(call, default_days_ago)?;
     let pools = pools(call)?;
     let breakdown = breakdown(call, pools.as_deref())?;
 

@@ -1,4 +1,8 @@
 //! `POST /usage/late`: accepts a backlog that may reach into final days, and tells the operator about its effects.
+//!
+//! A license day accepts ordinary reports for three more days, and is then *final*. An agent that was cut off for
+//! longer sends its reports here. Their bytes are stored as *late usage* beside the day's totals, so they change bills
+//! but not warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,6 +45,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         respond(call, &reply)
     };
 
+    // Agents send this header to ask for the nodes' URLs, and for the headers by which they detect a restore.
     if call.head.header(NODES).is_none() {
         return Ok(response);
     }
@@ -76,7 +81,7 @@ fn respond(call: &Call, reply: &Reply) -> Response {
             continue;
         }
 
-        // Like warnings, the metrics of volume do not follow late usage.
+        // A report for a final day is counted in the metrics, but its bytes are not.
         let (status, _, day) = report_status(&counted.status);
         if day.is_some_and(|day| day < state.calendar.oldest()) {
             call.cx.request_metrics.record_reports(status, 1);

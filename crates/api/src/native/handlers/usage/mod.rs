@@ -1,4 +1,8 @@
 //! `POST /usage`: accepts usage reports, singly or in batches. This is the hot path of the API.
+//!
+//! All reports of a request become one entry in the Raft log, called an *intent*. The response has a result for each
+//! report, and says when to report next. If a slave is in *violation*, because it has too many warnings, its result
+//! also lists the features that it must disable.
 
 pub(crate) mod forecast;
 pub(crate) mod headroom;
@@ -44,6 +48,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 
     let body = call.body.read(&call.head, call.cx.limits.body_bytes).await?;
     let reports = parse(&body)?;
+    // Agents send this header to ask for the nodes' URLs.
     if call.head.header(NODES).is_some() {
         let nodes = node_urls(&call.cx.replica.status().members);
         return report_of_agent(call, reports, &body, &nodes).await;
@@ -196,7 +201,11 @@ pub(super) async fn submit<T>(
     Ok(render(results, next.map(|ms| ms + delay_ms)))
 }
 
-/// Builds the result of one report. `compliant_placement` caches a placement history that has no violations.
+/// Builds the result of one report.
+///
+/// Slaves that have been in the same pools at the same times share a `placement` number, and have the same warnings.
+/// `compliant_placement` remembers the last number that cannot be in violation, so that the next slaves with that
+/// number skip the check.
 #[inline]
 fn result<'a>(
     counted: &'a CountedReport<'_>,
@@ -244,7 +253,8 @@ fn result<'a>(
 
 /// Returns the features that a violation disables. Every response lists them until the violation ends.
 fn disabled_features(state: &State) -> BTreeMap<String, bool> {
-    let features = Features::when(state, true);
+    let is_violating = true;
+    let features = Features::when(state, is_violating);
     let disabled = features.iter().filter(|(_, status)| *status == FeatureStatus::DisabledDueToViolation);
     disabled.map(|(name, _)| (name.to_string(), false)).collect()
 }

@@ -1,4 +1,7 @@
 //! Accepts usage reports as an NDJSON stream. Results are sent in order while further lines are still arriving.
+//!
+//! A task parses the body line by line, and submits each chunk of reports as one write. The response has a line for
+//! each report or parse error, and a final line that says how the stream ended.
 
 use std::sync::Arc;
 
@@ -15,7 +18,7 @@ use crate::native::{errors, schema};
 use crate::request::{Body, Head, check_encoding};
 use crate::response::Response;
 
-/// Maximum number of reports per intent.
+/// Maximum number of reports in one write.
 const MAX_CHUNK_REPORTS: usize = 1_000;
 /// The buffered input is split into lines when it contains a newline or reaches this size.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -28,7 +31,8 @@ pub(in crate::native) fn start(call: &mut Call) -> Result {
     let body = call.body.take();
 
     let mut head = Head::clone(&call.head);
-    // A stream becomes many intents, so one key cannot cover it. Reports are deduplicated individually instead.
+    // A stream becomes many writes, so one idempotency key cannot cover it. Reports are deduplicated individually
+    // instead.
     head.headers.remove("idempotency-key");
     let task_call = Call {
         cx: call.cx.clone(),
@@ -83,6 +87,7 @@ impl ReportStream {
         loop {
             body.set_deadline(Instant::now() + self.call.cx.limits.chunk);
             let Some(chunk) = body.next().await? else { break };
+            // These are the byte-order marks of UTF-16.
             if total_bytes == 0 && matches!(*chunk, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
                 return Err(bad_body("the stream must be UTF-8, not UTF-16"));
             }
@@ -147,6 +152,7 @@ impl ReportStream {
             }
         }
 
+        // Each write gets its own deadline, because a stream can outlast that of an ordinary request.
         Arc::make_mut(&mut self.call.head).deadline = Instant::now() + self.call.cx.limits.chunk;
         let body = format!("line {}", self.line_number);
         let head = Arc::clone(&self.call.head);

@@ -2,6 +2,10 @@
 //!
 //! A source is another license server that the cluster monitors. A loss is a limit that drops when a license expires.
 //! For example, if 10 seats drop to 6 and the daily peaks were 5, 7 and 9, the loss has a peak of 9 and 2 days above.
+//!
+//! A *verdict* says whether the remaining limit would have been enough for the past demand. A source's *meter* is a
+//! quantity that it limits. On servers such as FlexNet, each meter is a *feature*, and the features that expire
+//! together are summarized as a *contract*. Limits use `u64::MAX` for "unlimited".
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,6 +107,8 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     listed.collect()
 }
 
+/// Describes a loss of one of the cluster's licenses. `level` returns the current value of a quantity that slaves
+/// report, such as shards.
 fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
     let Loss { allowance, before, after } = loss;
     let [kind, name] = allowance.labels();
@@ -136,6 +142,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let by_meter: BTreeMap<_, _> =
         state.sources.iter().map(|(name, source)| (name, source.description.licenses_by_meter())).collect();
 
+    // Each copy is a source's name, the source, and the license as that source reports it.
     let due = watched(state).into_values().filter(|copies| copies[0].2.expires <= horizon);
     let listed = due.filter_map(|copies| {
         let license = copies[0].2;

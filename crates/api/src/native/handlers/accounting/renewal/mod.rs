@@ -1,4 +1,7 @@
 //! `GET /renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
+//!
+//! Each seat type and stack gets a *verdict* on whether its amount was enough for the demand of a past period. The
+//! *levels* of a seat type are pairs of a number of seats and the milliseconds for which exactly that many were in use.
 
 mod csv;
 mod licenses;
@@ -64,7 +67,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     Ok(if is_csv { csv::response(&renewals) } else { Response::ok(&renewals) })
 }
 
-/// Suggests the observed period in place of a default period that begins earlier, over which nothing can be enough.
+/// Returns a note if the default period begins before the cluster's observations do. The verdict "enough" requires data
+/// for every day, so it is only possible for the shorter period that the note suggests.
 fn observed_period_note(state: &State, period: Period) -> Option<String> {
     let is_default =
         PeriodPreset::Last365Days.days(state.calendar.today.into()) == Some((period.from.into(), period.to.into()));
@@ -127,7 +131,8 @@ fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> Sea
         past.state.seats.types.get(name).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let verdict = verdict::of_seats(past, name, count, workers);
 
-    // A type that is bound to another license server counts that server's tokens as workers.
+    // A *bound* type queues jobs for another license server. One job may need several of that server's seats, and their
+    // number is stored as the session's workers.
     let is_bound = past.state.seats.bindings.is_external(name);
     let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
     let peak_used = peak.unwrap_or(0);
@@ -145,7 +150,8 @@ fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> Sea
             format!("Jobs held at most {peak_used} of {count}. Use outside the queue is not included.")
         }
         _ if is_bound => "No job was recorded in this period.".to_owned(),
-        // A type that is too small always covers its own use.
+        // If demand went unserved, the percentiles understate it, because use cannot exceed the licensed seats. Show
+        // the verdict's reason instead.
         _ if verdict.result == Sufficiency::Short || days.iter().any(|day| has_unmet_demand(day)) => {
             verdict.reason.clone()
         }

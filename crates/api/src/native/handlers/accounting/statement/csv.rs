@@ -1,4 +1,7 @@
 //! A statement as CSV. Totals are omitted, so that the rows of each kind can be summed.
+//!
+//! A *statement* says who used how much in a period, and what each of them pays. The `kind` column says whether a row
+//! is about a pool, a user, a correction and so on, and each kind fills only its own columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,13 +57,14 @@ fn charge(kind: &str, name: &str, share_ppm: u64, cost_cents: Option<u64>) -> [C
     ]
 }
 
-/// The missing and the overlapping usage of each row.
+/// The reasons why a row's volume may be wrong: missing data, and *overlaps*, which are bytes that may be counted
+/// twice.
 struct Caveats<'a> {
     missing_by_pool: BTreeMap<Option<&'a str>, Vec<&'a MissingData>>,
     overlap_by_pool: BTreeMap<Option<&'a str>, u64>,
     /// The entries whose pool has no row. They appear in every row, so that the file cannot look complete.
     unassigned: Vec<&'a MissingData>,
-    /// The cells of an index, which any slave may have written to.
+    /// The caveats of all pools together. Every row of an index gets these, because any slave may have written to it.
     common_cells: [Cell; 2],
 }
 

@@ -1,4 +1,8 @@
 //! `GET /statement`: who used how much in a period, and what each of them pays.
+//!
+//! A statement has two parts: volume by pool or by index, and seat time by user and group. `stack` or `by=index`
+//! selects only the first, and `type` only the second. The cost is split by seat time if `type` is given, and otherwise
+//! by volume.
 
 mod csv;
 mod seats;
@@ -25,6 +29,7 @@ struct Query<'a> {
     seat_type: Option<&'a str>,
     /// `index` or `workers`.
     by: Option<&'a str>,
+    /// The user groups that pay for seats. If this is empty, all groups do.
     paying_groups: BTreeSet<Name>,
 }
 
@@ -41,7 +46,8 @@ impl Query<'_> {
             paying_groups: groups.map(|(_, group)| group.into()).collect(),
         };
 
-        // An owner of pools sees nothing but those pools.
+        // The route also admits the owners of pools, who lack the `view` permission. These parameters would show them
+        // more than their own pools.
         if query.seat_type.is_some() || query.by.is_some() || !query.paying_groups.is_empty() {
             call.caller().must(Right::View)?;
         }

@@ -1,4 +1,8 @@
-//! The part of a statement that is about seats.
+//! The part of a statement that says how long each user and group held seats, and splits a cost accordingly.
+//!
+//! *Seat time* is the time for which seats were held. *Worker time* weights it by each session's workers, or parallel
+//! tasks: a seat with 4 workers that is held for 2 hours gives 2 seat hours and 8 worker hours. A *bound* seat type
+//! gets its seats from another license server (its *source*) instead of from a license.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -69,6 +73,7 @@ pub(super) fn add(
             counted(expired, "session")
         ));
     }
+    // There is a cost only if one seat type was selected, so the first type is the only one.
     if cost.is_some() && statement.seat_types[0].users.iter().all(|user| user.cost_cents.is_none()) {
         let noun = if unit == Unit::Workers { "worker" } else { "seat" };
         statement.notes.push(format!("The cost was not split, because no {noun} of this type was held."));

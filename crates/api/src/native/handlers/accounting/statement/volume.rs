@@ -1,4 +1,10 @@
-//! The part of a statement that is about volume.
+//! The part of a statement that says how many bytes each pool or index used, and splits a cost accordingly.
+//!
+//! It also lists what qualifies those figures. An *adjustment* is an operator's correction of a day's usage, and *late
+//! usage* is usage that arrived after its day had become final. An *overlap* is usage that an agent may have counted
+//! twice after losing its state.
+//!
+//! An *owner* is a caller who lacks the `view` permission, and sees only the pools that their user groups own.
 
 use std::collections::BTreeSet;
 
@@ -71,6 +77,7 @@ pub(super) fn add(
     let rows: Vec<_> =
         pools.chain(statement.indexes.iter().map(|index| (index.used_bytes, index.cost_cents))).collect();
     statement.used_bytes = rows.iter().map(|(bytes, _)| *bytes).fold(0, u64::saturating_add);
+    // Say which days have volume data, unless the statement has only seats.
     if !rows.is_empty() || statement.seat_types.is_empty() {
         let mut coverage = gaps.of_volume(period.from);
         coverage.is_final &= statement.excluded_adjustments.is_empty();
@@ -90,10 +97,12 @@ pub(super) fn add(
     Ok(())
 }
 
-/// An owner gets only the rows of their current pools, because an earlier pool of the same name may have belonged to
-/// somebody else.
+/// Returns the rows of the pools. `owned` is set if the caller is an owner.
 fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Result<Vec<StatementPool>> {
-    let mut sums = statement::pools(state, query.period, owned.is_none());
+    // A deleted pool normally shares the row of its successor with the same name. An owner must not see its usage,
+    // because it may have belonged to somebody else.
+    let merges_deleted = owned.is_none();
+    let mut sums = statement::pools(state, query.period, merges_deleted);
     if let Some(stack) = query.stack {
         let id = stack.to_ascii_lowercase();
         sums.retain(|sum| !id.is_empty() && *sum.stack == *id);
