@@ -1,5 +1,11 @@
-//! Decides what an attempt proves. A proxy can respond with any status, before or after it has forwarded a request, so only
-//! a node's response says what became of it.
+//! Decides what one attempt to send a request proves: that it was served, refused, not applied, or possibly applied.
+//! The retry loop in `send.rs` acts on this verdict.
+//!
+//! A proxy can respond with any status, before or after it has forwarded a request, so only a node's response says what
+//! became of it. A node is recognized by a header, or by the form of its error. All other responses are *foreign*.
+//!
+//! All attempts of a write carry the same idempotency key. The cluster stores the write's outcome under that key, and
+//! repeats it for a retry. A *stored* refusal therefore proves that no earlier attempt was applied either.
 
 use std::time::{Duration, SystemTime};
 
@@ -75,6 +81,8 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
         return Verdict::Unknown { reason, foreign: None };
     }
 
+    // The header names the refusal's journal record. A request that was rejected before it reached the journal has
+    // none.
     let is_stored = response.headers.contains_key("quartermaster-record")
         && error.refusal().is_some()
         && !UNSTORED_REFUSALS.contains(&error.code.as_str());

@@ -1,5 +1,8 @@
 //! Identifies the cluster that responded to an agent, and the last record that its backups contain. A restored cluster
 //! has a new id, and lacks the records that came after its backup.
+//!
+//! An agent sends its usage reports only to the current cluster. It has *left* the clusters that this one was restored
+//! from, although some of their nodes may still be running.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -21,7 +24,8 @@ pub struct AnsweringCluster {
     pub id: String,
     /// The clusters that this one was restored from, newest first.
     pub restored_from: Vec<String>,
-    /// The journal position that includes the request's effects; `u64::MAX` if the node did not send one.
+    /// The journal position that includes the request's effects. If the node did not send one, this is `u64::MAX`, so
+    /// that no backup appears to contain the request.
     pub record: u64,
     /// The journal position that the last verified backup covers.
     pub backup: Option<u64>,

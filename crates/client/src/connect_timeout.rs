@@ -1,6 +1,8 @@
 //! A timeout for connecting that can differ between requests. reqwest only offers one for the whole connection pool.
 //!
 //! Timing out the request instead would not tell us whether it was sent, and would leave the outcome of a write unknown.
+//!
+//! reqwest does not pass the request to its connector, so the deadline gets there in a task-local variable.
 
 use std::error::Error;
 use std::io;

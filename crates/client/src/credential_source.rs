@@ -7,17 +7,19 @@ use parking_lot::Mutex;
 use crate::send::DetailedReply;
 use crate::{Client, ClientError, Credential, Inner, Request, check_encrypted};
 
-/// Maximum number of new credentials that one request tries. A request that waits for a seat takes long enough for its new
-/// token to be replaced as well.
+/// Maximum number of new credentials that one request tries. One is not enough: a request may wait for a seat for so
+/// long that the token is rotated again.
 const MAX_REPLACEMENTS: u32 = 3;
 
+/// The credential in use, and the caller's function that reads the latest one, for example from a file.
 pub(crate) struct CredentialSource {
     current: Mutex<Credential>,
     read: Box<dyn Fn() -> Option<Credential> + Send + Sync>,
 }
 
 impl CredentialSource {
-    /// Sends a request, and repeats it with a new credential if a node rejects the current one.
+    /// Sends a request, and repeats it with a new credential if a node rejects the current one. Sets `maybe_done` if a
+    /// failed attempt may have applied a write.
     pub(crate) async fn deliver(
         &self,
         client: &Client,

@@ -52,6 +52,7 @@ impl Client {
     /// See [`ClientError`].
     pub async fn download(&self, mut request: Request) -> Result<Download, ClientError> {
         request.is_download = true;
+        // The node may need time to prepare the download. `long_poll` is added to the request's timeouts.
         request.long_poll = request.long_poll.max(CHUNK_TIMEOUT);
         let delivered = self.deliver(request).await?;
         let response = *delivered.unread.expect("the body of a download is not read");

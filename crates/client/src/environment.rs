@@ -106,6 +106,7 @@ pub(crate) fn random() -> u8 {
     uuid::Uuid::new_v4().as_bytes()[0]
 }
 
+/// Maps `random`, from 0 to 255, to a delay from half of `pause` to almost all of it.
 pub(crate) fn jittered(pause: Duration, random: u8) -> Duration {
     pause / 2 + pause * u32::from(random) / 512
 }

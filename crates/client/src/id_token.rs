@@ -1,4 +1,7 @@
 //! Signs in with an OpenID Connect ID token, such as that of a CI job or a Kubernetes service account.
+//!
+//! The ID token is not sent with each request. The client exchanges it for a *login*, which is a bearer token that the
+//! cluster issues. When a node rejects the login, the client signs in again and repeats the request.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,6 +22,7 @@ const MAX_FILE_BYTES: usize = 60 << 10;
 pub struct IdToken {
     source: Source,
     user: Option<String>,
+    /// The seat types to announce when signing in; see `Client::expecting_seats`.
     seat_types: Vec<String>,
     /// Locked while signing in, so that concurrent requests share one login.
     login: Arc<Mutex<Option<Secret>>>,
@@ -71,7 +75,8 @@ impl IdToken {
             return Err(ClientError::NotServed { tried: Vec::new(), retry_after: None });
         };
 
-        // A rejected login is kept until there is a new one, because it may still be good for its seats.
+        // A concurrent request may already have replaced the rejected login. If not, the old one stays in place until
+        // signing in has succeeded, because an expired login can still be accepted for seat requests.
         if let Some(token) = login.as_ref().filter(|token| Some(*token) != rejected) {
             return Ok((token.clone(), false));
         }
@@ -82,7 +87,7 @@ impl IdToken {
 
         let client = client.plain(Credential::None);
         let mut delivered = client.sign_in(&request).await;
-        // Version 0.4 rejects the field.
+        // Nodes of version 0.4 reject the unknown field `seat_types`, so retry without it.
         if delivered.as_ref().is_err_and(|error| error.node_status() == Some(400)) && !request.seat_types.is_empty() {
             request.seat_types.clear();
             delivered = client.sign_in(&request).await;
@@ -130,8 +135,9 @@ impl Client {
         Ok(self.with_inner(Inner { id_token: Some(id_token), ..Inner::clone(&self.inner) }))
     }
 
-    /// The same client, which announces these requests when it signs in with its ID token. It can then make them even after
-    /// that login has expired, as it can repeat those that it made before.
+    /// The same client, which names the seat types of these requests when it signs in with its ID token. The cluster
+    /// then accepts these requests even after the login has expired. Otherwise, an expired login can only repeat seat
+    /// requests that it has made before.
     #[must_use]
     pub fn expecting_seats(self, requests: &[SeatRequest]) -> Client {
         let seat_types = requests.iter().map(|request| request.product.clone().unwrap_or_default()).collect();
@@ -152,7 +158,8 @@ impl Client {
     async fn sign_in(&self, id_token: &IdTokenRequest) -> Result<DetailedReply, ClientError> {
         let mut request = Request::login_with_id_token(id_token);
         request.ensure_key();
-        // Whatever becomes of the sign-in, the caller's own request has not been sent.
+        // The flag that says "may have been applied" is discarded. It is meant for the caller's write, not for the
+        // sign-in.
         self.try_nodes(&request, &mut false).await
     }
 

@@ -90,6 +90,7 @@ impl Journal {
     ) -> Result<Newest, ClientError> {
         let mut found = Vec::new();
         let mut searched_to = before;
+        // Leave the cursor so that `next` continues with the record `before`.
         self.after = before.saturating_sub(1);
         for _ in 0..MAX_SEARCH_REQUESTS {
             if found.len() >= count || searched_to <= 1 {

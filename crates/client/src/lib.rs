@@ -271,8 +271,9 @@ struct Inner {
     preferred: Arc<AtomicUsize>,
     contact: Arc<Mutex<send::Contact>>,
     credential: Credential,
-    /// This field and the next take the place of `credential`.
+    /// If set, this supplies the credential, and `credential` is ignored.
     credential_source: Option<Arc<credential_source::CredentialSource>>,
+    /// If set, this takes precedence over both `credential` and `credential_source`.
     id_token: Option<IdToken>,
     /// Whether only the CA certificates of the configuration are trusted, and not the system's.
     has_own_ca: bool,
@@ -343,6 +344,7 @@ impl Client {
         server_name: Option<&str>,
         simulation: Simulation,
     ) -> Result<Client, ClientError> {
+        // Plain HTTP never goes through the proxy, so the client only remembers it if a node uses TLS.
         let mut used_proxy = None;
         let client = Client::assemble(&config, |needs_tls| {
             if needs_tls {

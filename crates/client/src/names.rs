@@ -1,5 +1,8 @@
 //! Resolves the host names of nodes. The first lookup of a name has its own timeout, so that a slow name server does
 //! not make every connection attempt time out.
+//!
+//! A name may have several addresses. The process's resolver keeps them in order of preference, and connections start
+//! with the first. Each request holds an `AddressTurn`, a guard that moves that address back if the request fails.
 
 use std::io;
 use std::net::IpAddr;
@@ -29,6 +32,7 @@ impl Resolve for CachingResolver {
 /// value is dropped. reqwest alone never gets past an address that hangs or presents the wrong certificate.
 #[derive(Debug)]
 pub struct AddressTurn {
+    /// The host whose address is demoted on drop. It is `None` after a success, and if the URL has an IP address.
     host: Option<String>,
     /// The address that is tried first, if the host had been resolved when the request began.
     address: Option<IpAddr>,
@@ -46,7 +50,7 @@ impl AddressTurn {
         self.host = None;
     }
 
-    /// Makes the address that has responded the preferred one, and keeps it even if the name loses it.
+    /// Makes the address that has responded the preferred one, and keeps it even if later lookups no longer return it.
     pub(crate) fn confirm(mut self, response: &reqwest::Response) {
         if let Some((host, address)) = self.host.take().zip(response.remote_addr()) {
             resolver().confirm(&host, address);

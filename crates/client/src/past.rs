@@ -51,9 +51,10 @@ impl Client {
         Ok(request)
     }
 
-    /// Returns false if the node ignored `at` and sent the current state. Otherwise, remembers the point in history
-    /// that the response names.
+    /// Checks a response to a query about the past, and records its point in history for `answered_as_of`. Returns
+    /// false if the node ignored `at` and sent the current state.
     pub(crate) fn is_of_asked_moment(&self, request: &Request, response: &Response) -> bool {
+        // Only a success or a 404 says something about the state, so other responses need no check.
         if !request.has_query("at") || !matches!(response.status, 200..300 | 404) {
             return true;
         }

@@ -18,7 +18,7 @@ use reqwest::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValu
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::classify::{Response, Verdict, classify};
-use super::discovery::{MemberSearch, NODES_HEADER, node_urls};
+use super::discovery::{MemberSearch, NODES_HEADER, Responder, node_urls};
 use super::environment::Failure;
 use super::http::read_body;
 use super::past::OUTDATED;
@@ -68,7 +68,7 @@ pub(crate) struct DetailedReply {
     /// The responding cluster, if it was requested and the node supports that.
     pub(crate) cluster: Option<AnsweringCluster>,
     pub(crate) warnings: Vec<String>,
-    /// For a source's reading, when the cluster wants the next one.
+    /// When the cluster wants an agent to poll another license server again.
     pub(crate) next_reading: NextReading,
 }
 
@@ -137,7 +137,7 @@ impl Client {
 
         match result {
             Ok(delivered) => Ok(DetailedReply { repeated: maybe_done, ..delivered }),
-            // An error only speaks for its own attempt.
+            // This error says that nothing was applied, but an earlier attempt may have applied the write.
             Err(error) if maybe_done && !error.may_have_been_done() => {
                 Err(ClientError::Unknown { tried: error.into_attempts(), key: request.key.unwrap_or_default() })
             }
@@ -151,6 +151,8 @@ impl Client {
         request: &Request,
         maybe_done: &mut bool,
     ) -> Result<DetailedReply, ClientError> {
+        // Members normally come after the configured nodes, but go first if those have all failed recently. A member is
+        // only tried after a probe has shown that it belongs to this cluster.
         let mut members = MemberSearch::new(self, request);
         let members_first = members.probe_if_failing_over().await;
 
@@ -171,6 +173,7 @@ impl Client {
             }
 
             for (turn, node) in self.node_order().enumerate() {
+                // The members that went first may have used up the time.
                 if attempts.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
                     break;
                 }
@@ -183,28 +186,26 @@ impl Client {
                 is_slow[node] = matches!(result, Err(Failure::ConnectTimedOut(_)));
 
                 let url = display_url(&self.inner.nodes[node]);
-                match &result {
-                    Ok(response) => self.learn_from_headers(&response.headers, true),
-                    Err(Failure::TooLarge(reason)) => {
-                        return Err(ClientError::Strange { node: url, why: reason.clone() });
-                    }
-                    Err(_) => {}
+                check_response_size(&url, &result)?;
+                if let Ok(response) = &result {
+                    self.learn_from_headers(&response.headers, Responder::Configured);
                 }
                 if let Some(result) = attempts.note(url, self.judge(request, result), request, maybe_done) {
                     self.prefer(node);
-                    members.note_configured(true);
+                    members.end_failover();
                     return result;
                 }
                 if Instant::now() + MIN_TIME_LEFT >= deadline {
-                    // The next request must not spend its time on the same addresses.
+                    // The time is up. Start the next request at the following node, which may not have had its turn.
                     self.prefer((node + 1) % self.inner.nodes.len());
                     break;
                 }
             }
 
-            members.note_configured(false);
+            members.begin_failover();
             if Instant::now() + MIN_TIME_LEFT < deadline {
-                // Members that turn out to be unreachable must not shorten the time of the configured nodes.
+                // Stop the request's clock during the probes, so that unreachable members take no time away from the
+                // configured nodes.
                 let waited = members.probe().await;
                 begin += waited;
                 deadline += waited;
@@ -216,13 +217,15 @@ impl Client {
             }
 
             if let Some(result) = self.fall_back(request, &mut attempts.round) {
-                // `maybe_done` only describes other attempts than the one that provides the result.
+                // The foreign response that became the result has itself set `maybe_done`. Keep the flag only if it was
+                // set before this round, or if this round has tried other addresses too.
                 *maybe_done &= was_unknown || self.inner.nodes.len() + attempts.round.members > 1;
                 return result;
             }
 
-            // An overloaded node cannot tell clients apart before the handshake. Agents' reports, which are the
-            // requests with `left`, therefore back off, while all other requests keep trying.
+            // An overloaded node closes connections before it knows who is calling, so clients must set the priorities.
+            // Agents' reports (the only requests that set `left`) can wait and give up here, while all others keep
+            // trying.
             let has_slow_node = is_slow.contains(&true);
             if attempts.is_overloaded() && request.left.is_some() && !has_slow_node {
                 return Err(ClientError::NotServed { tried: attempts.last, retry_after: Some(OVERLOAD_PAUSE) });
@@ -274,7 +277,7 @@ impl Client {
             let result = Box::pin(member.resolve_and_try(0, request, CONNECT_TIMEOUT, until)).await;
             match &result {
                 Ok(response) => {
-                    self.learn_from_headers(&response.headers, false);
+                    self.learn_from_headers(&response.headers, Responder::Member);
                     position += 1;
                 }
                 Err(Failure::TooLarge(reason)) => return Some(Err(ClientError::Strange { node, why: reason.clone() })),
@@ -289,7 +292,8 @@ impl Client {
         None
     }
 
-    /// Classifies an attempt, after setting aside the nodes that are not fit for this request.
+    /// Classifies an attempt, and updates `Contact`. A node's response is not accepted if its cluster has been
+    /// superseded by a restore, or if it has sent the current state in response to a query about the past.
     fn judge(&self, request: &Request, result: Result<Response, Failure>) -> Verdict {
         if let Ok(response) = &result {
             if response.has_node_header() {
@@ -301,7 +305,8 @@ impl Client {
                 && let Some(cluster) = AnsweringCluster::read(&response.headers)
                 && let Some(reason) = left.refuse(&cluster, &response.address)
             {
-                // The node may have counted the reports, and its cluster may itself be restored one day.
+                // The outcome is unknown: the superseded cluster may have counted the reports, and may come back into
+                // use.
                 return Verdict::Unknown { reason, foreign: None };
             }
             if (response.has_node_header() || response.is_success()) && !self.is_of_asked_moment(request, response) {
@@ -311,17 +316,20 @@ impl Client {
         classify(request, result)
     }
 
-    /// Makes use of the foreign responses of a round in which no node has served the request.
+    /// Derives the request's result from the foreign responses of a round that no node has decided. Returns `None` if
+    /// the request should be retried, and may then set the round's `retry_after`.
     fn fall_back(&self, request: &Request, round: &mut Round) -> Option<Result<DetailedReply, ClientError>> {
         let mut contact = self.inner.contact.lock();
 
-        // Behind a proxy that removes unknown headers, this is all that a success ever looks like.
+        // A proxy may remove the header that identifies a node. If this client has never seen that header, accept a
+        // success that otherwise looks like a node's.
         if !contact.gets_node_header
             && let Some(index) = round.foreign.iter().rposition(|one| one.could_be_node_success(request))
         {
             contact.has_met_node = true;
             return Some(Ok(round.foreign.swap_remove(index).into()));
         }
+        // An address that has failed in another way may still lead to a node.
         if round.foreign.len() < self.inner.nodes.len() + round.members {
             return None;
         }
@@ -339,8 +347,11 @@ impl Client {
         None
     }
 
-    /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out. It grows slowly if
-    /// another node has responded: this one is then probably down, and the other will serve after an election.
+    /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out.
+    ///
+    /// If no server has been reached, the network may be slow, so connecting gets four times the elapsed time.
+    /// Otherwise, this node is probably down, and gets only half of it. For example, 2 s into a timeout of 15 s, a
+    /// single node gets 8 s to connect, and the result is 6 s.
     fn extra_connect_time(&self, begin: Instant, attempts: &AttemptLog, is_last: bool) -> Duration {
         let elapsed = begin.elapsed();
         let wanted = if attempts.connected { elapsed / 2 } else { elapsed * 4 };
@@ -494,6 +505,14 @@ impl Client {
         headers.insert(ACCEPT, HeaderValue::from_static(request.accept.unwrap_or("application/json")));
         headers
     }
+}
+
+/// Fails the whole request if a response was too large, because every other node would send as much.
+fn check_response_size(url: &str, result: &Result<Response, Failure>) -> Result<(), ClientError> {
+    if let Err(Failure::TooLarge(reason)) = result {
+        return Err(ClientError::Strange { node: url.to_owned(), why: reason.clone() });
+    }
+    Ok(())
 }
 
 impl AttemptLog {

@@ -1,5 +1,7 @@
-//! Short random identifiers. The journal stores an idempotency key and an epoch with every report, and random text does
-//! not compress. This module is not part of the crate's stable API.
+//! Short random identifiers, for idempotency keys and for the epochs in which a slave numbers its reports.
+//!
+//! The journal stores both with every usage report, and random text does not compress, so full UUIDs would waste disk
+//! space. This module is not part of the crate's stable API.
 
 use uuid::Uuid;
 
@@ -13,8 +15,8 @@ pub fn random() -> String {
     from_uuid(Uuid::new_v4())
 }
 
-/// Derives an identifier from a random UUID. The base is not a power of two, so the UUID's fixed bits do not reduce the
-/// number of possible results.
+/// Returns the lowest 11 digits of a random UUID in base 62. A UUID has a few fixed bits, but 62 is not a power of two,
+/// so the digits depend on all of its bits, and every result remains possible.
 #[must_use]
 pub fn from_uuid(uuid: Uuid) -> String {
     let base = ALPHABET.len() as u128;

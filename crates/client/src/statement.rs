@@ -1,4 +1,5 @@
-//! The parameters of statements and of the renewal view.
+//! The parameters of two reports: the *statement*, which shows who used how much in a period and can split a cost, and
+//! the *renewals*, which compare expiring licenses with the demand.
 
 use super::types::{Date, PeriodPreset};
 

@@ -1,5 +1,9 @@
 //! Usage reports. A report is counted once no matter how often it is sent, so a slave resends it until it is
 //! acknowledged.
+//!
+//! The cluster recognizes a repeated report by its id or its sequence number. Sequence numbers count within an *epoch*,
+//! a name that the slave changes when it has to start counting again. A license day becomes *final* three days after it
+//! ends, and its usage can then only be sent with `Client::report_late`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,7 +55,7 @@ pub struct Report {
     pub time: Option<String>,
     /// The data that was indexed.
     pub rows: Vec<Row>,
-    /// Gauges, such as `ram_shards`.
+    /// Current levels by name, such as `ram_shards`. Unlike bytes, these describe what is in use at the moment.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub levels: std::collections::BTreeMap<String, u64>,
 }
@@ -160,7 +164,7 @@ impl Client {
     }
 
     /// Like [`Client::report`], but for the agent. Extends the timeouts for slow links, and skips nodes of the clusters
-    /// in `left`.
+    /// in `left`, which a restore from a backup has superseded.
     #[doc(hidden)]
     pub async fn deliver_reports(&self, reports: &[Report], left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         self.deliver_usage(Request::report(reports), reports.len(), left).await

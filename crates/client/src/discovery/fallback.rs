@@ -1,6 +1,9 @@
-//! The agent's use of the members. Unlike [`Client::with_discovery`], it follows them into a restored cluster and past a
-//! load balancer, because reports must arrive even if nobody updates the agent's configuration. This module is not part of
-//! the crate's stable API.
+//! Failover for the agent. A request goes to the nodes in the agent's configuration first. If none of them serves or
+//! refuses it, it goes to the other *members*, which are the nodes that the cluster has listed in earlier responses.
+//!
+//! Unlike [`Client::with_discovery`], this uses the members even if the configured address is a load balancer, or if
+//! the cluster has been restored under a new id. Reports must arrive even if nobody updates the agent's configuration.
+//! This module is not part of the crate's stable API.
 
 use std::sync::Arc;
 
@@ -14,8 +17,8 @@ pub struct Fallback {
 }
 
 impl Fallback {
-    /// The configured nodes only get time for slow connections if there are no other members, or if the last request
-    /// `has_failed` in spite of them.
+    /// Creates the two clients. If there are other members, the first one gives up quickly on slow connections. It
+    /// waits as usual if the previous request `has_failed`, because the members were no help then.
     #[must_use]
     pub fn new(client: &Client, members: &[String], has_failed: bool) -> Fallback {
         let others = client.with_other_nodes(members);
@@ -23,7 +26,7 @@ impl Fallback {
         Fallback { configured, others }
     }
 
-    /// Sends a source's reading, with the same idempotency key to all nodes.
+    /// Sends what the agent has read from another license server, with the same idempotency key to all nodes.
     pub async fn send_reading(&self, request: Request) -> Result<NextReading, ClientError> {
         let request = request.key(short_id::random());
         let result = match (self.configured.deliver(request.clone()).await, &self.others) {
@@ -41,7 +44,7 @@ impl Fallback {
         }
     }
 
-    /// Sends reports. Nodes of the clusters in `left` are passed over.
+    /// Sends usage reports. Nodes of the clusters in `left`, which a restore has superseded, are skipped.
     pub async fn report(&self, reports: Reports<'_>, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
         let error = match reports.deliver(&self.configured, left).await {
             Err(error) if may_succeed_elsewhere(&error) => error,
@@ -52,7 +55,8 @@ impl Fallback {
         tracing::debug!(%error, nodes = ?others.nodes(), "no configured node is available; trying the other known members");
         match reports.deliver(others, left).await {
             Ok(delivery) => Ok(Delivery { repeated: delivery.repeated || error.may_have_been_done(), ..delivery }),
-            // Report the configured nodes' error, unless the other one is more informative.
+            // Prefer an error that says that the reports may have been counted. Failing that, prefer a specific error
+            // from a member, such as a refusal, which has no list of failed attempts.
             Err(other) if !error.may_have_been_done() && (other.may_have_been_done() || other.tried().is_empty()) => {
                 Err(other)
             }
@@ -66,7 +70,7 @@ impl Fallback {
 pub enum Reports<'a> {
     /// Reports of days that still accept usage.
     Ordinary(&'a [Report]),
-    /// Reports of days that are final.
+    /// Reports of days that are final, which means too old for ordinary reports.
     Backlog(&'a [BacklogReport]),
 }
 

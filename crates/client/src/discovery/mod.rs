@@ -2,6 +2,9 @@
 //!
 //! This module decides which members may be used. [`search`] finds those that can take over a request, and [`fallback`]
 //! is the agent's way of using them.
+//!
+//! The *configured nodes* are the addresses that the client was created with. The *members* are the addresses that the
+//! cluster lists for its nodes, and may include the configured ones.
 
 mod fallback;
 mod search;
@@ -36,6 +39,13 @@ pub struct Members {
 /// What clients have learned about their cluster. Clones share it. See [`Client::with_discovery`].
 #[derive(Debug, Clone, Default)]
 pub struct Discovery(Arc<Mutex<DiscoveryState>>);
+
+/// The kind of node that has sent a list of members.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Responder {
+    Configured,
+    Member,
+}
 
 #[derive(Debug, Default)]
 struct DiscoveryState {
@@ -116,19 +126,20 @@ impl Client {
     /// Learns the members that a configured node has named in some other way than with the header.
     #[doc(hidden)]
     pub fn learn_members(&self, cluster_id: &str, nodes: &[String]) {
-        self.learn(cluster_id, nodes, true);
+        self.learn(cluster_id, nodes, Responder::Configured);
     }
 
-    /// Learns from the response of a configured node, or else of a member.
-    pub(crate) fn learn_from_headers(&self, headers: &HeaderMap, is_configured: bool) {
+    /// Updates the list of members from a response.
+    pub(crate) fn learn_from_headers(&self, headers: &HeaderMap, responder: Responder) {
         if self.inner.discovery.is_some()
             && let Some(cluster) = AnsweringCluster::read(headers)
         {
-            self.learn(&cluster.id, &node_urls(headers), is_configured);
+            self.learn(&cluster.id, &node_urls(headers), responder);
         }
     }
 
-    fn learn(&self, cluster_id: &str, nodes: &[String], is_configured: bool) {
+    fn learn(&self, cluster_id: &str, nodes: &[String], responder: Responder) {
+        let is_configured = responder == Responder::Configured;
         let Some(discovery) = &self.inner.discovery else { return };
         let mut state = discovery.0.lock();
 
@@ -145,7 +156,9 @@ impl Client {
             return;
         }
 
-        // A member's list need not have a configured address, because those nodes may all have been replaced.
+        // If a configured node lists none of the configured addresses, the client is behind a load balancer or a
+        // tunnel, and must not bypass it. A list from a member is exempt, because the configured nodes may all have
+        // been replaced.
         if is_configured && !nodes.iter().any(|node| self.inner.nodes.contains(node)) {
             state.members = None;
             state.untrusted.clear();

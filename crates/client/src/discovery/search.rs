@@ -1,4 +1,5 @@
-//! Finds the members that can take over one request.
+//! Finds the members that can take over one request when the nodes in the client's configuration fail. *Members* are
+//! the other nodes that the cluster has listed in earlier responses.
 //!
 //! A firewall may hide the members, and their addresses may belong to another cluster by now. Each member is therefore
 //! first asked for its cluster id. These probes run in the background, so that they take no time from the configured nodes.
@@ -51,7 +52,8 @@ impl MemberSearch {
         }
     }
 
-    /// Probes the members and returns true, if the configured nodes have failed recently.
+    /// Returns true if the members should be tried first, because the configured nodes have failed recently. In that
+    /// case, it also probes them.
     pub(crate) async fn probe_if_failing_over(&mut self) -> bool {
         let failed_at = self.discovery.as_ref().and_then(|discovery| discovery.0.lock().failed_at);
         let is_failing_over = failed_at.is_some_and(|at| at.elapsed() < FAILOVER_TIME);
@@ -61,10 +63,17 @@ impl MemberSearch {
         is_failing_over
     }
 
-    /// Records whether the configured nodes have decided a request.
-    pub(crate) fn note_configured(&self, has_decided: bool) {
+    /// Records that all configured nodes have failed, so that later requests try the members first.
+    pub(crate) fn begin_failover(&self) {
         if let Some(discovery) = &self.discovery {
-            discovery.0.lock().failed_at = if has_decided { None } else { Some(Instant::now()) };
+            discovery.0.lock().failed_at = Some(Instant::now());
+        }
+    }
+
+    /// Records that a configured node has served or refused a request.
+    pub(crate) fn end_failover(&self) {
+        if let Some(discovery) = &self.discovery {
+            discovery.0.lock().failed_at = None;
         }
     }
 
@@ -127,8 +136,8 @@ impl MemberSearch {
 
 /// Checks that a member responds, and belongs to this cluster.
 async fn check_cluster(member: &Client, cluster_id: &str) -> Result<(), String> {
-    // Nodes older than 0.7 only tell their id to those who sign in. A password is left out all the same, because probes
-    // with a wrong one would lock its user out.
+    // A token is sent along, because nodes older than 0.7 only tell their cluster id to authenticated clients. A
+    // password is not, because repeated probes with a wrong one would lock its user out.
     let member = match member.inner.credential {
         Credential::Basic { .. } => member.with_credential(Credential::None),
         Credential::None | Credential::Bearer(_) => member.clone(),

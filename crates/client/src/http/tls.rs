@@ -12,7 +12,8 @@ use crate::connect_timeout::Connector;
 use crate::server_name::FixedName;
 use crate::{CONNECT_TIMEOUT, ClientError, Proxy, Simulation};
 
-/// How long an unused connection is kept. The next report or heartbeat comes after the node would have closed it anyway.
+/// How long an unused connection is kept. Keeping it longer would only occupy the node, which closes an idle connection
+/// before the next report or heartbeat is due.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Creates a connection pool that trusts only the CA certificates in `ca_pem`, or the system's if it is `None`.
@@ -39,7 +40,8 @@ pub(crate) fn node_client(
     build(new_builder, ca_pem, server_name, needs_tls)
 }
 
-/// Builds a pool. `builder` is a function because plain HTTP may need a second attempt.
+/// Builds a pool. If `server_name` is given, certificates must be valid for it instead of the URL's host. `needs_tls`
+/// is false if all addresses use plain HTTP. `builder` is a function because that case needs two builders.
 fn build(
     builder: impl Fn() -> Result<reqwest::ClientBuilder, ClientError>,
     ca_pem: Option<&[u8]>,

@@ -1,4 +1,9 @@
 //! Verifies the vendor's part of a proof: the licenses and their combined entitlements.
+//!
+//! A vendor's program checks a proof to learn that its seat is licensed. The proof has a *statement*, in which a node
+//! describes the seat and lists the licenses that it counts against, and a copy of those licenses. Each must be signed
+//! by the vendor, and must name the cluster's *site*, the hash of its CA's key. *Workers* are the tasks that a seat may
+//! run in parallel, and a *borrowed* seat is used offline, with a saved proof.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -137,6 +142,8 @@ pub(super) fn verify(
     let mut renewals: Vec<Claims> = unlisted.into_values().collect();
     renewals.sort_by_key(|claims| claims.starts);
 
+    // The grant ends at the first gap between the licenses, or earlier if the node says so. A saved proof is never
+    // refreshed, so it must also end as soon as the remaining licenses are too small for the seat.
     let mut ends_ms = coverage_end_ms(&listed, &renewals).min(statement.until_ms.unwrap_or(u64::MAX));
     if is_saved {
         let all: Vec<&Claims> = listed.iter().chain(&renewals).collect();
@@ -170,12 +177,13 @@ fn coverage_end_ms(listed: &[Claims], renewals: &[Claims]) -> u64 {
     ends_ms
 }
 
-/// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features.
-/// Version 0.3 nodes let a borrow extend beyond that time.
+/// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features,
+/// or `u64::MAX` if there is none. The client checks this itself, because nodes of version 0.3 do not.
 fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BTreeSet<String>) -> u64 {
     let is_short = |at: &u64| {
         let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));
         let workers = valid().flat_map(|claims| claims.seats_of(&statement.product)).map(|seats| seats.workers);
+        // A seat may always have one worker, even if the licenses grant none.
         let has_workers = statement.workers <= workers.fold(0, u64::saturating_add).max(1);
         let has_feature = |feature: &String| valid().any(|claims| claims.features.contains(feature));
         !has_workers || !features.iter().all(has_feature)

@@ -3,6 +3,10 @@
 //! A proof has two parts: a *statement* about the seat, signed by a node, and the licenses, signed by the vendor. The
 //! *site* links them. It is the hash of the key of the CA that certified the node, and each license must name it.
 //! `docs/reference/proofs.md` describes the steps.
+//!
+//! A running program regularly requests a *fresh* proof, which repeats the random nonce of its request. A program that
+//! has *borrowed* a seat for offline use has a *saved* proof instead, without a nonce. A seat also has *workers*, the
+//! tasks that it may run in parallel.
 
 mod error;
 mod licenses;
@@ -140,9 +144,12 @@ impl Program {
             return Err(ProofError::OtherHolder);
         }
 
-        let grant = licenses::verify(self, &proof.licenses, &statement, &site, expected.nonce.is_none())?;
+        let is_saved = expected.nonce.is_none();
+        let grant = licenses::verify(self, &proof.licenses, &statement, &site, is_saved)?;
         check_amounts(&statement, &grant, expected.is_renewal)?;
 
+        // `ends_ms` is the first instant without a license, or `u64::MAX` for never, while `expires` is the last second
+        // with one. The later of the two clocks counts, so that setting one back gains nothing.
         let expires = (grant.ends_ms != u64::MAX).then(|| Timestamp::from_millis(grant.ends_ms.saturating_sub(1_000)));
         let latest_ms = now.millis().max(statement.time_ms);
         if let Some(at) = expires
@@ -178,8 +185,9 @@ fn check_amounts(statement: &SeatStatement, grant: &Grant, is_renewal: bool) -> 
         return Err(malformed(format!("it claims {} seats, but its licenses grant {}", statement.count, grant.seats)));
     }
 
-    // A running program keeps its seat, however many others are held. If it has lost its license capacity, the cluster
-    // issues a proof that has already ended, and checking the amounts then gives a more useful error than `SeatEnded`.
+    // A running program keeps its seat, however many others are held, so its renewals skip the remaining checks. The
+    // exception is a proof that has already ended, which the cluster issues if the licenses no longer have room for the
+    // seat. It fails in any case, but `Overused` explains that better than `SeatEnded`.
     if is_renewal && statement.ends_ms > statement.time_ms {
         return Ok(());
     }
@@ -187,7 +195,7 @@ fn check_amounts(statement: &SeatStatement, grant: &Grant, is_renewal: bool) -> 
         return Err(ProofError::Overused { held: statement.held, licensed: statement.count });
     }
 
-    // Every seat gets at least one worker when workers are shared evenly.
+    // Every seat gets at least one worker, so one worker per held seat is allowed even if the licenses grant fewer.
     let held = statement.held_workers.max(statement.workers);
     let licensed = grant.workers.max(statement.held);
     if held > licensed {

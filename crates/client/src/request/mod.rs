@@ -31,15 +31,18 @@ pub struct Request {
     pub(crate) key: Option<String>,
     /// The header of a conditional write.
     pub(crate) condition: Option<(HeaderName, String)>,
-    /// The names and values of headers that older nodes ignore. They would reject an unknown field in the body.
+    /// Options that only newer nodes know. They are sent as headers, which older nodes ignore, because an unknown field
+    /// in the body would be rejected.
     pub(crate) optional_headers: &'static [(&'static str, &'static str)],
     pub(crate) accept: Option<&'static str>,
+    /// The time that is added to the timeouts; see `Request::waiting`.
     pub(crate) long_poll: Duration,
     /// True if the caller streams the body of a successful response.
     pub(crate) is_download: bool,
     /// True if the response should identify the cluster and list its members.
     pub(crate) asks_for_nodes: bool,
-    /// Nodes that belong to these clusters are skipped.
+    /// The clusters that a restore has superseded. Their nodes' responses are ignored. Only an agent's reports set
+    /// this.
     pub(crate) left: Option<Arc<LeftClusters>>,
 }
 
@@ -214,6 +217,7 @@ impl Request {
     pub(crate) fn preview(mut self) -> Request {
         let is_dry_run = self.has_query("dry_run");
         if !self.is_read() && !is_dry_run && self.is_native() {
+            // For example, `/api/v1/pools` becomes `/api/v1/dry-run/pools`.
             self.path.insert(2, "dry-run".to_owned());
         }
         self

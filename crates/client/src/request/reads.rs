@@ -20,6 +20,8 @@ use crate::{Client, ClientError, Period, Request, StatementScope};
 /// Number of list items to request at a time. A whole list may be too large for one response.
 const PAGE_ITEMS: usize = 10_000;
 
+// The first rule expands each entry twice. `@request` has rules for entries without and with a response type, and
+// `@method` for no response type, a list and a single value.
 macro_rules! reads {
     ($(
         $(#[$doc:meta])* fn $name:ident($($arg:ident: $type:ty),*) $(-> $response:ident $(<$item:ident>)?)?
@@ -213,7 +215,7 @@ reads! {
         Request::get(["pools", name])
     }
 
-    /// Returns the agents that have counters or a gate.
+    /// Returns the agents that read counters, or enforce log budgets with a gate.
     fn agents() -> Vec<Agent> {
         Request::get(["agents"])
     }

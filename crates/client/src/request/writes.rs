@@ -105,7 +105,7 @@ writes! {
         Request::post(["oidc", "move"]).json(request)
     }
 
-    /// Replaces the groups of providers whose people join a user group.
+    /// Replaces a user group's links: the groups at OpenID Connect providers whose people become its members.
     fn set_links(group: &str, links: &GroupLinks) -> UserGroup {
         Request::put(["user-groups", group, "links"]).json(links)
     }
@@ -200,7 +200,7 @@ writes! {
         Request::put(["usage", "adjustments"]).json(adjustment)
     }
 
-    /// Keeps a pool's gate open for a time, whatever its usage is.
+    /// Keeps a pool's gate open for a time, so that its logs pass even if its budget is spent.
     fn open_gate(pool: &str, opening: &GateOpening) -> Pool {
         Request::put(["pools", pool, "opening"]).json(opening)
     }
@@ -275,7 +275,8 @@ writes! {
         Request::put(["seats", seat_type, "reservations", principal]).json(reservation)
     }
 
-    /// Limits the tokens of a principal, which is written as `user:NAME` or `group:NAME`.
+    /// Limits how many seats a principal may hold, which is written as `user:NAME` or `group:NAME`. For a type that is
+    /// bound to another license server, this counts that server's seats.
     fn limit_seats(seat_type: &str, principal: &str, limit: &NewSeatLimit) -> SeatType {
         Request::put(["seats", seat_type, "limits", principal]).json(limit)
     }

@@ -3,6 +3,9 @@
 //! A checkout has up to three stages. The first request returns a seat, or an entry in the queue. Heartbeats keep that
 //! entry alive until it turns into a seat. Such a seat still has the entry's short lease, so a last request claims it.
 //! Until the deadline, the client retries after an outage, after the expiry of its entry, and at a limit.
+//!
+//! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. The
+//! *supervisor* is a caller such as `seat run`, which may cancel a checkout and start another for the same job.
 
 use std::time::Duration;
 
@@ -30,7 +33,7 @@ pub(super) const FOREVER: Duration = Duration::from_secs(30 * 365 * 86_400);
 
 pub(super) struct GrantedSeat {
     pub(super) response: SeatAnswer,
-    /// The time since a moment before the lease started.
+    /// The time since the last request was sent, which is at least the age of the lease.
     pub(super) age: Stopwatch,
 }
 
@@ -48,7 +51,8 @@ impl Options {
         Instant::now() + request.wait.or(patience).unwrap_or_default().min(FOREVER)
     }
 
-    /// Returns the time for giving back what a failed checkout has got. A supervisor that has cancelled it may ask again.
+    /// Returns how long to keep trying to return the seat or queue entry of a failed checkout. A supervisor that has
+    /// cancelled it may ask again, and must not end up with two entries, so it tries until the deadline.
     pub(super) fn cleanup_time(self, deadline: Instant, error: &SeatError) -> Duration {
         if self.supervision.is_some() && *error == SeatError::Cancelled {
             CLEANUP_TIMEOUT.max(deadline - Instant::now())
@@ -146,6 +150,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             };
             let error = match result {
                 Ok(Some(response)) => return Ok(GrantedSeat { response, age }),
+                // The request has succeeded, but the seat still has to be waited for or claimed.
                 Ok(None) => {
                     self.report_position()?;
                     self.age = age;
@@ -174,6 +179,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     fn has_lapsed(&self, error: &ClientError) -> bool {
         match error.refusal() {
             Some(Refusal::SeatEnded { .. }) => self.seat.as_ref().is_none_or(|seat| {
+                // The node does not say why the entry has ended. An entry lasts at least two heartbeat intervals, so an
+                // earlier end is taken to be an operator's doing.
                 let safe_for = Duration::from_millis(seat.next_beat_in_ms.unwrap_or_default()) * 2;
                 self.age.cause_of_end(seat, safe_for) == End::Expired
             }),
@@ -213,6 +220,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     /// Returns false if the client is too far back in the queue to expect a seat before its next heartbeat.
     fn is_near_front(&self) -> bool {
         let position = self.seat.as_ref().and_then(|seat| seat.position).unwrap_or_default();
+        // Allow for the queue to move twice as fast as it last did. After an advance of 100, position 450 counts as
+        // near.
         position <= MAX_CONNECTED_POSITION + 2 * self.advance || self.client.inner.keeps_connections
     }
 
@@ -225,7 +234,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     /// Waits until a retry may succeed.
     async fn pause(&self, error: &ClientError, backoff: &mut Duration) {
         if is_unserved(error) {
-            // Whoever has responded, a node or a proxy, also says why.
+            // If a node or a proxy has responded, its reason is more specific than the error's summary.
             let cause = match error.tried().last() {
                 Some(attempt) if !matches!(error, ClientError::NoNode { .. }) => attempt.why.clone(),
                 _ => error.to_string(),
@@ -269,6 +278,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         // Keep the key while any attempt may have been applied, so that a retry cannot take a second seat. Otherwise,
         // discard it, because the cluster would answer it with the same refusal again.
         if let Err(error) = &reply {
+            // A refusal that the cluster has stored under the key proves that no earlier attempt was applied. It does
+            // not store those with status 401 or 429, which are about the caller.
             let is_stored = error.refusal().is_some() && !matches!(error.node_status(), Some(401 | 429));
             let is_unclear = error.may_have_been_done() || (was_unclear && !is_stored);
             if !is_unclear {
@@ -287,8 +298,9 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         Ok(None)
     }
 
-    /// Renews the queue entry, and long-polls for its seat if it `is_near` the front. It uses heartbeats, because the
-    /// journal keeps checkouts forever.
+    /// Renews the queue entry, and long-polls for its seat if it `is_near` the front. It sends a heartbeat instead of
+    /// repeating the checkout, because the journal keeps checkouts forever. It never returns `Some`, since even a
+    /// granted seat must still be claimed.
     async fn wait_in_queue(&mut self, entry: &Seat, is_near: bool) -> Result<Option<SeatAnswer>, ClientError> {
         let interval = heartbeat_interval(entry);
         let mut body = BeatRequest::default();
@@ -297,7 +309,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         }
 
         let beat = Request::beat_session(entry.seat, &body);
-        // A client without a connection has not heard of a seat that was granted meanwhile, so it asks one last time.
+        // A client far back in the queue may have slept until its deadline. Give it time for one last heartbeat, in
+        // case it was granted a seat meanwhile.
         let deadline = if is_near { self.deadline } else { self.deadline + PAUSE };
         if let Ok(reply) = timeout_at(deadline, self.client.with_timeout(interval).send(beat)).await {
             let renewed: Seat = reply?.read()?;

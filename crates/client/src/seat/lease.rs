@@ -1,4 +1,13 @@
 //! Renews and returns a seat.
+//!
+//! Callers alternate between `wait_until_due` and `renew`, and finish with `release`. A renewal is a heartbeat. If the
+//! seat is for a vendor's licensed program, it also fetches and verifies a *proof*, the signed evidence that the
+//! vendor's licenses cover the seat. The results go into the `Term`, from which callers learn how long work may
+//! continue.
+//!
+//! Heartbeats use a token that belongs to the seat. If a node rejects it, the client *claims* the seat with the user's
+//! own credential, which yields a new token. `End::Released` means that an operator has taken the seat away, whereas
+//! `release` returns it voluntarily.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -32,7 +41,7 @@ pub(super) struct Lease {
     failures: u32,
 }
 
-/// Returns the length of a seat's lease.
+/// Returns the length of a seat's lease, or `FOREVER` if the node reports no end or no heartbeat.
 fn lease_length(seat: &Seat) -> Duration {
     let (Some(ends), Some(last_beat)) = (seat.ends, seat.last_beat) else { return FOREVER };
     Duration::from_millis(ends.millis().saturating_sub(last_beat.millis())).min(FOREVER)
@@ -107,6 +116,7 @@ impl Lease {
             return sleep(self.pause_after_failure()).await;
         }
 
+        // Renew when the node has asked for it, or sooner if a third of the last proof's lease has passed by then.
         let interval = seat.next_beat_in_ms.map_or(*length / 3, Duration::from_millis);
         let interval = verified.as_ref().map_or(interval, |last| interval.min(last.lease / 3).max(PAUSE / 4));
 
@@ -256,10 +266,12 @@ impl Lease {
             None => &[],
             Some(JobEnd::Succeeded) => &[("quartermaster-job", "succeeded")],
             Some(JobEnd::Refused) => &[("quartermaster-job", "refused")],
-            // Under older rules, only a refusal keeps the job's place.
+            // Older clusters do not know `unused`. `refused` is sent too, so that they also keep the job's place in the
+            // queue.
             Some(JobEnd::Unused) => &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")],
         };
-        // A refused job gets its id back, so an attempt that arrives late must not be applied a second time.
+        // All retries share one idempotency key. A job that keeps its place gets the same session id again, so a
+        // delayed attempt could otherwise end its next session.
         request.ensure_key();
 
         let deadline = Instant::now() + time.min(FOREVER);
@@ -272,6 +284,7 @@ impl Lease {
         }
     }
 
+    /// Returns the seat with its own token or, if that is rejected, with the user's credential.
     async fn try_release(&self, request: &Request, timeout: Duration) -> Result<(), ClientError> {
         match self.holder.with_timeout(timeout).send(request.clone()).await {
             Err(error) if error.node_status() == Some(401) && self.term.end.is_none() => {}

@@ -1,4 +1,8 @@
 //! Floating seats that renew themselves in the background.
+//!
+//! `Client::take_seat` checks out a seat, and spawns a task that sends its heartbeats. The caller works until it is
+//! done or the seat is *lost*. A seat may include *workers*, the tasks that the program may run in parallel. A vendor's
+//! program can also demand a *proof* with each renewal, the signed evidence that the vendor's licenses cover the seat.
 
 mod checkout;
 mod keep;
@@ -174,15 +178,20 @@ impl fmt::Display for LossReason {
 impl std::error::Error for Loss {}
 
 /// The way in which the job of a seat has ended.
+///
+/// This matters if the cluster only queues jobs for the seats of another license server, which can still refuse a job.
+/// The cluster then withholds the seats that seemed free until that server has been polled again. The rules version is
+/// the version of the cluster's logic, which an upgrade raises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobEnd {
-    /// The job has succeeded. Since rules version 10 this has no effect, because only the server can confirm a checkout.
+    /// The job has succeeded. Since rules version 10, the cluster ignores this and relies on what the other server
+    /// reports.
     Succeeded,
     /// The license server had no seat. The next request with the same user and client name gets this job's place.
     Refused,
-    /// The job has not started, and will ask again. It keeps its place, even for a licensed type, and no seats are withheld.
-    /// Before rules version 11, this is the same as `Refused`.
+    /// The job has not started, and will ask again. It keeps its place in the queue, even if the seats come from the
+    /// cluster's own licenses, and no seats are withheld. Before rules version 11, this is the same as `Refused`.
     Unused,
 }
 
@@ -326,7 +335,8 @@ impl Client {
             let keep = async {
                 let loss = keep::until_lost(&mut lease, |term| drop(sender.send(status_of(term)))).await;
                 sender.send_modify(|status| status.loss = Some(loss));
-                // The work may continue for a moment, so do not release a seat that may still be held.
+                // Wait for the caller to release or drop the seat. Its work may continue for a moment after the loss,
+                // and returning the seat now could give it to another job too early.
                 std::future::pending::<()>().await;
             };
             let end = tokio::select! {
@@ -375,7 +385,8 @@ fn with_random_id(mut request: SeatRequest) -> Result<SeatRequest, ClientError> 
 fn is_unserved(error: &ClientError) -> bool {
     match error {
         ClientError::Config(_) => false,
-        // Every node has the paths for seats, so only a proxy can have made one unknown.
+        // An empty code comes from a proxy, and a lockout is temporary. Every node has the paths for seats, so
+        // `unknown_path` means that a proxy has altered the path.
         ClientError::Refused { error, .. } => matches!(error.code.as_str(), "" | "locked_out" | "unknown_path"),
         _ => true,
     }

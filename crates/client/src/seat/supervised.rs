@@ -1,5 +1,9 @@
-//! Seats for `seat run`. They are renewed until a node says that they have ended, and the supervisor decides what a late
-//! renewal or an end means for its job. This module is not part of the crate's stable API.
+//! Seats for `seat run`, the *supervisor* that runs a job as a child process.
+//!
+//! A background task renews the seat until a node says that it has ended. After each attempt, it publishes the *term*,
+//! which says when the seat was last renewed and whether it has ended. Unlike `Client::take_seat`, it never gives up or
+//! replaces the seat: the supervisor decides what happens to the job. This module is not part of the crate's stable
+//! API.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -18,7 +22,7 @@ use crate::{Client, ClientError};
 /// What a supervisor adds to a [`SeatRequest`].
 #[derive(Debug, Clone, Copy)]
 pub struct Supervision {
-    /// True to ask for a short lease if the type is bound.
+    /// True to ask for a short lease. This only applies if the seats come from another license server.
     pub short_lease: bool,
     /// How long to wait for an unavailable cluster, even if the request does not wait for a seat.
     pub patience: Duration,

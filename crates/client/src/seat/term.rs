@@ -1,4 +1,8 @@
 //! What a client knows about its seat, and how long its own clocks say that the seat is safe.
+//!
+//! A *term* begins whenever a successful renewal was sent. Work may continue for the length of the lease plus a grace
+//! period, minus a safety margin. For example, a lease of 300 s with 60 s of grace allows 359 s. For a vendor's
+//! licensed program, the last *proof* (signed evidence that the seat is licensed) sets that time instead.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,7 +15,7 @@ use crate::{Client, ProofError, Verified};
 
 /// Maximum allowance for clock drift and a late timer.
 const MAX_MARGIN: Duration = Duration::from_secs(1);
-/// A response's date is rounded down to a second, and a server reuses it for another one.
+/// How far the `Date` header can lag behind the node's clock: it is rounded down to a second, and cached for another.
 const DATE_PRECISION: Duration = Duration::from_secs(2);
 
 /// Measures time on two clocks, because the monotonic one stops while the machine sleeps, and the other can be set back.
@@ -40,7 +44,8 @@ impl Stopwatch {
     /// and lasted at least `safe_for`. If no clock has reached the end of that lease, an operator must have released
     /// it.
     pub(super) fn cause_of_end(&self, seat: &Seat, safe_for: Duration) -> End {
-        // Both clocks of a paused virtual machine can stand still, so the node's counts too.
+        // Both local clocks can stand still while a virtual machine is paused, so also check the date of the last
+        // response.
         let ends = seat.ends.map(|ends| UNIX_EPOCH + Duration::from_millis(ends.millis()));
         let node_time = self.client.inner.contact.lock().node_time;
         let is_due_on_node = node_time.zip(ends).is_some_and(|(now, ends)| now + DATE_PRECISION >= ends);
@@ -70,6 +75,7 @@ pub struct Term {
     pub verified: Option<Verified>,
     /// Set once a node has said that the seat has ended.
     pub end: Option<End>,
+    /// How long work may continue after the lease has ended.
     pub(super) grace: Duration,
     /// The reason why later proofs were rejected.
     pub(super) rejection: Option<ProofError>,
@@ -101,6 +107,7 @@ impl Term {
             return LossReason::Released;
         }
 
+        // Report the most specific cause: the expiry of the licenses, then a rejected proof, then the missing renewal.
         let expired = self.verified.as_ref().filter(|last| last.ends_with_license).and_then(|last| last.expires);
         let error = expired.map(|at| ProofError::Expired { at }).or_else(|| self.rejection.clone());
         error.map_or(LossReason::NotRenewed, LossReason::Unlicensed)
