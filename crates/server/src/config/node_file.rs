@@ -1,4 +1,8 @@
 //! `node.toml`: the identity of the node that a data directory belongs to.
+//!
+//! The file is written last when a directory is set up. Until then, a marker file says which command is at work. Later,
+//! the file also records the *rules version*, the version of the cluster's logic that an upgrade raises, so that an
+//! older binary refuses to start on data that it does not understand.
 
 use std::path::Path;
 
@@ -64,8 +68,8 @@ impl NodeFile {
         toml::from_str(&text).map_err(|error| super::not_toml(&path, &text, &error))
     }
 
-    /// Records the rules version that a build must support to start in this data directory. The version never
-    /// decreases, because after a crash a node may load a state from before the upgrade.
+    /// Records the rules version that a build must support to start in this data directory. A lower version is ignored:
+    /// after a crash, a node may load a state from before an upgrade, but its log still contains that upgrade.
     ///
     /// # Errors
     /// Fails if the file cannot be read or written.

@@ -5,6 +5,10 @@
 //!
 //! If that lasts, the kernel's queue would overflow, and every client would time out alike. The excess is then closed at
 //! once, which tells agents to stay away, and lets all other clients try again quickly.
+//!
+//! The *backlog* is the connections that wait to be accepted. It is *persistent* once it has not been empty for two
+//! seconds. For example, if 1,000 connections are waiting by then, the oldest 256 move to a queue in this process and
+//! are served, and the other 744 are closed.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -47,7 +51,8 @@ impl Backlog {
         self.listener.local_addr()
     }
 
-    /// Returns the next connection, and keeps at most `free_slots` others open. This method is cancel safe.
+    /// Returns the next connection. `free_slots` is the room under the node's connection limit, which also caps
+    /// `queued`, because those connections use file descriptors. This method is cancel safe.
     pub(super) async fn accept(&mut self, free_slots: usize) -> io::Result<(TcpStream, SocketAddr)> {
         if self.burst >= MAX_BURST {
             tokio::task::yield_now().await;

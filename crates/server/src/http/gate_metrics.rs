@@ -1,7 +1,8 @@
-//! The metrics about gates and their agents.
+//! The metrics about log budgets, which are computed for each scrape.
 //!
-//! A pool's gate tells agents whether to let its logs pass. A gate that is not open is exported with the end of the
-//! license day as its value. Each series is a list of label values and a number.
+//! A pool's *gate* tells agents whether to let its logs pass. One gauge lists the gates that are closed or nearly so.
+//! Its value is the end of the license day, when the budget starts over. The other gauge lists the problems of agents
+//! by host. Each series is a list of label values and a number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,8 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::metrics::{self, Exposition, value};
 
-/// Maximum number of hosts per user and kind of problem. Neither one account's hosts nor dead ones can hide the others.
+/// Maximum number of hosts per user and kind of problem. With one overall limit, the many agents of a single user, or
+/// many agents with the same problem, could crowd out all others.
 const MAX_HOSTS: usize = 100;
 
 pub(super) fn write(text: &mut Exposition, state: &State) {

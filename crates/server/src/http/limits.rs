@@ -1,8 +1,10 @@
 //! Limits for connections and requests. The connection limits, the request timeout and the drain timeout are
 //! configurable; the others are fixed.
 //!
-//! The [`Load`] says how many of the allowed connections are in use. From one half on, the node is *crowded*. The last
-//! quarter is the *reserve*, whose connections serve one request each and get short timeouts.
+//! The [`Load`] says how many of the allowed connections are in use. The higher it is, the more timeouts of a new
+//! connection are shortened. With a limit of 800, the node is *crowded* from 400 connections on. Those from 600 on are
+//! the *reserve*, and serve one request each. Those from 700 on are the *last reserve*, which the API keeps for
+//! existing seats and administrators.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -152,7 +154,8 @@ impl ConnectionLimiter {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// Returns the load for a connection that is already counted.
+    /// Returns the load of the node or of the client's address, whichever is higher. `Load::of` expects the number of
+    /// other connections, and this one is already counted, so it is subtracted.
     fn load(&self, from_address: &AtomicUsize, limits: &Limits) -> Load {
         let node_load = Load::of(self.count() - 1, limits.connections);
         let address_load = Load::of(from_address.load(Ordering::Relaxed) - 1, limits.connections_per_address);

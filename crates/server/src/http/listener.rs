@@ -2,6 +2,10 @@
 //!
 //! `accept` takes each connection from the backlog, and `admit` checks the limits and spawns a task for it. In that
 //! task, `connect` performs the TLS handshake, and `serve` lets hyper handle requests until the connection ends.
+//!
+//! The *backlog* is the connections that wait to be accepted. An admitted connection holds a *slot*, which counts
+//! against the limits and records the *load*, or how close the node was to them. The *write batcher* collects small
+//! responses and sends them together. Each has a module of its own: `backlog`, `limits` and `write_batching`.
 
 use std::convert::Infallible;
 use std::io;
@@ -52,7 +56,7 @@ const MAX_STREAMS: u32 = 100;
 /// The idle timeout of an HTTP/2 connection, as a multiple of the request head timeout. On HTTP/1 the two timeouts are
 /// equal, because the wait for the next request counts toward the head timeout.
 const IDLE_FACTOR: u32 = 12;
-/// How long requests are treated as part of a backlog after it was last seen.
+/// For this long after connections last arrived too fast, the API is told that the node is overloaded.
 const BACKLOG_MEMORY: Duration = Duration::from_secs(10);
 
 /// A running listener.
@@ -81,7 +85,8 @@ impl Listener {
         let address = listener.local_addr()?;
 
         let (stop, stopping) = watch::channel(false);
-        // Batching only helps if all connections share one thread; otherwise each connection sends its own responses.
+        // Batching only helps if all connections share one thread. That is the case if there is an `offload` runtime, a
+        // second thread for slow work.
         let batcher = state.context.offload.is_some().then(Arc::default);
         let task = runtime.spawn(run(Acceptor { state, kind, tls, stopping, batcher, backlogged_at: None }, listener));
         Ok(Listener { address, task: Some(task), stop })

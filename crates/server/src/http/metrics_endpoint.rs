@@ -167,7 +167,8 @@ fn raft(text: &mut Exposition, status: &Status) {
 async fn health(state: &ServerState, text: &mut Exposition) {
     let mut series = Vec::new();
     for probe in [Probe::Live, Probe::Ready] {
-        let checks = state.health.checks(probe, false, state.is_stopping()).await;
+        let local_only = false;
+        let checks = state.health.checks(probe, local_only, state.is_stopping()).await;
         series.extend(checks.into_iter().map(|check| (vec![probe.name(), check.name], flag(check.ok))));
     }
     text.gauge(metrics::HEALTHCHECK, series);
@@ -183,6 +184,7 @@ fn licenses(text: &mut Exposition, state: &State) {
     }
 
     for (id, license) in state.licensing.licenses.iter() {
+        // Labels use the first 12 hex digits of the id.
         let id = hex(&id[..6]);
         let dialect = format_name(license.format);
         let status = match license.status(state, state.now) {
@@ -230,6 +232,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
         let losses = coverage.losses(license);
         for loss in &losses {
             let [kind, name] = loss.allowance.labels().map(str::to_owned);
+            // `u64::MAX` stands for an unlimited entitlement.
             let amount = if loss.before == u64::MAX { f64::INFINITY } else { value(loss.before - loss.after) };
             lost.push((vec![id.clone(), kind, name], amount));
         }
@@ -244,6 +247,7 @@ fn shortfalls(text: &mut Exposition, state: &State) {
     text.gauge(metrics::LIMIT_EXCESS, excess);
 }
 
+/// Exports the time at which each quota or seat type is forecast to run out. Licenses already have an expiry metric.
 fn runs_out(text: &mut Exposition, forecast: &[Item<'_>]) {
     let series = forecast.iter().filter_map(|item| {
         let kind = match item.basis {
@@ -312,6 +316,8 @@ fn volumes(text: &mut Exposition, state: &State) {
 /// a thread that handles requests.
 fn slaves(text: &mut Exposition, state: &State) {
     let total = state.slaves.len() as u64;
+    // An orphan is a slave without a pool. Transient slaves are expected to disappear, so once they stop reporting,
+    // they count neither as orphans nor as silent.
     let orphans = state.placements.orphans.iter().filter(|slave| !is_idle(state, slave)).count() as u64;
     let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
     let silent_before = state.now.minus_ms(state.settings.silent_after_ms);

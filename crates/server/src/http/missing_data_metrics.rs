@@ -1,4 +1,5 @@
-//! The metric about slaves with missing data.
+//! The metric about slaves whose recent usage may be incomplete, because they have stopped reporting or their agent has
+//! reported a problem. Each scrape exports a series with the value 1 for each pool, slave and reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 

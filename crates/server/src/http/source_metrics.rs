@@ -1,7 +1,10 @@
-//! The metrics about sources, and about the seat types that are bound to them.
+//! The metrics about *sources*, which are the other license servers that agents poll.
 //!
-//! A source is another license server that an agent reads. Each function collects the series of several gauges in one
-//! pass. A series is a list of label values and a number.
+//! The result of a poll is a *reading*. It lists the source's licenses and its *meters*, each a measured quantity with
+//! an optional limit. A seat type can be *bound* to a source, so that jobs queue in this cluster for that server's
+//! seats.
+//!
+//! Each function collects the series of several gauges in one pass. A series is a list of label values and a number.
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::source_sharing::{Expiry, Sharing, all_expiries};
@@ -108,8 +111,9 @@ fn verdicts(text: &mut Exposition, state: &State) {
     text.gauge(metrics::SOURCE_WARNINGS_LIMIT, limits);
 }
 
-/// Exports the last reading of each bound seat type: the seats in use outside the queue, and the held seats that the
-/// server does not list.
+/// Exports the last reading of each bound seat type. `outside` counts the server's seats that are used without going
+/// through this cluster, and `unmatched` those that this cluster has granted but the server does not list. Both are
+/// omitted once the reading is too old.
 fn bindings(text: &mut Exposition, state: &State) {
     let mut outside = Vec::new();
     let mut unmatched = Vec::new();

@@ -66,6 +66,8 @@ impl WriteBatcher {
         let queued = waiting.len();
         drop(waiting);
 
+        // A sender that has been woken empties the whole queue, so it only needs a notification when its threshold is
+        // crossed.
         match queued {
             1 => self.any_waiting.notify_one(),
             MIN_QUEUE_FOR_HELPER => self.many_waiting.notify_one(),

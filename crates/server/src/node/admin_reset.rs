@@ -1,4 +1,10 @@
 //! Applies the request that `cluster reset-admin` has left in the data directory.
+//!
+//! This is how an operator regains access when no administrator can sign in. The request contains a user name and a
+//! password hash, and is signed with the key of the cluster's CA. The node looks for it once, when it starts.
+//!
+//! A cluster with an old *rules version* (the version of the logic that all nodes apply) does not know the command, and
+//! is upgraded first. That normally requires every member to support the new version.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,7 +24,8 @@ use tokio::time::{Instant, sleep};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// How long to wait before upgrading the rules without absent members. Only an administrator could remove them.
+/// After this time, unreachable members no longer hold up the upgrade. Otherwise, a dead member would block the reset
+/// forever, because it takes an administrator to remove it.
 const MAX_ABSENCE: Duration = Duration::from_secs(300);
 /// The client name that the journal records.
 const CLIENT: &str = "quartermaster cluster reset-admin";

@@ -14,15 +14,16 @@ use crate::config::{NodeConfig, NodeFile};
 const MAX_WAIT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// Checks the addresses that the cluster has for this node. `cluster update` does not change those in its file, so they
-/// only count until the node has heard from the cluster.
+/// Checks the addresses that the cluster's list of members has for this node. Those in `node.toml` are only used if the
+/// list lacks the node, because `cluster update` changes the list but not the file.
 pub(super) async fn check_member(replica: Replica, config: NodeConfig, file: NodeFile) {
     let mut phase = replica.phase();
     if phase.wait_for(|phase| !matches!(phase, Phase::Opening | Phase::Replaying { .. })).await.is_err() {
         return;
     }
 
-    // The state on disk may predate a change of address, and advice based on it would undo that change.
+    // Try to catch up with the cluster first. The state on disk may still have an old address, and the warning would
+    // then tell the operator to go back to it.
     let until = Instant::now() + MAX_WAIT;
     while Instant::now() < until && replica.view(Consistency::Linearizable, until).await.is_err() {
         sleep(RETRY_DELAY).await;
@@ -101,6 +102,7 @@ fn may_serve(listen: SocketAddr, host: &str, port: u16) -> bool {
 
     match host.parse::<IpAddr>() {
         Ok(ip) => ip == listen.ip(),
+        // Assume that `localhost` leads to a loopback address, and that no other name does.
         Err(_) => listen.ip().is_loopback() == (host == "localhost"),
     }
 }

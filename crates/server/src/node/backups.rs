@@ -116,6 +116,7 @@ impl BackupTask {
     async fn make(self: &Arc<Self>) {
         let view = match self.replica.view(Consistency::Stale, Instant::now() + ATTEMPT_TIMEOUT).await {
             Ok(view) => view,
+            // Without a view of the state, the cluster time at the start is unknown.
             Err(error) => return self.end(Moment(0), Err(io::Error::other(error))).await,
         };
         let head = Head::new(&view.state, self.node);
@@ -138,6 +139,7 @@ impl BackupTask {
             }
         };
 
+        // `ended` is a placeholder, which the cluster replaces with its own time.
         let end = Backup { node: self.node, began, ended: began, seq, bytes, error: error.into(), scheduled: true };
         for _ in 0..MAX_ATTEMPTS {
             if self.propose(BackupCommand::End(end.clone())).await.is_ok() {
@@ -151,6 +153,7 @@ impl BackupTask {
     async fn save(self: &Arc<Self>, head: Head, keep: usize) -> io::Result<SavedBackup> {
         let signer = self.signer.at(head.made).map_err(io::Error::other)?;
         let files = self.replica.backup().await.map_err(io::Error::other)?;
+        // The head is the backup file's header. Only now is it known up to which journal record the files reach.
         let head = head.at(files.seq, &files.digest);
 
         let this = Arc::clone(self);
@@ -204,6 +207,7 @@ fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
 
     // A backup dated in the future was made before cluster time was set back, and must not delay the next one.
     let last = backups.last_scheduled.as_ref().filter(|last| last.began.max(last.ended) <= state.now);
+    // The first backup is due at once.
     let Some(last) = last else { return Some(Moment(0)) };
     let due = if last.error.is_empty() {
         last.began.plus_ms(backups.every_ms)

@@ -1,4 +1,9 @@
 //! Loads the node's certificates, reloads them on SIGHUP or when their files change, and warns before they expire.
+//!
+//! A node has a *peer* certificate (`node.pem`) for other nodes, whose key also signs documents such as backups, and an
+//! *API* certificate for clients. Both are in `identity/`, unless the operator supplies the latter with `--tls-cert`.
+//! Renewed certificates can also arrive in the *prepared file*, which `cluster prepare` writes for the node. They are
+//! then *adopted*, which means copied into `identity/`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -163,7 +168,8 @@ impl Certificates {
             earliest_expiry = earliest_expiry.min(api);
         }
 
-        // Open connections keep working without the CA, so nothing else would notice this before the next restart.
+        // The site is the hash of the key of the CA that issued `node.pem`, or `None` if `ca.pem` lacks that CA. Report
+        // that now: open connections keep working, so it might otherwise go unnoticed until the next restart.
         let site = self.signer.site();
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 

@@ -1,4 +1,5 @@
-//! Lets nodes with empty disks recognize each other.
+//! Lets nodes with empty disks recognize each other. With `serve --prepared`, the first node may only create a cluster
+//! if all others are empty too. Otherwise, a node that has lost its disk would start a second cluster.
 //!
 //! An empty node offers a special protocol name (ALPN) in the TLS handshake on its peer port; a node with data never
 //! does. The handshake alone therefore tells whether a node is empty, and it authenticates both sides.

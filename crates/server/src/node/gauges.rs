@@ -49,6 +49,8 @@ fn export(stats: &Stats) {
     index(metrics::RAFT_PURGED_INDEX, stats.purged);
     index(metrics::RAFT_PROPOSALS_PENDING, Some(stats.waiting));
 
+    // `age` is the time since the node last knew that it was up to date. A leader learns that from a majority's
+    // acknowledgments.
     let ack_age = if stats.is_leader { stats.age.as_secs_f64() } else { 0.0 };
     gauge!(metrics::RAFT_QUORUM_ACK_AGE).set(ack_age);
     gauge!(metrics::STATE_DIFFERS).set(f64::from(u8::from(stats.state_differs)));
@@ -57,6 +59,8 @@ fn export(stats: &Stats) {
     gauge!(metrics::CLUSTER_TIME_AHEAD).set(-seconds(stats.clock_behind_ms));
     gauge!(metrics::CLOCK_SKEW).set(Duration::from_millis(stats.clock_skew_ms).as_secs_f64());
 
+    // An intent is a write that this node has proposed to Raft. It is unclear if its outcome was unknown, so that it
+    // had to be proposed again.
     counter!(metrics::RAFT_PROPOSALS, "result" => "applied").absolute(stats.committed_intents);
     counter!(metrics::RAFT_PROPOSALS, "result" => "failed").absolute(stats.unclear_intents);
     counter!(metrics::RAFT_PROPOSALS, "result" => "forwarded").absolute(stats.forwarded);
@@ -88,7 +92,8 @@ fn disk(data_dir: &Path) {
     // Free space comes first, because measuring the directory can take a while.
     match Space::at(data_dir).map(Space::known) {
         Ok(space) => {
-            // A gauge cannot be removed, and zero would raise the alert for a full disk.
+            // If the file system does not report its size, export NaN. A gauge cannot be removed, and zero would raise
+            // the alert for a full disk.
             gauge!(metrics::DATA_DIR_FREE).set(space.map_or(f64::NAN, |space| value(space.free)));
             gauge!(metrics::DATA_DIR_TOTAL).set(space.map_or(f64::NAN, |space| value(space.total)));
         }

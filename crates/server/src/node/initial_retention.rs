@@ -1,4 +1,5 @@
-//! Applies `initial_retention_bytes` to a cluster that this node has created.
+//! Applies `initial_retention_bytes` to a cluster that this node has created. The retention limits how much disk
+//! space the journal's usage records may take. It is a setting of the whole cluster, so changing it takes a write.
 //!
 //! The value waits in a file from the creation of the cluster until it has been committed. A crash therefore does not
 //! lose it, and the setting never affects a cluster that already existed.
@@ -44,6 +45,7 @@ pub(super) async fn apply(
     };
 
     if let Some(version) = password_version {
+        // A write names the version of the password that its user signed in with. The password itself is not needed.
         let actor = Actor { user: admin.into(), credential: Credential::Password { version } };
         let origin = Origin {
             client: "quartermaster serve".into(),

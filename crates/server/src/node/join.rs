@@ -1,4 +1,7 @@
 //! Joins a new node to a cluster.
+//!
+//! The node needs a *ticket*, which contains the id that the cluster has reserved for it, a secret, its certificates
+//! and the addresses of the current members.
 
 use std::time::Duration;
 

@@ -3,6 +3,8 @@
 //! On startup, the node locks the data directory, loads the certificates, starts the replica, and then opens the
 //! listeners. On shutdown, it reports "not ready" and lets running requests finish. The replica is stopped last,
 //! because those requests still need it.
+//!
+//! The *replica* is the part of the node that runs Raft and holds the data. It has a thread of its own.
 
 mod admin_reset;
 pub(crate) mod announced;
@@ -88,7 +90,8 @@ pub fn verify(
     progress: impl FnMut(u64, u64),
 ) -> Result<Verification, NodeError> {
     NodeFile::read(data_dir)?;
-    // The lock file is not created, so that a copy on a read-only disk can be verified.
+    // Taking the lock fails if the node is running. A missing lock file is not created, so that a copy on a read-only
+    // disk can be verified.
     let _lock = File::open(data_dir.join(LOCK_FILE)).ok().map(|file| lock_file(data_dir, file)).transpose()?;
     quartermaster_replica::apply::verify::verify(data_dir, requested_seq, progress).map_err(NodeError::data)
 }
@@ -190,6 +193,8 @@ async fn serve(
     let shares_thread = readers == Readers::SameThread;
     let recorder = Recorder::install().map_err(|error| NodeError::Telemetry(error.into()))?;
     let file = NodeFile::read(&config.data_dir)?;
+    // Refuse to start if the cluster has been upgraded to a rules version (the version of its logic) that this build
+    // lacks.
     known_rules(file.needs_a_quartermaster_that_knows_rules.unwrap_or_default()).map_err(NodeError::data)?;
     let certificates = Arc::new(Certificates::load(config, file.node)?);
 
@@ -229,6 +234,8 @@ async fn serve(
     let check = announced::check_member(replica.clone(), config.clone(), file.clone());
     tasks.spawn_finite("checking the announced addresses", check);
     if promotes_itself {
+        // A new cluster's first node needs its file from `cluster prepare` to invite the others. A file for another
+        // node or cluster is ignored.
         let prepared = config.prepared.as_ref().and_then(|path| PreparedNode::read(path).ok());
         let prepared =
             prepared.filter(|prepared| prepared.ticket.node == file.node && prepared.ticket.cluster == file.cluster);

@@ -1,4 +1,5 @@
-//! Checks which cluster members are still running before a node continues without them.
+//! Checks which nodes of a cluster are still running. Commands that rescue, restore or create a cluster use this to
+//! detect that the old one is still alive.
 
 use std::time::Duration;
 

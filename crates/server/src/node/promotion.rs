@@ -1,5 +1,9 @@
 //! The last steps of forming a cluster: the first node creates tickets for the others, and each node promotes itself
 //! to a voter once it has caught up.
+//!
+//! A *ticket* allows one new node to join. That node starts as a *learner*, which receives the data, and counts toward
+//! the majority only as a *voter*. With `serve --prepared`, each node's id and secret are fixed in advance in its
+//! *prepared file*, so the first node must register matching tickets. Only that node's file has a `bootstrap` part.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -72,7 +76,7 @@ async fn invite(replica: &Replica, founder: &PreparedNode, deadline: Instant) ->
     // Each ticket takes the next node id, so the ids below `next_node_id` already have theirs.
     for _ in founder.others().filter(|other| other.id >= next_node_id) {
         if let Outcome::Refused(refusal) = replica.submit_from(None, &system, None, &command, deadline).await?.outcome {
-            // This happens until the new cluster has adopted the latest rules.
+            // A new cluster refuses this until it has upgraded itself to the latest rules version. The caller retries.
             return Err(Unavailable::NotServing(format!("cannot create a ticket yet: {refusal:?}")));
         }
     }

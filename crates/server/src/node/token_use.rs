@@ -1,4 +1,5 @@
-//! Records token use at regular intervals, and once more when the node stops.
+//! Keeps the "last used" time of authentication tokens up to date. Requests only note a use in memory. This task writes
+//! those notes to the cluster at regular intervals, and once more when the node stops.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,6 +3,11 @@
 //! The first node creates the cluster once all others have reported empty disks. The others then join with tickets,
 //! each valid for a single disk. A node that cannot proceed waits, and starts over when its file changes. As with
 //! `--form`, a node may be killed at any step.
+//!
+//! `cluster prepare` writes one prepared file for each node. It contains the node's *ticket*: its id, its certificates,
+//! the addresses of all nodes, and the secret with which it joins. The first node's file also has a `bootstrap` part,
+//! with the settings of the new cluster. The marker file `FORMING` shows that a data directory is incomplete, so that
+//! the next attempt may empty it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -134,7 +139,8 @@ async fn join(prepared: &PreparedNode, address: &NodeAddress) -> Result<(), Join
     if ticket.members.is_empty() {
         return Err(JoinError::Unavailable(reasons.join("; ")));
     }
-    node::join(&ticket, address, false, Instant::now() + JOIN_TIMEOUT).await
+    let plain_peers = false;
+    node::join(&ticket, address, plain_peers, Instant::now() + JOIN_TIMEOUT).await
 }
 
 /// Checks that it is safe to create the cluster. If another node is unreachable, this node must wait, because the other

@@ -8,6 +8,9 @@
 //! A node may be killed at any step. As long as its data directory contains the file `forming`, the node has never
 //! served requests. If `node.toml`, which is written last, is missing, the next start empties the directory and starts
 //! over. Otherwise it completes the remaining steps.
+//!
+//! A *ticket* is a reserved node id with a secret and certificates. A node joins as a *learner*, and later becomes a
+//! *voter*, which counts toward the majority. The *operator directory*, here inside the shared one, holds the CA's key.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -207,6 +210,7 @@ impl Plan {
 
         // Complete the remaining steps, which a crash may have interrupted.
         if data_dir.join(FORMING).exists() {
+            // Keep the lock from above, or take it now if this attempt has not created the cluster.
             let _lock = lock.map_or_else(|| self.lock(), Ok)?;
             self.shared_dir.publish_operator()?;
             if !is_authority_of(&self.authority()?, data_dir, &file) {

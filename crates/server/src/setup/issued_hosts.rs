@@ -2,6 +2,9 @@
 //!
 //! The certificates themselves are stored next to private keys, so operators tend to delete their copies. This record
 //! lets a later certificate keep the names that clients use.
+//!
+//! The operator directory holds the key of the cluster's CA, so every command that issues a certificate has access to
+//! it.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -15,7 +18,8 @@ use super::{SetupError, dirs};
 const FILE: &str = "hosts.toml";
 const HEADING: &str = "# The host names in the nodes' API certificates. New certificates keep these names.\n";
 
-/// Identifies a node as far as a command can: a ticket has no name yet, and a replacement has no id yet.
+/// Identifies a node by whatever is known when its certificate is issued. A node that has been invited to join has an
+/// id but no name yet, and one that replaces a lost node has a name but no id yet.
 #[derive(Debug, Clone, Copy)]
 pub struct NodeRef<'a> {
     pub id: Option<u64>,

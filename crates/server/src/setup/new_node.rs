@@ -70,7 +70,8 @@ pub fn new_authority() -> Result<ClusterCa, SetupError> {
     Ok(ClusterCa::create(&uuid::Uuid::new_v4().to_string())?)
 }
 
-/// Returns true if `authority` belongs to the node's cluster, judging by the cluster id or the node's certificate.
+/// Returns true if `authority` is the CA of the node's cluster. A restore changes the cluster id in `node.toml` but not
+/// the one in the certificates, so either may match.
 pub fn is_authority_of(authority: &ClusterCa, data_dir: &Path, file: &NodeFile) -> bool {
     let certified = NodeIdentity::load(&data_dir.join("identity")).and_then(|identity| identity.name());
     authority.is_of(&file.cluster) || certified.is_ok_and(|name| authority.is_of(&name.cluster))

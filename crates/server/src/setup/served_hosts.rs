@@ -1,4 +1,6 @@
 //! Reads the host names from the API certificates that running nodes present.
+//!
+//! A new certificate can then keep the names that clients already use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

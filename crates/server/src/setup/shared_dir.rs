@@ -1,4 +1,4 @@
-//! The directory that the nodes of `serve --form` share.
+//! The directory that the nodes of `serve --form` share. They coordinate through its files until they have a cluster.
 //!
 //! | path | content |
 //! |---|---|

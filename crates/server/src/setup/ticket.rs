@@ -1,4 +1,7 @@
-//! Creates tickets: the cluster reserves a node id, and the holder of the CA adds the certificates.
+//! Creates tickets. A *ticket* has everything that one new node needs to join a cluster.
+//!
+//! It is made in two steps, because the nodes do not have the CA's key. First, the cluster reserves a node id for
+//! whoever knows a secret. Then the caller, who has that key, adds the certificates for this id.
 
 use std::time::Duration;
 
@@ -32,6 +35,8 @@ impl Grant {
     /// Adds the new node's certificates, which are valid for `hosts`.
     pub fn into_ticket(self, authority: &ClusterCa, hosts: &[String]) -> Result<Ticket, SetupError> {
         let Grant { granted, secret } = self;
+        // A restored cluster has a new id, but its CA keeps the original one, which is `granted.authority`. Version 0.1
+        // does not send that field.
         if !authority.is_of(granted.authority.as_deref().unwrap_or(&granted.cluster_id)) {
             let cluster = granted.cluster_id;
             return Err(SetupError::invalid(format!("the CA in --operator-dir does not belong to cluster {cluster}")));
