@@ -115,7 +115,8 @@ impl Api {
         Api { cx, head, credential: None, at: String::new() }
     }
 
-    /// Reads this node's state. The visit has already waited for it to be current, or shows its age.
+    /// Sends a read that is answered from this node's own state, without asking the leader. `Visit::begin` has already
+    /// waited once for that state to be current. If that failed, the page shows how old its data is.
     pub(super) fn read(&self, url: Url) -> BoxFuture<'static, Result<Response>> {
         self.send(&Call::new(Method::GET, url.with("consistency", "stale").with("at", &self.at), ""))
     }
@@ -129,7 +130,8 @@ impl Api {
         match self.send(call).await {
             Err(first) if first.status.is_server_error() && self.has_majority() => {
                 match self.send(call).await {
-                    // Only a journaled outcome reveals what happened to the first attempt.
+                    // The first attempt may have been applied. A refusal with a journal record would settle that, but
+                    // any other error says nothing about it, so the outcome remains unknown.
                     Err(second) if first.may_have_been_done() && second.record.is_none() => Err(first),
                     response => response,
                 }

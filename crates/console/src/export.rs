@@ -1,4 +1,7 @@
 //! Exports lists as files. An export runs the page's query for all rows and columns, and streams it page by page.
+//!
+//! `name!` and `names!` turn fields of the API's types into column names, and fail to compile if a field does not
+//! exist.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -43,6 +46,7 @@ const LICENSE_COLUMNS: &[&str] = &[
     name!(License.unused),
 ];
 
+/// The columns of a license on a source, which is another license server that an agent monitors.
 const WATCHED_COLUMNS: &[&str] = &[
     name!(SourceLicense.id),
     name!(SourceLicense.label),
@@ -172,11 +176,13 @@ struct Reader {
     file_stem: String,
     /// The request for the next chunk, or `None` after the last one.
     next: Option<Url>,
-    /// The journal's last record when the export began: it may grow faster than it is read.
+    /// The journal's last record when the export began. The export ends with the chunk that reaches it, because the
+    /// journal may grow faster than it is read.
     last_record: u64,
-    /// The days whose usage is unknown. They may have no rows, so every row lists them.
+    /// The days whose usage is unknown. Such a day may have no row, and CSV has no place for a note, so this list is
+    /// repeated in a column of every row.
     unknown_days: String,
-    /// Likewise, the days whose adjustments or late usage the rows leave out.
+    /// The days whose rows lack later corrections or late usage. This list is also repeated in every row.
     unadjusted_days: String,
 }
 
@@ -304,6 +310,7 @@ impl Reader {
             _ => self.api.get(url.clone()).await.map(|page: Page<Value>| (page.items, page.next))?,
         };
 
+        // An `etag` only serves conditional writes, so it is removed from the rows of every list.
         for row in rows.iter_mut().filter_map(Value::as_object_mut) {
             row.remove(name!(Pool.etag));
         }

@@ -1,4 +1,8 @@
 //! Signs people in through an OpenID Connect provider. The state of an attempt is in a cookie, so any node can finish it.
+//!
+//! `start` generates a secret, saves it in the cookie, and redirects the browser to the provider. The provider sends
+//! the browser back to `callback`, with a `state` parameter that identifies the attempt. `callback` rebuilds the
+//! attempt from the cookie, verifies the response, and sets the session cookie.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Sign-in and sign-out, the session cookie, and protection against cross-site form submissions.
+//!
+//! The cookie normally holds a login token, which every node accepts. A *one-time password* is one that the console has
+//! generated for another user. It is recognized by its prefix, and must be replaced when that user signs in.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -89,6 +92,7 @@ impl Sessions {
                     api.credential = Some(Credentials::Token(login.token.clone()));
                     return Ok(SESSION.set(is_plain_http(&api.head), &login.token));
                 }
+                // Check again: if the majority was lost during the write, fall back to a local session.
                 Err(problem) if api.has_majority() => return Err(problem),
                 Err(_majority_lost) => {}
             }

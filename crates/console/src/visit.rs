@@ -1,4 +1,8 @@
 //! The context of one request by a signed-in user: their identity, the time being shown, and whether writes are possible.
+//!
+//! Every screen and form receives a `Visit`, reads the API through it, and is rendered by `Visit::show`. Two kinds of
+//! visit are read-only. A *stale* one shows this node's own state, because no leader could confirm it. A *historical*
+//! one shows the earlier time that the URL's `at` parameter names.
 
 use std::time::Duration;
 
@@ -31,10 +35,10 @@ pub(super) struct Visit {
     pub(super) clock: Clock,
     /// The age of this node's state, if no leader has confirmed it.
     age: Option<Duration>,
-    /// The record that an as-of page shows.
+    /// The last journal record that a historical page includes.
     record: Option<String>,
     cluster: String,
-    /// The rules version in force.
+    /// The version of the cluster's logic, which an upgrade raises. It determines which features are available.
     pub(super) rules: u32,
     /// The items that need attention, or `None` if the user may not see them.
     pub(super) attention: Option<Vec<AttentionItem>>,
@@ -93,7 +97,7 @@ impl Visit {
         }
     }
 
-    /// Returns a tag for these parts that only this session can compute.
+    /// Hashes these parts with the session's token, so that nobody else can forge or predict the result.
     pub(super) fn seal(&self, parts: &[&str]) -> String {
         let secret = if let Some(Credentials::Token(token)) = &self.api.credential { token } else { "" };
         hex(&sha256(&[parts.join("\n").as_bytes(), b"\n", secret.as_bytes()])[..12])
@@ -108,9 +112,11 @@ impl Visit {
         !self.api.at.is_empty()
     }
 
-    /// Returns why writes are not possible, if so. A submitted form waits for a leader as long as the API would.
+    /// Returns the reason why writes are not possible, or `None` if they are.
     pub(super) fn read_only(&self) -> Option<Problem> {
         let is_local = matches!(self.api.credential, Some(Credentials::Verified(_)));
+        // During an election, a submitted form is still passed to the API, which waits longer for a leader than `begin`
+        // does.
         let may_wait = self.api.head.method == Method::POST && !is_local && self.api.has_majority();
         if self.is_historical() {
             Some(Problem::bad_input("changes are not possible in a historical view"))

@@ -1,4 +1,7 @@
 //! Console actions. An action is a form that results in one API request.
+//!
+//! Its *subject* is the object that it creates or changes, such as a pool. This module turns the submitted fields into
+//! the request. `actions.rs` lists all actions, and `draft.rs` takes a form through its steps.
 
 use hyper::Method;
 use quartermaster_api::Needs;
@@ -30,7 +33,7 @@ pub(super) struct Action {
     /// A description of the action's effect.
     pub(super) effect: &'static str,
     pub(super) confirm: Confirm,
-    /// True if the preview includes a replay of recent days.
+    /// True if the preview also shows how recent days would have gone with this change.
     pub(super) replays: bool,
     /// Builds the request body from the subject's name and the fields.
     pub(super) body: fn(&str, Value) -> String,
@@ -91,8 +94,8 @@ impl Action {
         !self.route().reads()
     }
 
-    /// Returns true if the action applies only to the version that the form was opened with. A reservation or a
-    /// limit in tokens is unconditional.
+    /// Returns true if the request must fail when somebody else has changed the subject since the form was opened. The
+    /// two exceptions only set one user's or group's number of seats, and overwrite nothing else.
     pub(super) fn is_conditional(&self) -> bool {
         self.route().is_versioned && !["reserveSeats", "limitSeats"].contains(&self.operation)
     }

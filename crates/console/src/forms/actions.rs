@@ -2,6 +2,10 @@
 //!
 //! Each entry ends with `action(id, title, button, operation)`, where `operation` is the id of the API operation that
 //! the form calls. An input is declared as `field(name, label, kind, hint)`, with its name in the API.
+//!
+//! The `subject` is the object that the form changes, and supplies the initial values. `effect` is shown above the
+//! form, `confirm` asks for a preview or for the subject's name, and `replays` adds to the preview how recent days
+//! would have gone. `body` overrides the request's body, and `then` says what follows a success.
 
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::settings;

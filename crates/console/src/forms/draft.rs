@@ -66,7 +66,8 @@ impl<'a> Draft<'a> {
         }
 
         let current = match action.subject.load(visit).await {
-            // After a double click on Delete the subject is gone, but the key still returns the first response.
+            // After a double click on Delete, the subject is already gone. Continue without it: the API recognizes the
+            // idempotency key, and repeats its first response.
             Err(problem) if problem.status == StatusCode::NOT_FOUND && was_processed(visit, values.get(KEY)).await => {
                 SubjectState { label: values.get(CONFIRMED).to_owned(), ..SubjectState::default() }
             }
@@ -176,7 +177,8 @@ impl<'a> Draft<'a> {
         self.check_confirmations().await?;
 
         let api = &self.visit.api;
-        // Before rules version 7, only this check keeps a new role or group from replacing an existing one.
+        // A cluster that has not been upgraded to rules version 7 has no conditional writes. There, only this check
+        // keeps a new role or group from replacing an existing one.
         if let (Subject::New(list), None) = (self.action.subject, &call.condition)
             && api.read(Url::api(list).join(self.values.get("name").trim())).await.is_ok()
         {
@@ -218,6 +220,8 @@ impl<'a> Draft<'a> {
             return None;
         }
 
+        // `seal` hashes its arguments with the session's secret. The prefix makes the sign-in form ask for a new
+        // password.
         let password = format!("{ONE_TIME}{}", self.visit.seal(&[ONE_TIME, self.values.get(KEY)]));
         self.values.set(field.name, &password);
         self.values.set(REPEATED, &password);
@@ -232,7 +236,8 @@ impl<'a> Draft<'a> {
         self.action.id == token::ACTION
     }
 
-    /// An unattended browser must not be enough to take over the account. A wrong password counts as a failed login.
+    /// Checks the user's own password, so that an unattended browser is not enough to take over the account. A wrong
+    /// password counts as a failed login.
     async fn check_own_password(&self, field: &str, if_wrong: &str) -> Result<()> {
         let api = &self.visit.api;
         let user = self.visit.identity.username.clone();
@@ -256,6 +261,8 @@ impl<'a> Draft<'a> {
             NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
                 let warning = api::warnings(&response);
+                // The next page builds its success notice from the URL. The seal shows that this session has made that
+                // URL.
                 let seal = self.visit.seal(&[self.action.id, record, &warning]);
                 let url =
                     self.return_url().with("done", self.action.id).with("record", record).with("warning", warning);
@@ -314,7 +321,8 @@ impl<'a> Draft<'a> {
             None => self.preview().await,
         };
 
-        // With its old key, a refused form would get the same response again.
+        // The cluster remembers a refusal under its idempotency key. Clear the key, so that `form` generates a new one
+        // and the next submission is decided afresh.
         if preview.as_ref().is_err_and(|problem| problem.record.is_some()) {
             self.values.set(KEY, "");
         }
@@ -371,6 +379,7 @@ impl<'a> Draft<'a> {
 
     /// Returns the sections of the preview, if one is due, and remembers which request they describe.
     async fn preview(&mut self) -> Result<Vec<Section>> {
+        // An action that is confirmed by name shows its preview at once. Others wait until there is input to preview.
         let is_filled = self.was_submitted() || self.action.fields.is_empty();
         if self.action.confirm != Confirm::Name && !(self.needs_preview() && is_filled) {
             return Ok(Vec::new());

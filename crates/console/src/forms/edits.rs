@@ -1,4 +1,8 @@
 //! Compares a form's input with its initial values, and merges it with concurrent edits.
+//!
+//! A field has up to three texts: the one that the form was opened with (`before`), the user's input (`typed`), and the
+//! one that the cluster has now (`current`). Previews compare the first two. If somebody else has saved the same object
+//! in the meantime, all three are merged.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +20,7 @@ const MAX_NAMES: usize = 15;
 /// Number of an object's recent records that are searched for its last edit.
 const MAX_RECORDS: usize = 1_000;
 
-/// The commands that edit a versioned object.
+/// The journal's names for the commands that can conflict with an open form.
 const EDITS: [&str; 17] = [
     "create_pool",
     "edit_pool",
@@ -40,6 +44,7 @@ const EDITS: [&str; 17] = [
 /// Returns the lines of `text` that `other` lacks. Slaves are compared by GUID, ignoring their labels.
 fn only_in<'a>(field: &Field, text: &'a str, other: &str) -> Vec<&'a str> {
     let key = if field.kind == Kind::Slaves { slaves::id } else { str::trim };
+    // The empty string is added so that blank lines never count as a difference.
     let other: BTreeSet<&str> = other.lines().map(key).chain([""]).collect();
     text.lines().filter(|line| !other.contains(key(line))).collect()
 }
@@ -111,6 +116,7 @@ pub(super) fn rebase(field: &Field, values: &mut Values, current: String) {
 
 /// Returns the record of the subject's last edit, or `None` if the user may not read the journal.
 pub(super) async fn last_edit(visit: &Visit) -> Option<JournalRecord> {
+    // Search backward from the journal's end. `audit` leaves out usage reports and heartbeats.
     let url = Url::api("journal").with("audit", true).with("outcome", "done").with("before", u64::MAX);
     // The settings have no name.
     let url = match visit.param("name") {

@@ -1,4 +1,7 @@
 //! Form fields, which convert between the API's JSON and editable text.
+//!
+//! `Field::text` converts the current value when a form opens, `Field::inputs` chooses the HTML controls, and
+//! `Field::parse` converts the submitted text back.
 
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::refusal_messages::truncate;
@@ -74,9 +77,9 @@ pub(super) enum Kind {
     Roles,
     /// Any of the rights.
     Rights,
-    /// A trust rule on each line.
+    /// On each line, a rule that says which OpenID Connect ID tokens may sign in as a user.
     TrustRules,
-    /// A group link on each line.
+    /// On each line, a group at an OpenID Connect provider whose people join a user group.
     GroupLinks,
 }
 
@@ -93,7 +96,8 @@ impl Field {
     /// Converts a value from the API to the text that the user edits.
     pub(super) fn text(&self, value: &Value) -> String {
         match (self.kind, value.as_u64(), value.as_array()) {
-            // The target pool starts out empty. Its field is called `name`, so `value` is the subject's own name.
+            // The pool to move slaves to starts out empty. That field is called `name`, so it would otherwise be filled
+            // with the name of the pool that they are leaving.
             (Kind::Pool, ..) => String::new(),
             (Kind::Bytes, Some(bytes), _) => quantity::exact(bytes),
             (Kind::Span, Some(ms @ 1..), _) => duration::format(ms),

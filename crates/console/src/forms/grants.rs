@@ -1,4 +1,8 @@
-//! Trust rules and group links as lines of text: `gitlab: project_id=42 ref=main` and `corp: License Admins`.
+//! Converts the two ways of granting access through OpenID Connect between JSON and editable lines of text.
+//!
+//! A *trust rule*, such as `gitlab: project_id=42 ref=main`, lets a job sign in if its ID token comes from that
+//! provider and has those claims. A *group link*, such as `corp: License Admins`, admits the people in a group of that
+//! provider. A word that contains a separator is written as a JSON string.
 
 use std::collections::BTreeMap;
 
@@ -56,6 +60,7 @@ fn parse_rule(mut line: &str) -> Option<Value> {
     Some(json!({"provider": provider, "claims": claims}))
 }
 
+/// Parses a group link. A line contains no line break, so the group's name is all the rest, including spaces.
 fn parse_link(mut line: &str) -> Option<Value> {
     Some(json!({"provider": read_word(&mut line, ':')?, "group": read_word(&mut line, '\n')?}))
 }

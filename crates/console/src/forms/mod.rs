@@ -46,7 +46,8 @@ pub(super) fn button(visit: &Visit, id: &str, name: &str) -> Option<Link> {
 /// Returns the success notice for the action that led to this page.
 pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
     let (_, action) = actions::find(visit.param("done"))?;
-    // The seal keeps a crafted link from showing a false success notice.
+    // After a success, a form redirects here with the result in the URL. The seal is a hash of that result and the
+    // session's secret, and keeps a crafted link from showing a false notice.
     let warning = visit.param("warning");
     if visit.param("seal") != visit.seal(&[action.id, visit.param("record"), warning]) {
         return None;
@@ -63,7 +64,8 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
     Some(if visit.may(Right::ReadJournal) { notice.link("See the record", url) } else { notice })
 }
 
-/// Returns the values that the sign-in form may carry over: the action's own fields, without secrets.
+/// Returns the input to preserve if a form is submitted after the session has expired. The sign-in form carries it in
+/// hidden fields, so passwords and private keys are left out.
 pub(super) fn carried(head: &Head, values: &Values) -> Values {
     let Some((_, action)) = requested_action(head) else { return Values::default() };
     let fields =

@@ -1,4 +1,8 @@
-//! Previews an action with the API's dry run and a replay of recent days.
+//! Shows what a form would change, before the user confirms it.
+//!
+//! The form's request is sent as a *dry run*, which the API decides without applying it. For licenses and pools, the
+//! API can add a *replay*, which says which recent days would have been over quota if the change had already been in
+//! effect.
 
 use std::cmp::Reverse;
 
@@ -27,6 +31,7 @@ const MAX_NAMED_POOLS: usize = 5;
 pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Result<Vec<Section>> {
     let replay = if action.replays { REPLAY } else { "" };
     let url = call.url.clone().with("dry_run", true).with("changes", true).with("replay", replay);
+    // A renewal is replayed without the license that it follows. An empty value omits a parameter.
     let url = url.with("instead_of", if action.id == "renew-license" { visit.param("name") } else { "" });
     let response = visit.api.write(&Call { url, ..call.clone() }).await?;
 
@@ -150,7 +155,8 @@ fn replay_section(visit: &Visit, replay: &Replay) -> Section {
         .blocks(replay.notes.iter().map(|note| Block::text(sentence(&visit.clock.localize(note)))))
 }
 
-/// Names the pools that exceeded their quota and that a replay leaves out, so that it is not taken for a remedy for them.
+/// Warns about pools that exceeded their quota but are not affected by the change. The replay omits them, so the user
+/// might otherwise conclude that no pool would have been over.
 async fn unaffected_pools(visit: &Visit, replay: &Replay) -> Option<Block> {
     let pools: api::Page<Pool> = visit.api.get(Url::api("pools").with("limit", MAX_SEARCHED_POOLS)).await.ok()?;
     let is_affected = |pool: &Pool| {

@@ -1,4 +1,7 @@
 //! The subject of a form: the object that it creates or changes.
+//!
+//! Each form declares a `Subject`, and the URL's `name` parameter selects the object. Loading it yields the form's
+//! initial values, and the version (`ETag`) with which the API detects a concurrent edit.
 
 use chrono::Datelike as _;
 use hyper::StatusCode;
@@ -26,13 +29,17 @@ pub(super) enum Subject {
     Token,
     Seat,
     Pool,
+    /// The thresholds at which a pool's logs are stopped.
     Gate,
     SeatRules,
+    /// The link from a seat type to the other license server that provides its seats.
     SeatBinding,
+    /// A node of the cluster.
     Member,
     /// The cluster as a whole.
     Cluster,
     Settings,
+    /// A setting that selects a behavior where a vendor's product differs from its documentation.
     Policy,
     /// This year, up to today.
     Year,

@@ -1,6 +1,8 @@
 //! The form for a new token. The token is restricted unless the user enters their password.
 //!
-//! A restricted token cannot create other credentials.
+//! A restricted token cannot create other credentials, so an unattended browser is not enough to gain permanent access.
+//! People who sign in through an OpenID Connect *provider* have no password, and cannot lift the restriction. A cluster
+//! has restricted tokens once it has been upgraded to rules version 8.
 
 use bytes::Bytes;
 use quartermaster_core::domain::rules::Rules;
@@ -15,7 +17,7 @@ pub(super) const ACTION: &str = "create-token";
 /// The user's own password.
 pub(super) const OWN_PASSWORD: &str = "_own_password";
 const UNRESTRICTED: &str = "unrestricted";
-/// The longest lifetime that people who sign in through a provider can also choose.
+/// The suggested lifetime. It is the maximum for people who sign in through a provider, so it works for everybody.
 const DEFAULT_LIFETIME: &str = "30d";
 
 /// Fills in a lifetime, and the user whom the link to the form names.

@@ -1,4 +1,7 @@
 //! The Cluster screen: whether the cluster accepts writes, the state of each node, and how to recover from failures.
+//!
+//! A visit is *stale* if no leader has confirmed this node's state, which the screen treats as a lost majority. It is
+//! *historical* if the user is looking at an earlier time. *Voters* count toward the majority, and *learners* do not.
 
 use quartermaster_presentation::health;
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};
@@ -40,6 +43,7 @@ const NODE_DOWN: &[(&str, &str)] = &[
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let cluster: Cluster = visit.api.get(Url::api("cluster")).await?;
     let members = &cluster.members;
+    // An upgrade can be finalized once every node supports a newer version of the cluster's logic than the one in use.
     let can_finalize = members.iter().all(|member| member.newest_rules > Some(cluster.rules));
     let mut page = Page::new("cluster", "Cluster")
         .links(visit.actions(if can_finalize { &["finalize"] } else { &[] }, ""))

@@ -1,4 +1,7 @@
 //! The Journal screen and the page of a single record, with its explanation.
+//!
+//! A *record* is one write, with the *events* (changes of state) that it caused or the reason for its refusal. Its
+//! *explanation* shows the rule and the figures that decided it.
 
 use std::time::Duration;
 
@@ -24,7 +27,8 @@ const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
 const MAX_FILL_TIME: Duration = Duration::from_secs(1);
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
-    // Bulk records are the usage reports and heartbeats, which would crowd out everything else.
+    // Usage reports and heartbeats (bulk records) would crowd out all others (audit records), so they are hidden by
+    // default.
     let shows_bulk = visit.param("bulk") == "true";
     let list = List {
         title: "Newest first",
@@ -49,7 +53,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
     let mut page = Page::new("journal", "Journal").links([toggle]).links(visit.actions(&["signed-position"], ""));
 
-    // The list runs backward, so its next page has the records before the cursor.
+    // Every list calls its cursor `after`, but this one runs backward, so the API gets it as `before`. The first page
+    // starts at the journal's end, for which `u64::MAX` stands.
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
     let url = list.filtered(visit, Url::api("journal").with("brief", true).with("describe", true));
     let results = match search(visit, &url, before).await {
@@ -57,7 +62,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Err(problem) => return Ok(page.problem(problem).section(Section::new("").blocks(list.form(visit)))),
     };
 
-    // A live page would repeat a long search every few seconds.
+    // A live page refreshes itself every few seconds, which is too often for a long search.
     page.is_live = !results.is_long;
     let next = if results.position > 1 { results.position.to_string() } else { String::new() };
     let extent = if results.is_long { Some(Block::text(extent(visit, results.position).await)) } else { None };
@@ -74,8 +79,8 @@ struct SearchResult {
     is_long: bool,
 }
 
-/// Searches until the page is full, the journal ends, or the time is up. One request scans only a part of the journal,
-/// which on a busy cluster may hold nothing but jobs.
+/// Searches until the page is full, the journal ends, or the time is up. One request scans only a limited number of
+/// records, and on a busy cluster none of them may match.
 async fn search(visit: &Visit, url: &Url, before: u64) -> Result<SearchResult> {
     let started = Instant::now();
     let mut results = SearchResult { rows: Vec::new(), position: before, is_long: false };

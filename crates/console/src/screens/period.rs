@@ -1,4 +1,7 @@
 //! The period that a page covers, and the links and fields that select it.
+//!
+//! The URL gives the period either as the dates `from` and `to`, or as a *preset* such as `period=last-90-days`. In
+//! this module, `shown` is the first and last day that the page displays, or `None` if its request has failed.
 
 use quartermaster_types::api::{Date, PeriodPreset};
 
@@ -44,7 +47,8 @@ pub(super) fn add_to(url: Url, visit: &Visit, default: PeriodPreset) -> Url {
 /// Returns a link to this page for each preset, and marks the one whose days are shown.
 pub(super) fn presets(visit: &Visit, shown: Option<(Date, Date)>) -> Vec<Preset> {
     let today = visit.clock.days_ago(0);
-    // On the 30th of a month, two presets have the same days. Prefer the one that the address names.
+    // On the 30th, "30 days" and "This month" have the same days. Prefer the one in the URL: its key is `false`, which
+    // sorts first.
     let matching = PRESETS.into_iter().map(|(preset, _)| preset).filter(|preset| preset.days(today) == shown);
     let current = matching.min_by_key(|preset| preset.as_str() != visit.param("period"));
 
@@ -63,6 +67,7 @@ pub(super) fn presets_with_observed(visit: &Visit, shown: (Date, Date)) -> Vec<P
     let is_current = !has_dates && selected(visit, PeriodPreset::Observed) == PeriodPreset::Observed.as_str();
     let url = visit.here().with("from", "").with("to", "").with("period", PeriodPreset::Observed);
 
+    // Only one link may be marked. Passing `None` keeps a preset with the same days from being marked too.
     let mut presets = presets(visit, (!is_current).then_some(shown));
     presets.insert(0, Preset { label: "Observed days", url, is_current });
     presets

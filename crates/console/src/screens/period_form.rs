@@ -1,4 +1,6 @@
 //! The parts that the Statement and Renewals screens share: the choice of a period, and the notes on its coverage.
+//!
+//! The *coverage* says for how much of the period the cluster has data. There is one for volume and one for seats.
 
 use quartermaster_api::response::Response;
 use quartermaster_types::api::{Date, PeriodCoverage};
@@ -14,8 +16,9 @@ pub(super) const MAX_ROWS: usize = 100;
 /// Maximum number of seat types that get sections of their own.
 pub(super) const MAX_SEAT_TYPES: usize = 20;
 
-/// Returns the presets, and a form with the dates and other `inputs`. The form is collapsed to `summary`, so that the
-/// figures come first on a phone, unless it has to be corrected.
+/// Returns links to common periods, and a form with the dates and other `inputs`. `shown` is the displayed period, or
+/// `None` after an error, in which case the form is open for corrections. Otherwise it is collapsed to `summary`, so
+/// that the figures come first on a phone.
 pub(super) fn picker(visit: &Visit, shown: Option<(Date, Date)>, summary: &'static str, inputs: Vec<Input>) -> Section {
     let inputs = period::inputs(visit, shown).into_iter().chain(inputs).collect();
     let form = Form::get(visit.here().with("period", ""), inputs, "Show");

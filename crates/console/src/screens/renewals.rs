@@ -1,4 +1,9 @@
 //! The Renewals screen: the licenses that expire soon, and how many seats and how much volume were needed.
+//!
+//! The API computes all figures. A *loss* is an entitlement that shrinks when a license expires, and a *verdict* says
+//! whether an amount would have been enough in the period. A *contract* groups the licenses of a *source* (another,
+//! monitored license server) that expire together. A *true denial* is a request that went without a seat for lack of
+//! capacity.
 
 use std::collections::BTreeMap;
 
@@ -42,6 +47,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
 
     let Renewals { from, to, within_days, .. } = renewals;
+    // These are the licenses that no row of a contract stands for.
     let separate = renewals.separate_licenses();
     let picker = period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string()));
     page = page

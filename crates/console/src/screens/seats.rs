@@ -2,6 +2,13 @@
 //!
 //! A seat type may be *bound* to a feature of another license server. Its seats can then also be in use *outside*, by
 //! programs that did not go through this cluster's queue.
+//!
+//! An agent polls that server, the *source*, and each result is a *reading*. After the server has refused a job, the
+//! seats that seemed free are *withheld* until the next reading.
+//!
+//! *Workers* are the tasks that a seat may run in parallel. Limits for users and groups count *tokens*, which are
+//! licensed seats or, for a bound type, the other server's seats. A *true denial* is a request that went without a seat
+//! for lack of capacity.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::name;
@@ -43,6 +50,7 @@ pub(super) fn type_row(visit: &Visit, seats: &SeatType) -> Vec<Cell> {
     let binding = seats.binding.as_ref();
     let outside = binding.and_then(|binding| binding.outside);
     let breakdown = outside.map(|outside| format!("{} by jobs and {} outside", grouped(seats.used), grouped(outside)));
+    // The bar includes the seats in use outside, but these must not push it beyond the total.
     let held_outside = outside.unwrap_or(0).min(seats.count.saturating_sub(seats.used));
 
     vec![
@@ -246,6 +254,7 @@ async fn refusals(visit: &Visit, seat_type: &str) -> Option<Section> {
     }
 
     let url = Url::api("journal").with("kind", "take_seat").with("outcome", "refused").with("object", seat_type);
+    // `u64::MAX` makes the search run backward from the journal's end.
     let url = url.with("from", visit.clock.days_ago(REFUSAL_DAYS)).with("before", u64::MAX).with("limit", MAX_REFUSALS);
     let table = |page: JournalPage| Table::new(&journal::HEADS, journal::rows(visit, &page)).or("No recent refusals.");
     Some(Section::new("Recent refusals").block(visit.api.get(url).await.map(table)))

@@ -1,4 +1,7 @@
 //! The Settings screen, which shows the cluster-wide settings.
+//!
+//! It also lists the *policies* that matter to this cluster. A policy selects how a vendor's API behaves where the
+//! vendor's product differs from its documentation.
 
 use quartermaster_api::native::default_settings;
 use quartermaster_core::domain::cluster::policy::Policy;

@@ -1,4 +1,8 @@
 //! The Sources screen: the licenses of other license servers, with their usage and expiry.
+//!
+//! A *source* is such a server, and a *reading* is the result of an agent polling it. A *meter* is a quantity that it
+//! measures, and its *verdict* is what it says about its own compliance. Servers such as FlexNet issue seats for many
+//! *features*, whose licenses are grouped by expiry date into *contracts*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +45,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let lead = "Licenses and usage reported by other license servers. They grant no entitlements in this cluster.";
     let page = Page::new("sources", "Sources").lead(lead);
     Ok(match features::list(visit, "").await {
-        // Below the long lists, a failing server would not be seen.
+        // With features, the other lists are long. The servers then come first, so that a failing one is noticed.
         Some(features) => page.section(sources.await).section(features).section(licenses.await),
         None => page.section(licenses.await).section(sources.await),
     })
@@ -161,6 +165,7 @@ fn label(license: &SourceLicense) -> Cell {
 
 fn expiry(visit: &Visit, license: &SourceLicense) -> Cell {
     if license.kind == SourceLicense::UNKNOWN_EXPIRY {
+        // The amount is the sort key, which puts this after all dates.
         return Cell::text("unknown").amount(u64::MAX);
     }
     visit.clock.end(license.expires)

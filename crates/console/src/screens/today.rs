@@ -44,6 +44,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let fullest: api::Page<Pool> = visit.api.get(short_list("pools", "fullest")).await?;
     let fullest = fullest.items.iter().filter(|pool| pool.active);
     let fullest = fullest.map(|pool| vec![visit.named("pool", &pool.name), pools::used(visit, pool)]);
+    // A table only shows the cells that have a heading, so this keeps the first four columns of the Seats screen.
     let held = Table::new(&seats::TYPE_HEADS[..4], seats.iter().map(|seats| seats::type_row(visit, seats)));
 
     Ok(Page::new("", "Today")
@@ -113,7 +114,8 @@ async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Res
 
 fn message_row(visit: &Visit, message: &Message) -> Vec<Cell> {
     let level = match message.severity {
-        // A message about an exceeded quota is informational until midnight, but its attention item is a warning.
+        // The API rates an exceeded quota as informational until midnight. The "Needs attention" list that links here
+        // shows it as a warning, so this list does too.
         Severity::Info => attention::level(Severity::Warn),
         other => attention::level(other),
     };

@@ -12,7 +12,8 @@ const ROWS: usize = 10;
 /// Maximum number of recent days with a warning that get a link.
 const MAX_DAYS_OVER: usize = 10;
 
-/// Lists the top users in one dimension. An empty `pool` means all pools, and an empty `day` means today.
+/// Lists the top consumers of the kind `by`, such as `slave` or `sourcetype`. An empty `pool` means all pools, and an
+/// empty `day` means today.
 pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, day: &str) -> Section {
     let (head, title) = usage::head_and_title(by);
     let url = Url::api("usage/top").with("by", by).with("pool", pool).with("day", day).with("limit", ROWS);

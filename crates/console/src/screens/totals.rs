@@ -9,7 +9,8 @@ use crate::visit::Visit;
 
 const ROWS: usize = 10;
 
-/// Lists the top consumers in one dimension, with their shares of the period. An empty `pool` means all pools.
+/// Lists the top consumers of the kind `by`, such as `slave` or `host`, with their shares of the period. An empty
+/// `pool` means all pools.
 pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, (from, to): (Date, Date)) -> Section {
     let (head, title) = usage::head_and_title(by);
     let url = Url::api("usage/totals").with("by", by).with("pool", pool).with("from", from).with("to", to);
@@ -27,5 +28,6 @@ pub(super) async fn section(visit: &Visit, by: &'static str, pool: &str, (from, 
     if totals.from <= totals.to {
         section.note = format!("{} to {}", totals.from, totals.to);
     }
+    // The note names the days whose later corrections are missing from these totals.
     section.blocks(unadjusted_note(&totals.unadjusted_days).map(Block::text))
 }

@@ -1,4 +1,8 @@
 //! The Usage screen, and the volume charts that other pages embed.
+//!
+//! Usage is split by a *dimension* (`by`), such as the pool or the host. For each day, the API returns a row for each
+//! *name* in that dimension, such as the host `web-1`. A day is *adjusted* if its usage was corrected afterwards. Not
+//! every dimension reflects such corrections, and a note then lists the *unadjusted* days.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -105,6 +109,7 @@ fn remarks(history: &UsageHistory) -> Vec<Block> {
         remarks.push(format!("Usage by {} is available only from {kept} onward.", history.by));
     }
 
+    // Skip the ranges of days that the remark above already explains. If `kept_from` is `None`, all ranges pass.
     let kept: Vec<_> = history.states.iter().filter(|days| Some(days.to) >= history.kept_from).cloned().collect();
     let unknown = DayState::Unknown.days_in(&kept);
     if !unknown.is_empty() {

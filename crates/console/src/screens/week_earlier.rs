@@ -1,6 +1,8 @@
 //! Usage one week earlier, up to the same time of day. Compared with a whole day, today would always appear to shrink.
 //!
-//! Usage by name is stored only per day, so the figures come from an as-of query.
+//! The usage of each name (a slave or a sourcetype, for example) is stored only as a daily total. The figures therefore
+//! come from an *as-of query*, for which the node rebuilds its state of exactly a week ago, when that day was
+//! incomplete too.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +19,8 @@ use crate::visit::Visit;
 const WEEK: u16 = 7;
 /// Maximum number of names that are fetched.
 const MAX_NAMES: usize = 1_000;
-/// Maximum number of slaves in the cluster. An as-of query copies the state, which an open page would keep in memory.
+/// A cluster with more slaves than this gets no comparison. The rebuilt state would be large, and a page that refreshes
+/// itself would keep it in memory.
 const MAX_SLAVES: usize = 100_000;
 /// Maximum time that a page waits. The node keeps its progress, so a later refresh of the page gets the result.
 const MAX_WAIT: Duration = Duration::from_secs(2);
@@ -44,6 +47,7 @@ impl WeekEarlier {
         let history: UsageHistory = timeout(MAX_WAIT, past.get(url.with("limit", MAX_NAMES))).await.ok()?.ok()?;
 
         let rows: Vec<_> = history.days.into_iter().flat_map(|day| day.rows).collect();
+        // Names may be missing if the list was cut off, or if the API has merged some into its `OTHER` row.
         let is_complete = rows.len() < MAX_NAMES && rows.iter().all(|row| row.name != OTHER);
 
         let mut bytes = BTreeMap::<String, u64>::new();

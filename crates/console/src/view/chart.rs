@@ -17,7 +17,7 @@ const MAX_STEPS: u64 = 4;
 /// A quota above this multiple of the highest bar is not drawn, because it would flatten the bars. Licensed seats are
 /// always drawn, so that unused seats do not look like missing data.
 const FAR: u64 = 4;
-/// A chart with this many bars shows a trend, for which the distance to the quota is the point.
+/// From this many bars on, the quota is always drawn, because such a chart should show how usage approaches it.
 const TREND_BARS: usize = 90;
 /// The fraction of its slot that a bar fills.
 const FILL: f64 = 0.72;

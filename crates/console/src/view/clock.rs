@@ -12,7 +12,8 @@ pub(crate) struct Clock {
     /// The moment that the page shows.
     pub(crate) now: Timestamp,
     pub(crate) zone: Zone,
-    /// The latest license days. After a change of zone, they are not the local dates for a while.
+    /// The boundaries of the latest license days. Just after the cluster's time zone has changed, they differ from
+    /// midnight in `zone`, so they take precedence.
     pub(crate) calendar: Calendar,
 }
 
@@ -57,7 +58,7 @@ impl Clock {
         }
     }
 
-    /// Formats an optional expiry time.
+    /// Formats an optional expiry time. "never" gets the highest sort key, so that it comes after all dates.
     pub(crate) fn end(&self, time: Option<Timestamp>) -> Cell {
         time.map_or(Cell::text("never").amount(u64::MAX), |time| {
             self.relative(time).note(self.zone.format(time, "%F\u{a0}%R"))

@@ -26,6 +26,7 @@ impl Table {
         let mut heads: Vec<Term> = heads.iter().map(|head| Term::new(head.as_ref())).collect();
         let rows: Vec<Vec<Cell>> = rows.into_iter().collect();
         if rows.iter().all(|row| row.last().is_some_and(Cell::is_blank)) {
+            // The template only renders the cells that have a heading.
             heads.pop();
         }
         Table { heads, rows, sort_links: Vec::new() }
@@ -75,7 +76,8 @@ impl Table {
 
     /// Returns each column's heading and class. A column is right-aligned only if all its cells are numbers.
     fn columns(&self) -> Vec<(&Term, &'static str)> {
-        // A text cell has the empty class, which is the minimum, so one such cell decides for the column.
+        // The CSS classes are "", "buttons" and "number". The empty one sorts first, so a single text cell makes the
+        // whole column a text column.
         let class = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(Cell::class).min();
         self.heads.iter().enumerate().map(|(column, head)| (head, class(column).unwrap_or_default())).collect()
     }
