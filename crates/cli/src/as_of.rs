@@ -1,4 +1,8 @@
 //! `--at`: the commands that support as-of queries, and the cluster's status at an earlier time.
+//!
+//! With `--at`, a node responds from its state as of an earlier journal record or time. The client adds that to each
+//! request, so most commands that read need no code of their own. The two status commands do, because they normally
+//! show the nodes' health, of which there is no history.
 
 use quartermaster_client::{Request, types};
 use quartermaster_presentation::fields::pointer;
@@ -107,7 +111,8 @@ async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
         "healthy": null, "cluster": cluster.json, "stacks": stacks.part(ITEMS), "notices": notices, "attention": attention,
     });
     context.out.either(&status, || {
-        // The list includes the notices, but the oldest nodes do not have it.
+        // `attention` lists everything that needs an operator's attention, including the licenses' notices. The oldest
+        // nodes do not have that list, so only the notices are shown for them.
         let problems: String = match attention {
             Some(items) => format_lines(attention_lines(items, cluster.time, lists_all)),
             None => notices.iter().map(|notice| format!("\n{}\n", print::plain(notice))).collect(),

@@ -4,6 +4,9 @@
 //! Each setting comes from a flag or its variable, or else from a *context*: a login that `login` has saved. The first
 //! of these credentials that is available is used: a token file, a password file, an ID token file, the context's
 //! token, and a password from a prompt.
+//!
+//! An *ID token* comes from an OpenID Connect provider, and is exchanged for a login that ends with the command. With
+//! *discovery*, a client learns the addresses of the cluster's other nodes, its *members*, and can fail over to them.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -118,7 +121,8 @@ impl ClientOptions {
         };
         self.stored = stored.map(|stored| (name.to_owned(), stored));
 
-        // A command with an explicit address may be meant for that very node.
+        // Discovery is only turned on if the addresses come from the context. A command with an explicit address may be
+        // meant for that very node, and must not fail over.
         Ok(if given.is_empty() && self.stored.is_some() { self.with_discovery() } else { self })
     }
 
@@ -128,7 +132,8 @@ impl ClientOptions {
             return self;
         }
 
-        // The context may also have a load balancer's address, and a command that is given only that one stays there.
+        // The saved members are not used if addresses were given and none of them is a member's. The user has then
+        // probably named a load balancer, which the command should not bypass.
         let given = contexts::normalize(self.addr.iter().map(String::as_str));
         let saved = self.stored().and_then(|stored| stored.members.clone());
         let saved = saved.filter(|saved| given.is_empty() || given.iter().any(|node| saved.nodes.contains(node)));
@@ -150,7 +155,8 @@ impl ClientOptions {
         let (Some((name, old)), Some(discovery)) = (&self.stored, &self.members) else { return };
         let members = discovery.members();
 
-        // With another CA, the members may be those of another cluster.
+        // The members are only saved if the command has used the context's token. Otherwise it may have had another CA,
+        // and have reached another cluster.
         if members == old.members || self.dry_run || !self.uses_stored_token() {
             return;
         }
@@ -313,6 +319,7 @@ impl ClientOptions {
         let client = match self.id_token_file() {
             Some(path) => self.connect_with_id_token(path)?,
             None => {
+                // The client gets a copy of the options, so that it can read a replaced password or token later.
                 let options = ClientOptions { as_of_client: OnceLock::new(), ..self.clone() };
                 self.client(self.credential()?)?.with_credential_source(move || options.read_credential_again())
             }
@@ -445,6 +452,7 @@ impl ClientOptions {
         name.filter(|name| !name.is_empty())
     }
 
+    /// Returns the addresses from `--addr` or its variable.
     fn given_nodes(&self) -> Vec<String> {
         self.addr.iter().filter(|node| !node.trim().is_empty()).cloned().collect()
     }

@@ -31,6 +31,7 @@ impl Part {
 
         let path = destination.with_added_extension("part");
         let create = || {
+            // Remove the file of a killed command. If that command is still running, taking the lock fails.
             if let Ok(leftover) = File::open(&path) {
                 quartermaster_system::open_files::lock(leftover).and_then(|_locked| fs::remove_file(&path))?;
             }
@@ -51,6 +52,7 @@ impl Part {
     /// Writes a download of about `expected` bytes to the file, and returns its actual size.
     pub async fn fill(&mut self, expected: Option<u64>, mut download: Download) -> Result<u64, Failure> {
         let failed = |error| cannot_write(&self.destination, &error);
+        // A node may be using the same disk, so the download must leave the free space that a node needs.
         Keep::ReserveAndCheckpoint.check(&self.file, expected.unwrap_or(0)).map_err(failed)?;
 
         let bar = print::bar(expected.unwrap_or(u64::MAX), "saving");

@@ -9,7 +9,8 @@ pub(super) const LOGIN: &str =
 
 /// Returns the hint for an API error, with a suggested command if there is one.
 ///
-/// Known errors are looked up by their code and numbers, so the hint does not depend on the node's version.
+/// Known errors are looked up by their code and by `numbers`, which holds all values in the message, including names.
+/// The hint therefore does not depend on the node's version.
 pub(super) fn for_error(status: u16, error: &ApiError) -> Option<String> {
     if status == 401 && error.code != ID_TOKEN_REJECTED {
         return Some(LOGIN.to_owned());
@@ -29,7 +30,8 @@ pub(super) fn for_error(status: u16, error: &ApiError) -> Option<String> {
         "license_key_distrusted" => {
             error.hint.as_ref().map(|hint| format!("{hint}; see the trusted keys: quartermaster key list"))
         }
-        // These hints are about the request, which the user has not written. A position is in a file of theirs.
+        // The node's hints for these errors describe the HTTP request, which the user has not written, so they are
+        // dropped. A message with a line number keeps its hint, because it refers to a file that the user has supplied.
         "bad_body" if !error.message.contains(" at line ") => None,
         "bad_query" | "bad_header" if super::wording::flag_of(error).is_some() => None,
         _ => error.hint.clone(),

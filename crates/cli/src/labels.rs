@@ -19,8 +19,9 @@ const LICENSE_DIGITS: usize = 64;
 /// Maps the names and labels of slaves to their IDs.
 #[derive(Debug, Default)]
 pub(super) struct Slaves {
-    /// Keyed by canonical spelling.
+    /// The stored IDs, keyed by the form in which all spellings of an ID are equal.
     ids: BTreeMap<String, String>,
+    /// The IDs of the slaves that have each label.
     labels: BTreeMap<String, Vec<String>>,
 }
 
@@ -55,7 +56,7 @@ impl Slaves {
 
     pub(super) fn id(&self, name: &str) -> Result<String, Failure> {
         match self.ids.get(&canonical(name)) {
-            // Version 0.1 allowed whitespace around a slave's ID.
+            // A UUID is returned as the cluster has stored it, because version 0.1 allowed whitespace around an ID.
             Some(id) if is_uuid(name) => Ok(id.clone()),
             Some(_) => Ok(name.to_owned()),
             None if name.ends_with('*') => Ok(name.to_owned()),
@@ -134,8 +135,8 @@ pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failu
     unique_number("seat", &name, matching.iter().map(|seat| seat.seat), "seat sessions")
 }
 
-/// Returns true if `name` is the seat's user or client. The program that `seat run` appends to a client name is
-/// optional, because a scheduler's cleanup script knows only the host and the job.
+/// Returns true if `name` is the seat's user or client. `seat run` names its client like `host1 job 42 (solver)`, and
+/// `host1 job 42` matches that too, because a scheduler's cleanup script knows only the host and the job.
 fn is_named(seat: &Seat, name: &str) -> bool {
     let is_program = |rest: &str| rest.is_empty() || (name.contains(' ') && rest.starts_with(" ("));
     seat.user == name || seat.client.strip_prefix(name).is_some_and(is_program)

@@ -279,6 +279,7 @@ impl<S: Server> Cli<S> {
             Err(error) => error.exit(),
         };
 
+        // Tables show times in the cluster's time zone, which is requested when the first one is printed.
         if cli.output == Format::Table && !matches!(cli.command, Command::Serve(_) | Command::Agent(_)) {
             times::enable();
         }
@@ -287,7 +288,8 @@ impl<S: Server> Cli<S> {
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
             // Requesting the time zone would delay heartbeats and signals.
             times::skip_lookup();
-            return match cli.client.with_context(false) {
+            let may_be_new = false;
+            return match cli.client.with_context(may_be_new) {
                 Ok(client) => run.run(&Context { client: client.with_discovery(), out: Output::new(cli.output) }),
                 Err(failure) => {
                     failure.print();
@@ -330,6 +332,7 @@ impl<S: Server> Cli<S> {
             return server.serve(*serve);
         }
 
+        // `with_context` loads a saved login. Only `login` may name one that does not exist yet.
         let is_login = matches!(command, Command::Login(_));
         let client = if command.takes_context() { client.with_context(is_login)? } else { client };
         let context = Context { client, out: Output::new(output) };
@@ -355,6 +358,8 @@ impl<S: Server> Cli<S> {
         context.client.save_members();
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
+        // `explain` adapts the hint to the options that were used. `login` uses other credentials, and does that
+        // itself.
         outcome.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
 }

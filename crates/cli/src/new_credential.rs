@@ -1,4 +1,8 @@
 //! Ensures that a failed command leaves no token, ticket or proof behind.
+//!
+//! These are credentials that the cluster creates and the command then prints or saves: an API token, a *ticket* with
+//! which a new node joins, and a signed *proof* of a borrowed seat. The output file is therefore tried first, and a
+//! token or ticket that still cannot be delivered is revoked.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -12,7 +16,8 @@ const TRIAL_BYTES: usize = 4 << 10;
 
 /// Checks that a new file can be written, before the credential for it is created.
 pub fn check_writable(path: &Path) -> Result<(), Failure> {
-    files::write_new(path, &[0; TRIAL_BYTES], true)?;
+    let is_private = true;
+    files::write_new(path, &[0; TRIAL_BYTES], is_private)?;
     std::fs::remove_file(path).map_err(|error| files::cannot_write(path, &error))
 }
 

@@ -1,4 +1,8 @@
 //! `status`: prints a one-screen summary of the cluster's health, which the exit code also reflects.
+//!
+//! All requests are *stale reads*, which a node serves from its own state, so that the command also works without a
+//! majority. Below the summary come the *attention items*, which are the problems that the node has found, each with a
+//! next step. The *forecast* adds what is expected to become a problem later.
 
 use clap::Args;
 use quartermaster_client::types::{
@@ -79,7 +83,8 @@ impl Status {
 pub(super) fn check_health(cluster: &Cluster) -> Result<(), Failure> {
     let Some(problem) = problems(cluster, |time| time.to_string()).into_iter().next() else { return Ok(()) };
 
-    // A removed node sees all others as down, although they may be serving.
+    // The hint for a lost majority is not given if the responding node has been removed from the cluster. Such a node
+    // sees all others as down, although they may be serving.
     let voters = Voters::of(cluster);
     let lacks_majority = voters.up * 2 <= voters.all && !has_leader(cluster) && !cluster.removed;
     let hint = if lacks_majority { REGAIN_MAJORITY } else { "see quartermaster cluster members" };
@@ -106,6 +111,7 @@ pub async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
 /// Returns a client and the cluster's state, preferring a node that knows a leader to one that is partitioned.
 async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), Failure> {
     let first = get_cluster(client).await?;
+    // Try the other nodes, unless the response is about an earlier time (`--at`).
     if !has_leader(&first) && client.answered_as_of().is_none() {
         let given = client.nodes();
         for node in [given.clone(), client.discovered_nodes()].concat() {
@@ -152,7 +158,7 @@ impl Overview {
             lines.push(("Stack", format!("{id}: {} today ({percent} %)", used_of(*used_bytes, *quota_bytes))));
         }
 
-        // What the forecast adds lies further ahead than anything that needs attention.
+        // The forecast's notes go last, because they lie further ahead than anything that needs attention.
         let now = self.cluster.time;
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
         let notes = health::upcoming(forecast, attention, now)
@@ -169,6 +175,7 @@ pub(super) fn format_lines(lines: Vec<(&'static str, String)>) -> String {
 
 /// Returns the lines for the most urgent objects and a count of the rest, or with `lists_all`, for each item.
 pub(super) fn attention_lines(items: &[AttentionItem], now: Timestamp, lists_all: bool) -> Vec<(&'static str, String)> {
+    // A `Digest` groups the items by the object that they are about. It is unrelated to the journal's hash.
     let Digest { rows, omitted } = if lists_all {
         Digest { rows: items.iter().map(Row::from).collect(), omitted: 0 }
     } else {

@@ -34,7 +34,8 @@ pub(super) fn read_config(path: &Path) -> Result<String, Failure> {
 fn check(text: &str) -> Result<(), String> {
     let mut tables = 0;
     for (index, token) in Source::new(text).lex().filter(|token| token.kind() != TokenKind::Eof).enumerate() {
-        // Outside of strings and comments, such a character is always an error, but the parser would not name it.
+        // `lookalike` finds characters that only look like TOML syntax, such as curly quotes. Outside of strings and
+        // comments they are always an error, but the parser's own message would not name them.
         let span = token.span();
         if token.kind() == TokenKind::Atom && text.get(span.start()..span.end()).and_then(lookalike).is_some() {
             return Err(parse_error(text, Some(span.start()), "invalid TOML"));

@@ -103,7 +103,8 @@ pub(crate) fn filter_value(
     Some(given)
 }
 
-/// Returns a client for a list whose filters [`filter_value`] has checked. Nodes would repeat its warning for each page.
+/// Returns a client that does not print the nodes' warnings. Use it after [`filter_value`] has warned about a filter,
+/// because the nodes would repeat that warning for each page.
 pub(crate) fn for_checked_filters(client: &Client) -> Client {
     client.clone().with_warnings(|_| {})
 }
@@ -148,14 +149,16 @@ pub(crate) async fn backup_schedule(client: &Client) {
     }
 }
 
-/// Warns if the cluster knows of agents that ignore the settings of gates.
+/// Warns if some agents are too old to follow a pool's settings for its gate, which stops logs when the quota is used
+/// up.
 pub(crate) async fn old_agents(client: &Client) {
     if let Some(warning) = attention_warning(client, OLD_AGENTS).await {
         warn(&warning);
     }
 }
 
-/// Returns the attention item of this kind as a warning, if there is one and the caller may see it.
+/// Looks for a problem of this kind among those that `status` lists. Returns it as a warning, if there is one and the
+/// caller may see it.
 pub(crate) async fn attention_warning(client: &Client, kind: &str) -> Option<String> {
     let item = client.attention().await.ok()?.items.into_iter().find(|item| item.kind == kind)?;
     Some(format!("{}; {}", item.text, item.next_step))

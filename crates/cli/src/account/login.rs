@@ -1,4 +1,12 @@
 //! `login`, `logout` and `context`: manage saved logins and switch between clusters.
+//!
+//! `login` exchanges the user's credentials for a token, and saves it with the cluster's addresses and CA under a name.
+//! Such a saved login is called a *context*, and `Contexts` is the file that holds them all. The type `Context` is
+//! unrelated: it holds the options of the running command.
+//!
+//! A token is *private* if it exists only in that file, so that the next login can revoke it without breaking a script.
+//! A *restricted* token is one that may not create further credentials. *Discovery* means learning the addresses of the
+//! cluster's other nodes, in order to fail over to them.
 
 use std::io::IsTerminal as _;
 
@@ -111,7 +119,7 @@ impl Login {
             ..SavedLogin::default()
         };
 
-        // A restricted token cannot create another one.
+        // If the user has signed in with a restricted token, no new token can be created, so the given one is saved.
         if self.token.out.is_none()
             && let Ok(Some(given)) = own_restricted_token(&client, &identity).await
         {
@@ -124,7 +132,8 @@ impl Login {
         self.create_and_store_token(context, &client, login, cluster).await
     }
 
-    /// Creates a token for `login` and stores both. A token that neither the user nor the file has received is revoked.
+    /// Creates a token for `login`, prints it unless it is private, and stores both. If printing fails, the token is
+    /// revoked. If only storing fails, the user gets the token and a warning.
     async fn create_and_store_token(
         &self,
         context: &Context,
@@ -155,6 +164,8 @@ impl Login {
             print_result = self.token.show(context, created);
         }
 
+        // A closed pipe does not prevent the login. But nobody has seen the token then, so it is revoked below if it
+        // cannot be stored either.
         let is_stdout_closed = print_result == Err(Failure::broken_pipe());
         if !is_stdout_closed && let Err(failure) = print_result {
             return Err(new_credential::revoke_token(client, id, failure).await);
@@ -168,6 +179,7 @@ impl Login {
             Err(failure) if is_stdout_closed => Err(new_credential::revoke_token(client, id, failure).await),
             Err(failure) => {
                 context.out.say(&format!("warning: the login was not saved: {}", failure.message));
+                // A private token has not been printed yet, and would be lost otherwise.
                 let Some(created) = unprinted else { return Ok(()) };
                 self.token.hand_over(context, client, created).await
             }
@@ -331,8 +343,9 @@ async fn revoke_own(client: &Client) -> Result<(), ClientError> {
 
 /// Revokes a stored token, unless programs may share it. Returns the token if it stays valid.
 ///
-/// Older versions do not record whether `login` created a token, but the only ones that they store without creating
-/// them are restricted.
+/// A token counts as shared if the user gave it to `login`, and it does not come from an OpenID Connect provider.
+/// `is_created` is true if `login` is known to have created it. Older versions do not record that, so the cluster is
+/// asked whether the token is restricted, which is true of every given token that `login` stores.
 async fn revoke_unless_shared(client: &Client, is_created: bool) -> Result<Option<Token>, ClientError> {
     if !is_created {
         let identity = match client.whoami().await {
@@ -351,7 +364,8 @@ async fn revoke_unless_shared(client: &Client, is_created: bool) -> Result<Optio
 /// Removes the stored token, and revokes it unless it may be shared. Addresses and CA stay for the next login.
 pub(crate) async fn logout(context: &Context) -> Result<(), Failure> {
     let Some((name, client)) = context.client.stored_login()? else {
-        // With --addr, an unreadable file was only a warning so far. It may hold a valid token.
+        // With --addr, a contexts file that cannot be read has only caused a warning. It may hold a valid token, so
+        // read it again to fail, instead of claiming that the user is not signed in.
         Contexts::read()?;
         context.out.say("you are not signed in");
         return Ok(());

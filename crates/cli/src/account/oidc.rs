@@ -1,4 +1,11 @@
 //! `oidc check`, and the commands that edit trust rules and group links.
+//!
+//! Jobs and people can sign in with an ID token from an OpenID Connect *provider*. A *trust rule* belongs to a user,
+//! and lets a job sign in as that user if its ID token has certain claims, such as `project_id=42`. A *group link*
+//! belongs to a user group, and makes the people in one of the provider's groups its members.
+//!
+//! A rule is *broad* if none of its claims identifies a project or another holder, so that it may admit strangers. It
+//! causes a warning, unless the user's `intended_trust` lists it as broad on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -77,7 +84,7 @@ async fn check_nodes(context: &Context, client: &Client) -> Result<(), Failure> 
     let first = client.check_oidc(None).await?;
     first.warnings.iter().for_each(|warning| warnings::warn(&plain(warning)));
 
-    // Listing the members requires the `view` right.
+    // Listing the members requires the `view` permission. Without it, only the client's own addresses are checked.
     let members = client.cluster().await.map(|cluster| cluster.members).unwrap_or_default();
     let listed: Vec<String> = members.iter().map(|member| member.api.clone()).collect();
     let mut nodes = client.nodes();
@@ -186,6 +193,7 @@ impl Trust {
         } else {
             rules.retain(|other| *other != rule);
         }
+        // The list of intended rules is only sent if this rule is added to it.
         let intended = (change == TrustChange::AddBroad).then(|| [intended_trust, vec![rule.clone()]].concat());
         if add {
             warn_about(client, [&rule], []).await;
@@ -223,8 +231,16 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Adds the link or removes it.
-    pub(crate) async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
+    pub(crate) async fn add(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        self.run(context, client, true).await
+    }
+
+    pub(crate) async fn remove(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        self.run(context, client, false).await
+    }
+
+    /// Adds the link if `add` is true, and removes it otherwise.
+    async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
         let name = self.name;
         let link = GroupLink { provider: self.provider, group: self.group };
 
@@ -286,7 +302,7 @@ pub(crate) fn warn_if_broad<'a>(
     intended: &[TrustRule],
     how_to_mark: &str,
 ) {
-    // An invalid rule gets an error instead, which no mark would prevent.
+    // Invalid rules are skipped. They are rejected with an error, so the advice in this warning would not help.
     let valid = rules.into_iter().filter(|rule| trust_rule(rule).check().is_ok());
     for rule in valid.filter(|rule| trust_rule(rule).is_broad() && !intended.contains(rule)) {
         warnings::warn(&format!(

@@ -76,7 +76,8 @@ impl RoleCommand {
 
                 // The edit starts over if someone else changes the role between the read and the write.
                 loop {
-                    // The cluster refuses to change a built-in role, so it loses nothing.
+                    // A built-in role is treated as empty. The cluster will refuse to change it, so the user should not
+                    // be asked to confirm the loss of its permissions first.
                     let role: Option<Role> = editor.read(Request::role(&name)).await?;
                     let current = role.filter(|role| !role.builtin).map(|role| role.rights).unwrap_or_default();
                     let new = RoleRights { rights: editor.apply(&RIGHTS, &current, &rights) };
@@ -97,6 +98,7 @@ impl RoleCommand {
     }
 }
 
+/// Parses the name of a permission, which the API calls a right.
 pub(crate) fn right(text: &str) -> Result<String, String> {
     let names = Right::ALL.map(Right::name);
     if !names.contains(&text) {

@@ -145,7 +145,8 @@ impl Create {
         if context.client.is_dry_run() {
             return context.out.one(&metadata, &COLUMNS);
         }
-        files::write_new(path, line.as_bytes(), true)?;
+        let is_private = true;
+        files::write_new(path, line.as_bytes(), is_private)?;
         new_credential::keep_if_shown(path, context.out.one(&metadata, &COLUMNS))
     }
 }

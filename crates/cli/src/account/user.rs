@@ -1,4 +1,7 @@
 //! `user`: manages users and shows their permissions.
+//!
+//! A *right* is the API's word for a permission. A user who reports usage can be restricted to certain slaves, or to
+//! one *source*, which is another license server that an agent monitors.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -246,7 +249,9 @@ async fn edit(
 }
 
 async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Result<(), Failure> {
-    // If this fails, the deletion reports the cause. A wrong password must not count twice, though.
+    // The user is read only for the warnings, so most errors are left for the deletion to report. The exceptions are
+    // denied access, because a wrong password would count twice toward a lockout, and an unavailable cluster (`tried`
+    // lists the nodes that failed), because the command would time out twice.
     match client.user(name).await {
         Ok(user) => warn_before_deletion(&user),
         Err(error) if error.is_denied() || !error.tried().is_empty() => return Err(error.into()),
@@ -259,6 +264,7 @@ async fn delete(context: &Context, client: &Client, name: &str, yes: bool) -> Re
     Ok(())
 }
 
+/// Warns about what outlasts the account: the seat rules that name it, and a person's access through OpenID Connect.
 fn warn_before_deletion(user: &User) {
     if !user.named_in.is_empty() {
         let rules = format_cell(&user.named_in, Kind::Plain);
@@ -313,7 +319,8 @@ async fn show_rights(out: Output, client: &Client, name: Option<String>) -> Resu
     out.either(&reply.json, || format_rights(&reply, is_shown))
 }
 
-/// Returns a filter for the vendors to show. A caller who may not list the licenses sees all of them.
+/// Returns a filter that accepts a *dialect*, which is one vendor's API, if that vendor's licenses are in use. A caller
+/// who may not list the licenses sees all dialects.
 async fn shown_vendors(out: Output, client: &Client) -> impl Fn(&str) -> bool {
     let licenses = if out.is_table() { client.licenses().await.ok() } else { None };
     move |dialect: &str| licenses.as_ref().is_none_or(|licenses| vendors::is_used(dialect, licenses))

@@ -1,4 +1,6 @@
 //! `user-group`: manages groups of users. For license groups, see `group`.
+//!
+//! A *link* makes the people in a group of an OpenID Connect provider members of a user group.
 
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};
@@ -111,8 +113,8 @@ impl UserGroupCommand {
                     out.one(&group.json, &FIELDS)
                 }
             }
-            UserGroupCommand::Link(link) => link.run(context, &client, true).await,
-            UserGroupCommand::Unlink(link) => link.run(context, &client, false).await,
+            UserGroupCommand::Link(link) => link.add(context, &client).await,
+            UserGroupCommand::Unlink(link) => link.remove(context, &client).await,
             UserGroupCommand::Put(put) => put.run(context, &client).await,
             UserGroupCommand::Edit { name, add, remove } => {
                 let changes = UserGroupChanges { add: list::all(add), remove: list::all(remove) };
@@ -147,7 +149,8 @@ impl Put {
                 let old_members = old.members.unwrap_or_default();
                 new.roles = editor.apply(&ROLES, &old.roles, &given.roles);
                 if self.mode.replaces() && !old.links.is_empty() {
-                    // The people whom a link admits stay members, and only the cluster knows who they are.
+                    // The people whom a link admits stay members even if the new list omits them. Only the cluster
+                    // knows who they are, so a dry run finds out who would really be removed.
                     let preview = client.clone().with_dry_run().send(Request::put_user_group(name, &new)).await?;
                     let members = preview.read::<UserGroup>()?.members.unwrap_or_default();
                     editor.note_change(&MEMBERS, &old_members, &members);

@@ -1,4 +1,9 @@
 //! `usage adjust`: corrects the usage of a day.
+//!
+//! An *adjustment* adds bytes to a pool's reported usage, or subtracts them, in *statements*, which show who used how
+//! much. A statement also lists what its figures lack: *late usage* that arrived after the day had become final and was
+//! refused, and *missing data* that an agent could not count. An adjustment *settles* both for its day and pool, which
+//! means that the operator has accounted for them.
 
 use clap::{ArgGroup, Args};
 use quartermaster_client::types::{Date, MissingReason, NewAdjustment, Statement, UsageAdjustment};
@@ -53,6 +58,7 @@ fn parse_size(text: &str) -> Result<i64, String> {
 
 impl Adjust {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        // At most one of the two is given. With `--undo` neither is, and an adjustment of 0 removes the previous one.
         let bytes = self.add.unwrap_or(0) - self.subtract.unwrap_or(0);
         let mut adjustment = NewAdjustment::new(self.day, self.pool, bytes);
         adjustment.index = self.index;
@@ -70,6 +76,7 @@ impl Adjust {
         }
 
         for entry in statement.iter().flat_map(|statement| &statement.missing_data) {
+            // The data of a slave that has merely stopped reporting is not settled, because it can still arrive.
             if entry.reason != MissingReason::Silent && entry.pool == adjustment.pool {
                 context.out.say(&format!("settled the missing data of slave {} on this day", plain(&entry.slave)));
             }
@@ -103,7 +110,8 @@ async fn statement_of(client: &Client, day: Date) -> Result<Option<Statement>, F
 fn replaced_by(statement: &Statement, new: &NewAdjustment) -> Option<Vec<UsageAdjustment>> {
     let mut replaced = statement.adjustments.clone();
     replaced.retain(|old| !old.late && old.pool == new.pool && old.index == new.index);
-    // The owner of a pool gets a statement without the other pools.
+    // A caller who only owns some pools gets a statement without the others. So finding no adjustment proves that there
+    // is none only if the statement includes the pool.
     let is_visible = !replaced.is_empty() || statement.pools.iter().any(|pool| pool.name == new.pool);
     is_visible.then_some(replaced)
 }

@@ -46,7 +46,8 @@ impl PeriodOptions {
     pub(crate) async fn add_to(&self, request: Request, client: &Client) -> Result<Request, Failure> {
         let Some(preset) = self.period else { return Ok(request.maybe("from", self.from).maybe("to", self.to)) };
 
-        // Nodes before 0.5 would ignore `period` here, so a cluster that may still have one gets dates.
+        // Nodes before 0.5 would ignore `period` here, so a cluster that may still have one gets dates instead.
+        // `records_demand` serves as the version check, because it is only true once all of them have been upgraded.
         let dates = match client.cluster().await {
             Ok(cluster) if !cluster.rules.records_demand() => {
                 let unsupported = || Failure::refused(format!("the period {preset} requires version 0.7 on the nodes"));

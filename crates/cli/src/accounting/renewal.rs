@@ -1,4 +1,8 @@
 //! `renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
+//!
+//! The cluster computes all figures, and this module only formats them. A *verdict* says whether an amount, such as
+//! what is left without a license, would have been enough for the period's usage. A *contract* sums up the features of
+//! another license server that expire on the same date, and `separate_licenses` are those in no contract.
 
 use clap::Args;
 use quartermaster_client::Request;
@@ -38,7 +42,8 @@ fn parse_days(text: &str) -> Result<u32, &'static str> {
 impl RenewalsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let request = Request::renewals(self.period.or(PeriodPreset::Last365Days)?, self.within);
-        period::show(context, request, |_| true, |renewals: &Renewals| &renewals.notes, tables).await
+        let is_supported = |_: &Renewals| true;
+        period::show(context, request, is_supported, |renewals: &Renewals| &renewals.notes, tables).await
     }
 }
 
@@ -134,12 +139,16 @@ fn stack_row(stack: &VolumeDemand) -> Vec<String> {
     row
 }
 
+/// Formats the demand for one seat type. A *true denial* is a request that never got a seat. Each *level* is a number
+/// of seats, with the time for which exactly that many were held, and the share of the time that so many seats would
+/// have covered.
 fn seat_type_section(seats: &SeatDemand) -> String {
     let SeatDemand { text, true_denials, served, .. } = seats;
     let levels = seats.levels.iter();
     let rows = levels.map(|level| vec![level.seats.to_string(), hours_text(level.ms), percent_text(level.covered_ppm)]);
 
     let mut lines = verdict_line(&format!("Seat type {}", seats.product), seats.verdict.as_ref());
+    // Add the cluster's summary, unless the verdict has already said the same.
     match &seats.verdict {
         Some(verdict) if verdict.reason == *text => {}
         Some(_) => lines += &format!("{}\n", plain(text)),

@@ -1,4 +1,8 @@
 //! `statement`: who used how much in a period, and what each of them pays.
+//!
+//! The cluster computes the statement, and this module formats it. Volume is split by pool or by *index*, the
+//! destination that a usage report names. Seats are split by how long they were held, optionally weighted by their
+//! *workers*, the parallel tasks that a seat allows. An *adjustment* is a later correction of a day's usage.
 
 use clap::Args;
 use quartermaster_client::types::{
@@ -56,7 +60,8 @@ impl StatementCommand {
             request = request.query("group", group);
         }
 
-        // An older node ignores these parameters, and would return another bill.
+        // An older node ignores `by` and `group`, and would split the cost differently. A newer one repeats both in its
+        // response, which shows that it has applied them.
         let is_supported = |statement: &Statement| {
             statement.by == self.by && statement.paying_groups.is_empty() == self.group.is_empty()
         };

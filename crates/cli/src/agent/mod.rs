@@ -1,4 +1,8 @@
 //! `agent`: reports the growth of log files and the state of other license servers until it is stopped.
+//!
+//! The agent itself is in the `agent` crate. This module starts it, and prints its status. A *counter* is a metric of a
+//! log pipeline from which the agent reads each team's volume. A *gate* is a file in which it tells the pipeline which
+//! teams have used up their quota.
 
 pub(super) mod check;
 
@@ -213,10 +217,13 @@ impl Run {
         let file = self.config.as_deref().map(AgentSettings::read).transpose()?.unwrap_or_default();
         let options = context.client.with_defaults_from(&file);
         let watch = self.watch.iter().map(|path| watch(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;
+        // Flags take precedence over the file. `decide` then fills in the defaults and validates the result.
         let mut config = AgentSettings { watch, ..self.settings }.over(file).decide()?;
         config.credential_files = options.credential_files();
 
         logging::start(&config.log, config.log_format).map_err(|error| Failure::usage(error.to_string()))?;
+        // The operator may just have written the file. It is synced to disk, like the CA file below, so that the agent
+        // can still start after a power failure.
         if let Some(path) = &self.config {
             quartermaster_system::durable::sync_foreign(path);
         }

@@ -3,7 +3,8 @@
 use super::native::{Caller, field, framed, integer_field};
 use super::{BenchError, Plan};
 
-/// Waits for the only seat of a type. The token costs a second write, as it does for `seat run`.
+/// The body of a request that waits for the only seat of a type. Like `seat run`, it also asks for a token for the
+/// session, which takes the cluster a second write.
 pub(super) const CHECKOUT: &str = r#"{"type":"bench-handover","token":true,"queue":true,"wait_ms":20000}"#;
 
 const LOCK_NAME: &str = "bench";
@@ -19,6 +20,7 @@ pub(super) struct LockClient {
 impl LockClient {
     /// Creates the lease by which etcd tells this client from the others.
     pub(super) async fn new(caller: &Caller, plan: &Plan, number: u64) -> Result<LockClient, BenchError> {
+        // The id combines the run and the client, so that it is unique. It must not be 0, which lets etcd choose one.
         let lease = u64::from(plan.run) << 24 | (number + 1);
 
         // In a `LeaseGrantRequest`, field 1 is the TTL and field 2 is the ID.

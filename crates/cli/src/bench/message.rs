@@ -1,4 +1,8 @@
 //! Equivalent request bodies for the native API and for etcd's JSON gateway.
+//!
+//! The load generator sends these. A run has made-up slaves with the numbers 0, 1 and so on, and each numbers its usage
+//! reports with a *sequence*. For etcd, a slave is a key and its report is the value. The JSON is written by hand,
+//! because the generator must use little CPU time.
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;
@@ -102,6 +106,7 @@ pub(super) fn guid(run: u32, slave: u64) -> String {
 
 /// Appends a slave's GUID to `text`.
 pub(super) fn write_guid(text: &mut String, run: u32, slave: u64) {
+    // Multiplying by a large odd constant scatters consecutive numbers.
     let mixed = slave.wrapping_add(u64::from(run) << 40).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let mut guid = *b"00000000-0000-4000-8000-000000000000";
     digits::<16>(&mut guid[..8], mixed >> 32);
@@ -145,6 +150,7 @@ pub(super) fn report(text: &mut String, run: u32, slave: u64, sequence: u64) {
     write_guid(text, run, slave);
     text.push_str("\",\"sequence\":");
     let mut number = [b'0'; 20];
+    // The number 0 has no digits to write, so keep at least the last `0` of the buffer.
     let first = digits::<10>(&mut number, sequence).min(number.len() - 1);
     text.push_str(std::str::from_utf8(&number[first..]).expect("digits are text"));
     text.push_str(&ROWS[(slave % HOSTS) as usize]);

@@ -1,4 +1,8 @@
 //! A minimal gRPC client for etcd. Calls share HTTP/2 connections, as they do in etcd's own client.
+//!
+//! Messages are encoded by hand. In protocol buffers, a field starts with `number << 3 | type`, where type 0 is an
+//! integer and type 2 is a length followed by bytes. Integers are *varints*: seven bits in each byte, the lowest first,
+//! with the top bit set in all bytes but the last.
 
 use bytes::Bytes;
 use h2::client::SendRequest;
@@ -44,6 +48,7 @@ impl Caller {
         let request =
             Request::post(self.uri.clone()).header("content-type", "application/grpc").header("te", "trailers");
         let request = request.body(()).expect("constant headers are valid");
+        // The flag says whether the request ends: not after the headers, but after the only message.
         let (response, mut stream) = self.requests.clone().ready().await?.send_request(request, false)?;
         stream.send_data(Bytes::copy_from_slice(message), true)?;
 

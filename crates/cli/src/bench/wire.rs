@@ -1,5 +1,7 @@
 //! A minimal HTTP/1.1 client on one keep-alive connection. It sends prepared bytes and reads the status and the body,
 //! which may be fixed-length or chunked.
+//!
+//! The load generator uses it instead of a full client, to spend as little CPU time as possible on each request.
 
 use std::sync::Arc;
 
@@ -133,6 +135,7 @@ pub(super) fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
 fn parse_head(head: &[u8]) -> std::io::Result<(u16, Option<usize>)> {
     let bad = || std::io::Error::other("the response is not HTTP/1.1");
     let number = |text: &[u8]| std::str::from_utf8(text).ok()?.trim().parse::<usize>().ok();
+    // The status follows `HTTP/1.1` and a space.
     let status = head.get(9..12).and_then(number).and_then(|status| u16::try_from(status).ok()).ok_or_else(bad)?;
 
     let mut length = if status == 204 { Some(0) } else { None };

@@ -1,4 +1,8 @@
 //! A worker that drives one connection of the load generator and collects its results.
+//!
+//! It sends one request at a time, to Quartermaster or to etcd, where a key takes the place of a slave. The `Native`
+//! kinds of `Work` are etcd's gRPC calls. A *sequence* is the number of a slave's usage report, which must increase for
+//! the report to be counted.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -140,7 +144,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Writes each slave, or key, of this worker once.
+    /// Writes each slave, or key, of this worker once, with sequence 0. This always uses HTTP/1.1, even if the
+    /// measurement will use gRPC.
     pub(super) async fn fill(&mut self) -> Result<(), BenchError> {
         let slave_count = self.sequences.len() as u64;
         let mut first = 0;
@@ -206,8 +211,9 @@ impl Worker {
 
             let (mut status, mut body) =
                 exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
+            // A seat or a lock is returned at once, and both steps are measured as one request.
             if work.takes_seat() && status == 201 {
-                logout_request(&mut self.request, &self.plan, &body)?;
+                return_seat_request(&mut self.request, &self.plan, &body)?;
                 (status, body) = exchange(self.connection.as_mut(), self.caller.as_ref(), &self.request).await?;
             }
             if let Some(lock) = &self.lock
@@ -218,7 +224,8 @@ impl Worker {
                 body = Cow::Owned(error);
             }
 
-            // Counting only requests that also began in time would miss one pass through a long queue.
+            // A request counts if it ends within the measurement, even if it began earlier. Otherwise, all clients that
+            // were already waiting in a long queue at the start would be left out.
             let ended = Instant::now();
             if (start..=end).contains(&ended) {
                 self.tally.latencies.0 += u64::try_from((ended - started).as_nanos()).unwrap_or(u64::MAX);
@@ -290,7 +297,7 @@ impl Worker {
             }
             Work::NativePut | Work::NativeRange | Work::NativeTxn | Work::NativeConnect => {
                 let mut request = std::mem::take(&mut self.request);
-                // A transaction must not name a key twice.
+                // A transaction must not name a key twice, so it takes consecutive keys instead of random ones.
                 let mut number = self.requests * work.writes();
                 native::message(&mut request, work, run, || {
                     number += 1;
@@ -311,7 +318,7 @@ impl Worker {
     }
 }
 
-/// The part of a login response that is needed to log out.
+/// The part of the response to a checkout that is needed to return the seat.
 #[derive(serde::Deserialize)]
 struct Login {
     seat: u64,
@@ -319,7 +326,7 @@ struct Login {
 }
 
 /// Writes the request that ends the session just begun, with that session's token.
-fn logout_request(request: &mut Vec<u8>, plan: &Plan, response: &[u8]) -> Result<(), BenchError> {
+fn return_seat_request(request: &mut Vec<u8>, plan: &Plan, response: &[u8]) -> Result<(), BenchError> {
     let broken = |error: serde_json::Error| BenchError::new("invalid seat response", error);
     let Login { seat, token } = serde_json::from_slice(response).map_err(broken)?;
     let path = Work::Seat.target().1;

@@ -1,4 +1,7 @@
 //! `settings`: shows and changes the cluster's settings.
+//!
+//! The flags and the output are generated from the table `SETTINGS`, which is why `Values` implements clap's traits by
+//! hand. A *policy* is a further setting that chooses between named behaviors of one vendor's API.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use quartermaster_client::Request;
@@ -50,6 +53,7 @@ impl Args for Values {
                 Unit::Bytes => "BYTES",
                 Unit::Duration | Unit::Interval => "TIME",
             };
+            // The flag's name is leaked, because clap needs a static string.
             Arg::new(setting.field())
                 .long(&*setting.key().replace('_', "-").leak())
                 .value_name(value_name)

@@ -1,4 +1,12 @@
 //! Plans the changes to roles, users and user groups.
+//!
+//! `config apply` compares a file (`goal.wanted`) with the cluster (`goal.current`), and makes a *step*, which is one
+//! write, for each difference. A field that is `None` in the file stays unchanged. An object that the file omits is
+//! deleted only if its kind is *pruned*. A `Fault` is an error at a place in the file.
+//!
+//! Besides its request, each step here has an `Effect`, which says whether it grants or revokes permissions, and a
+//! `command`. The command is never sent. The `order` module runs it on a copy of the accounts, to find an order in
+//! which the caller keeps the permissions for the remaining steps.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +35,8 @@ impl Goal<'_> {
         get(wanted, name).is_some() || (get(current, name).is_some() && !self.prune.contains(&kind))
     }
 
+    /// Returns true if the user exists after the plan has run. The caller is never pruned, and neither are the people
+    /// whose accounts come from an OpenID Connect provider.
     pub(super) fn keeps_user(self, name: &str) -> bool {
         name == self.current.caller
             || self.current.people.contains_key(name)
@@ -39,6 +49,7 @@ impl Goal<'_> {
 
     /// Makes the request that creates an object fail if somebody else has created it since it was read.
     fn guard_creation(self, is_new: bool, request: Request) -> Request {
+        // A cluster that reports no etags is too old for conditional writes.
         if is_new && !self.current.etags.is_empty() { request.if_absent() } else { request }
     }
 
@@ -134,7 +145,7 @@ fn create_user(name: &str, wanted: &User, password: Option<&Secret>) -> Option<A
     let source = restriction(wanted.source.as_ref());
     let command = UserCommand::CreateUser {
         name: name.into(),
-        // The rules only require that there is a hash.
+        // The command is only simulated, so any text will do as the password's hash.
         password: "-".into(),
         roles: names(&roles),
         slave: slave.as_deref().map(Into::into),
@@ -296,6 +307,7 @@ fn check(goal: Goal<'_>) -> Result<(), Fault> {
     let users = all(&wanted.users).chain(all(&current.users)).filter(|(name, _)| goal.keeps_user(name));
     for (name, _) in users {
         check_name("users", "user", name, get(&current.users, name))?;
+        // The roles in the file apply if it lists any, and the current ones otherwise.
         let roles = [&wanted.users, &current.users].into_iter().find_map(|users| get(users, name)?.roles.as_ref());
         check_roles(goal, ["users", name], roles)?;
     }

@@ -1,4 +1,9 @@
 //! `config apply`: validates a file, prints the plan, and executes it.
+//!
+//! A *plan* is the list of writes, called *steps*, that make the cluster match the file. It runs in two stages.
+//! Settings, keys and licenses come first, because licenses provide the stacks and seat types. Accounts, pools and seat
+//! rules follow. A write carries the *etag*, or version, with which its object was read, so that it fails instead of
+//! overwriting a concurrent change.
 
 use std::path::PathBuf;
 
@@ -126,8 +131,9 @@ impl Apply {
         progress.run(client, prerequisites, &mut etags).await?;
 
         if installs_licenses {
-            // Licenses create pools and seat types, so plan again. Objects that were read earlier keep that version.
-            let current = ClusterState::read(client, reads_accounts(client, &wanted).await?).await?;
+            // Installing a license can create pools and seat types. The first plan could only predict those, so the
+            // second stage is planned again.
+            let current = ClusterState::read(client, should_read_accounts(client, &wanted).await?).await?;
             let replanned = plan::objects(Goal { wanted: &wanted, current: &current, prune: &self.prune }, &passwords);
             let applied = "the settings, keys and licenses have already been applied";
             let replanned = replanned.map_err(|fault| locate(fault).hint(applied))?;
@@ -135,6 +141,7 @@ impl Apply {
                 return Err(obstacle.hint(applied));
             }
             objects = replanned.steps;
+            // The earlier etags take precedence, so that a change since the plan was shown is still detected.
             etags = current.etags.into_iter().chain(etags).collect();
             progress.total = progress.done + objects.len();
         }
@@ -164,7 +171,7 @@ impl Apply {
     /// Compares the file with the cluster, and returns the steps that remove the differences. Changes nothing.
     async fn plan(&self, client: &Client, mut wanted: Config) -> Result<Plan, PlanError> {
         let dir = files::parent(&self.file);
-        let mut current = ClusterState::read(client, reads_accounts(client, &wanted).await?).await?;
+        let mut current = ClusterState::read(client, should_read_accounts(client, &wanted).await?).await?;
         let now = current.now;
         let names: Vec<String> = inputs::slave_names(&wanted).cloned().collect();
         inputs::resolve_slaves(&mut wanted, &current, Slaves::read(client, &names).await?)?;
@@ -175,8 +182,10 @@ impl Apply {
         prerequisites.extend(key_steps);
         for new in inputs::licenses(&wanted, &current, dir, &keys, now)? {
             try_out(client, &current, &new).await?;
-            // Cluster time is the time of the last log entry, so a license that was just signed may start after it.
-            current.assume_installed(&new.license, new.license.starts <= now.max(crate::now()));
+            // `now` is the time of the cluster's last log entry, so a license that was just signed may seem not to have
+            // started. This machine's clock is therefore considered too.
+            let has_started = new.license.starts <= now.max(crate::now());
+            current.assume_installed(&new.license, has_started);
             prerequisites.push(new.step());
         }
 
@@ -202,6 +211,7 @@ async fn side_effects(client: &Client, current: &ClusterState, plan: &OrderedSte
         .filter(|step| current.used_pools.contains(&step.name))
         .map(|step| format!("pool {} has usage today, which is not carried over to another pool", step.name))
         .collect();
+    // Old agents ignore a pool's `warn_only`, and would still stop its data.
     let mut changes = plan.steps.iter().flat_map(|step| &step.changes);
     if changes.any(|change| change.field == "warn_only" && change.after == true) {
         warnings.extend(warnings::attention_warning(client, OLD_AGENTS).await);
@@ -214,7 +224,7 @@ async fn side_effects(client: &Client, current: &ClusterState, plan: &OrderedSte
 }
 
 /// Returns true if accounts must be read, or can be read to check the names in seat rules.
-async fn reads_accounts(client: &Client, wanted: &Config) -> Result<bool, Failure> {
+async fn should_read_accounts(client: &Client, wanted: &Config) -> Result<bool, Failure> {
     let has_accounts = wanted.roles.is_some() || wanted.users.is_some() || wanted.user_groups.is_some();
     Ok(has_accounts || client.whoami().await?.rights.iter().any(|right| right == Right::ManageUsers.name()))
 }

@@ -1,4 +1,8 @@
 //! Plans the changes to the bindings of seat types.
+//!
+//! A *binding* makes a seat type take its seats from a *feature*, or licensed product, of a *source*, which is another
+//! license server such as FlexNet. `spare` seats are left free for that server's other users. `config apply` compares
+//! the file (`goal.wanted`) with the cluster (`goal.current`), and makes a step for each binding that differs.
 
 use std::collections::BTreeMap;
 
@@ -29,6 +33,7 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         let Some(new) = merged(name, before, wanted)? else { continue };
         check(goal, name, wanted, &new)?;
 
+        // The type gives up its previous feature before it claims the new one.
         bound_types.retain(|_, other| *other != name);
         if let Some(other) = bound_types.insert((new.source.clone(), new.feature.clone()), name) {
             let refusal = Refusal::FeatureBound { feature: new.feature.into(), seat_type: other.as_str().into() };
@@ -79,9 +84,11 @@ fn check(goal: Goal<'_>, name: &str, wanted: &SeatType, new: &NewSeatBinding) ->
     binding::check(goal.current.rules, name, &stored).map_err(refused(&at))?;
 
     let before = get(&goal.current.config.seats, name);
+    // A type that already gets seats from a license cannot be bound as well.
     if before.is_some_and(|before| before.source.is_none()) && goal.current.seats.get(name) > Some(&0) {
         return Err(refused(&at)(Refusal::SeatTypeLicensed { seat_type: name.into() }));
     }
+    // The seats of a bound type cannot be borrowed for offline use, so that limit must not be raised.
     if wanted.borrow_seats.unwrap_or(0) > before.and_then(|before| before.borrow_seats).unwrap_or(0) {
         let refusal = Refusal::SeatTypeBound { seat_type: name.into(), source: stored.source };
         return Err(refused(&["seats", name, "borrow_seats"])(refusal));

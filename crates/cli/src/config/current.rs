@@ -1,4 +1,6 @@
 //! Reads the cluster's current configuration into the types of the configuration file.
+//!
+//! `config export` prints the result, and `config apply` compares it with a file to plan its changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,7 @@ use super::step::Kind;
 use super::values::{Allowed, Names, Quota, Span};
 use crate::Failure;
 
-/// The versions of objects, by kind and name. Empty before rules 7.
+/// The versions of objects, by kind and name, for conditional writes. Older clusters report none.
 pub(super) type Etags = BTreeMap<(Kind, String), String>;
 
 /// Everything that planning needs to know about the cluster and the caller.
@@ -30,6 +32,7 @@ pub(super) struct ClusterState {
     pub(super) rights: Names,
     /// True if the caller uses a token that cannot create users. Only known if accounts were read.
     pub(super) is_restricted: bool,
+    /// The version of the cluster's decision logic, which determines the features that it supports.
     pub(super) rules: u32,
     /// The cluster time.
     pub(super) now: Moment,
@@ -39,11 +42,12 @@ pub(super) struct ClusterState {
     pub(super) used_pools: Names,
     /// By pool or user, the slave names that end in `*` but were entered before the cluster supported patterns.
     pub(super) literals: BTreeMap<(Kind, String), Names>,
-    /// The accounts that belong to people at a provider.
+    /// The accounts of people who sign in through an OpenID Connect provider.
     pub(super) people: BTreeMap<String, types::OidcIdentity>,
     pub(super) keys: Vec<types::Key>,
     pub(super) licenses: Vec<types::License>,
     pub(super) builtin_roles: BTreeMap<String, Names>,
+    /// The pools that a license defines, and that cannot be changed.
     pub(super) fixed_pools: Names,
     /// The quota of each stack in which pools can be created.
     pub(super) stacks: BTreeMap<String, u64>,
@@ -127,8 +131,9 @@ impl ClusterState {
         }
     }
 
-    /// Returns a slave name of a pool or user as a plan shows it. A name that would become a pattern by being entered
-    /// again is marked, so that it differs from the same name in the file.
+    /// Returns a slave name of a pool or user as a plan shows it. An old `web-*` that is not a pattern becomes
+    /// `web-* (literal)`. It then differs from `web-*` in the file, so the plan writes it again, which makes it a
+    /// pattern.
     pub(super) fn slave_in_plan(&self, kind: Kind, name: &str, slave: &str) -> String {
         let is_literal = self.literals.get(&(kind, name.to_owned())).is_some_and(|literals| literals.contains(slave));
         if is_literal { format!("{slave} (literal)") } else { slave.to_owned() }
@@ -147,7 +152,8 @@ impl ClusterState {
 
         // Older versions reject a file that mentions trust rules or links.
         let has_oidc = self.rules.has_oidc();
-        // Members are read with the users, after the groups' versions, so a change in between makes a version stale.
+        // The groups start without members, which are filled in from the users below. Their etags are thus read first,
+        // so a change of members in between makes a later write fail instead of being overwritten.
         let mut groups: BTreeMap<String, UserGroup> = BTreeMap::new();
         for group in client.user_groups().await? {
             self.record_etag(Kind::UserGroups, &group.name, group.etag);
@@ -265,6 +271,7 @@ impl ClusterState {
     }
 }
 
+/// Returns the number of accounts that the valid licenses allow, or `None` if no license limits accounts.
 fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
     let grants = licenses.iter().flat_map(|license| {
         license.terms.iter().filter_map(|term| {

@@ -1,5 +1,8 @@
 //! Defines the configuration file format and maps errors to line numbers. Settings that the file omits are left
 //! unchanged.
+//!
+//! This is the file of `config export` and `config apply`. Its keys are named like the flags of the commands that
+//! change the same objects, such as `pool edit` and `seat rules`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -51,11 +54,12 @@ pub(super) struct User {
     pub(super) disabled: Option<bool>,
     /// The slave or slave pattern that the user may report for; empty for any slave.
     pub(super) slave: Option<String>,
-    /// The source that the user is bound to; empty for none.
+    /// The only monitored license server that the user may report about; empty for no such restriction.
     pub(super) source: Option<String>,
+    /// The claims with which an OpenID Connect ID token signs in as this user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) trust: Option<BTreeSet<TrustRule>>,
-    /// Those of the trust rules that are broad on purpose.
+    /// The trust rules that may admit strangers on purpose, and so cause no warning.
     pub(super) intended_trust: Option<BTreeSet<TrustRule>>,
     /// Only read when the user is created.
     #[serde(skip_serializing)]
@@ -67,6 +71,7 @@ pub(super) struct User {
 pub(super) struct UserGroup {
     pub(super) roles: Option<Names>,
     pub(super) members: Option<Names>,
+    /// The groups of OpenID Connect providers whose people become members.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) links: Option<BTreeSet<GroupLink>>,
 }
@@ -80,7 +85,9 @@ pub(super) struct Pool {
     pub(super) description: Option<String>,
     /// The user group that owns the pool; empty for none.
     pub(super) owner: Option<String>,
+    /// The share of the quota at which agents warn that it is nearly used up.
     pub(super) near_at: Option<Percent>,
+    /// The share of the quota at which agents tell log pipelines to stop, unless `warn_only` is set.
     pub(super) close_at: Option<Percent>,
     pub(super) warn_only: Option<bool>,
 }
@@ -88,11 +95,12 @@ pub(super) struct Pool {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct SeatType {
-    /// The source of a bound type.
+    /// The other license server whose `feature` provides the seats, if no license does. The type is then *bound*.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) feature: Option<String>,
+    /// The number of that server's seats to leave free for its other users.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) spare: Option<u64>,
     /// The reservations of the bound feature's server that jobs can use.
@@ -104,6 +112,7 @@ pub(super) struct SeatType {
     /// 0 for no limit.
     pub(super) per_address: Option<u32>,
     pub(super) lease: Option<Span>,
+    /// How long a place in the queue lasts without a heartbeat.
     pub(super) place: Option<Span>,
     pub(super) borrow_seats: Option<u64>,
     pub(super) borrow_for: Option<Span>,
@@ -111,7 +120,7 @@ pub(super) struct SeatType {
     pub(super) order: Option<QueueOrder>,
     pub(super) priorities: Option<BTreeMap<String, u8>>,
     pub(super) reserve: Option<BTreeMap<String, u64>>,
-    /// The limits in tokens of users and groups.
+    /// The maximum number of seats that each user or group may hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) limits: Option<BTreeMap<String, u64>>,
 }

@@ -1,4 +1,7 @@
 //! Resolves the references in a configuration file: key, license and password files, and the labels of slaves.
+//!
+//! `config apply` does this before it changes anything. `wanted` is the file, `current` is the cluster, and paths are
+//! relative to `dir`. A `Step` is one planned write, and a `Fault` is an error at a place in the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -69,7 +72,8 @@ pub(super) fn keys(
         if trusted.contains_key(&key.id) {
             continue;
         }
-        // A scheduled run must not trust a key again that somebody distrusted because it was stolen.
+        // The cluster knows this key but does not trust it, so somebody has distrusted it, perhaps because it was
+        // stolen. An automatic run of `config apply` must not undo that.
         if current.keys.iter().any(|known| *known.id == *key.id) {
             return Err(fault(
                 &at,
@@ -128,7 +132,8 @@ pub(super) fn licenses(
     Ok(new)
 }
 
-/// Returns the product or series in which a license replaces any other license, if it has one.
+/// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is either
+/// a vendor's product that has only one license at a time, or a *series*, which is a license and its revisions.
 fn exclusive_slot(license: &License) -> Option<String> {
     if let Some(format) = product_of(license) {
         return Some(signing::format_name(format).to_owned());

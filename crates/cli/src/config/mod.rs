@@ -56,7 +56,9 @@ impl ConfigCommand {
 }
 
 async fn export(context: &Context) -> Result<(), Failure> {
-    let current = current::ClusterState::read(&context.client.connect()?, true).await?;
+    let with_accounts = true;
+    let current = current::ClusterState::read(&context.client.connect()?, with_accounts).await?;
+    // Accounts that come from an OpenID Connect provider are not managed in the file.
     let config = oidc::without_people(&current);
     let text = toml::to_string_pretty(&config).map_err(|error| Failure::failed(error.to_string()))?;
     let mut head =

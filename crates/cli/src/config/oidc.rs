@@ -1,7 +1,13 @@
-//! Plans the changes to trust rules and group links.
+//! Plans the changes to trust rules and group links, for `config apply`. A *trust rule* lets a job sign in as a user if
+//! its OpenID Connect ID token has certain claims. A *group link* makes the people in a provider's group members of a
+//! user group.
 //!
 //! The accounts of people, and their membership of linked groups, come from their provider. A file neither lists nor
 //! removes them.
+//!
+//! Each difference between the file (`goal.wanted`) and the cluster (`goal.current`) becomes a *step*, which is one
+//! write. The `order` module sorts the steps by their `Effect`, grants before revocations, and simulates their commands
+//! on a copy of the accounts.
 
 use std::collections::BTreeSet;
 
@@ -87,7 +93,8 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
         let intended_before = existing.and_then(|user| user.intended_trust.clone()).unwrap_or_default();
         let after = user.trust.as_ref().unwrap_or(&before);
 
-        // Unless the file says which rules are broad on purpose, the rules that stay keep their marks.
+        // `intended_trust` lists the rules that may admit strangers on purpose, and so cause no warning. If the file
+        // omits it, it keeps those of its rules that still exist.
         let intended = user.intended_trust.clone().unwrap_or_else(|| &intended_before & after);
         if !intended.is_subset(after) {
             return Err(fault(&["users", name, "intended_trust"], "each of these rules must also be listed in trust"));
@@ -97,6 +104,7 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
             &Vec::from_iter(intended.clone()),
             "also list it in intended_trust",
         );
+        // A cluster without `tracks_access` cannot store `intended_trust`, so a difference only in that is ignored.
         if *after == before && (intended == intended_before || !goal.current.rules.tracks_access()) {
             continue;
         }
@@ -154,7 +162,8 @@ fn add(
     }
     let Some(step) = step else { return Ok(()) };
 
-    // Steps are sorted by effect, so this one takes the latest effect of the steps that it must follow.
+    // This step must follow the others on the same object, such as its creation. Steps are later sorted by effect, so
+    // its effect is raised to the greatest of theirs.
     let earlier = steps.iter().filter(|other| other.step.kind == step.kind && other.step.name == step.name);
     let effect = earlier.map(|other| other.effect).fold(effect, Effect::max);
     steps.push(AccountStep { step, command: UserCommand::Oidc(command), effect });

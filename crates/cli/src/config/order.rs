@@ -1,4 +1,4 @@
-//! Orders the steps of a plan so that the caller is allowed to perform each one.
+//! Orders the writes, or *steps*, that `config apply` has planned, so that the caller is allowed to perform each one.
 //!
 //! Whether a change to an account is accepted depends on the caller's rights at that moment, which earlier steps may
 //! have reduced. The steps are therefore simulated on a copy of the accounts, using the cluster's own rules.
@@ -74,6 +74,8 @@ pub(super) fn order(current: &ClusterState, mut accounts: Vec<AccountStep>, othe
 
     let mut simulation = Simulation { current, state: accounts_state(current), pending: accounts, done: Vec::new() };
     let rights_before = simulation.caller_rights(&simulation.state);
+    // A step is harmless if it leaves the caller's rights unchanged. `Deletes` is the last effect, so it admits all
+    // steps. Once no harmless step is left, one harmful step runs, which may make further ones possible.
     simulation.run_harmless(Effect::Grants);
     simulation.done.extend(others);
     simulation.run_harmless(Effect::Deletes);
@@ -196,6 +198,8 @@ impl Simulation<'_> {
             return Err(Refusal::RestrictedToken);
         }
 
+        // An intent is a command together with its sender. As on a node, `decide` turns it into events or refuses it,
+        // and `evolve` applies the events. The id is a placeholder, and the password version matches `accounts_state`.
         let intent = Intent {
             id: IntentId { node: 0, run: 0, number: 0 },
             actor: Actor { user: self.current.caller.as_str().into(), credential: Credential::Password { version: 1 } },
@@ -208,7 +212,8 @@ impl Simulation<'_> {
             events.iter().for_each(|event| evolve(&mut after, event));
         }
 
-        // The copy has no licenses, so the rules cannot check this limit themselves.
+        // A license may limit the number of accounts, each of which then takes a "seat". The copy has no licenses, so
+        // that limit is checked here. A cluster that already exceeds it may stay there, but not grow.
         let taken = self.state.accounts.seats_taken;
         match self.current.licensed_accounts {
             Some(seats) if after.accounts.seats_taken > taken.max(seats) => {

@@ -1,4 +1,5 @@
-//! Plans the changes to pools.
+//! Plans the writes, or *steps*, by which `config apply` turns the cluster's pools (`goal.current`) into those of a
+//! file (`goal.wanted`). Pools that the file omits are deleted only if pools are *pruned*.
 //!
 //! The cluster checks every step on its own. Within a stack, the quotas must fit into the stack's quota, a slave can be
 //! listed by only one pool, and only one pool can have the quota `MAX`. So everything is released before anything is
@@ -49,6 +50,7 @@ impl Pool {
         self.quota == Some(Quota::Max)
     }
 
+    /// Returns the settings of the pool's *gate*, through which agents stop a team's logs when the quota is used up.
     fn policy(&self) -> PolicyChange {
         let [near_at, close_at] = [self.near_at, self.close_at].map(|percent| percent.map(|percent| percent.0));
         PolicyChange { near_at, close_at, warn_only: self.warn_only }
@@ -83,7 +85,8 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
             continue;
         };
 
-        // If the file does not list the pool's slaves, their names are not entered again.
+        // If the file does not list the pool's slaves, the target gets the same marked names, so that they do not
+        // differ and are not written.
         let mut target = target.clone();
         if get(&goal.wanted.pools, name).is_none_or(|pool| pool.slaves.is_none()) {
             target.slaves.clone_from(&before.slaves);
@@ -117,6 +120,8 @@ fn room_after_shrinking(goal: Goal<'_>, final_pools: &Pools<'_>, stack: &str) ->
     room
 }
 
+/// Appends ` (literal)` to the slave names that end in `*` but were stored before the cluster supported patterns. Such
+/// a name then differs from the same one in the file, so it is written again, which makes it a pattern.
 fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
     let slaves = pool.slaves().map(|slave| goal.current.slave_in_plan(Kind::Pools, name, slave)).collect();
     Pool { slaves: Some(slaves), ..pool.clone() }
@@ -126,17 +131,20 @@ fn with_marked_literals(goal: Goal<'_>, name: &str, pool: &Pool) -> Pool {
 /// `room` is the quota that is available to it, if it passes `MAX` on to another pool.
 fn after_shrinking(before: &Pool, target: &Pool, room: Option<u64>) -> Pool {
     let quota = match (before.is_max(), target.is_max()) {
+        // The pool must give up MAX now. It takes its final size if that already fits, and zero for the time being
+        // otherwise.
         (true, false) if room.is_some_and(|room| target.reserved_bytes() <= room) => target.quota,
         (true, false) if room.is_some() => Some(Quota::Bytes(0)),
         (false, false) if target.reserved_bytes() < before.reserved_bytes() => target.quota,
-        // The pools that grow need what it releases, and their steps come later.
+        // Any other change of the quota is left to the pool's second step.
         _ => before.quota,
     };
 
     let slaves = before.slaves.as_ref().zip(target.slaves.as_ref()).map(|(before, target)| before & target);
     let mut shrunk = Pool { quota, slaves, ..before.clone() };
 
-    // The temporary quota of zero is not a budget, so it must not close the pool's gate.
+    // A temporary quota of zero would close the gate and stop the team's logs, so the gate only warns until the pool
+    // has its final size.
     if before.is_max() && !shrunk.is_max() && before.warn_only.is_some() {
         shrunk.warn_only = if shrunk.quota == target.quota { target.warn_only } else { Some(true) };
     }
@@ -234,7 +242,8 @@ fn pools_after_plan(goal: Goal<'_>) -> Result<Pools<'_>, Fault> {
         final_pools.insert(name, Pool { stack: Some(stack), quota: Some(quota), slaves, description, owner, ..gate });
     }
 
-    // An automatic pool is only pruned if the file gives its MAX or its `*` to another pool.
+    // Add the existing pools that the file omits, unless they are pruned. The *automatic* pool, which the cluster
+    // creates for a new stack, is only pruned if the file gives its MAX or its `*` to another pool.
     let takes_rest = |pool: &&Pool| pool.is_max() || pool.slaves().any(|slave| slave == "*");
     let replaced: Names = final_pools.values().filter(takes_rest).map(|pool| pool.stack().to_owned()).collect();
     for (name, pool) in all(current) {
@@ -263,6 +272,7 @@ fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, F
     let policy = GatePolicy::default().with(old.policy()).with(wanted.policy());
     policy.check().map_err(refused(&at))?;
     Ok(Pool {
+        // The value comes from the merged policy, but stays unset if neither the file nor the cluster has one.
         near_at: wanted.near_at.or(old.near_at).map(|_| Percent(policy.near_at)),
         close_at: wanted.close_at.or(old.close_at),
         warn_only: wanted.warn_only.or(old.warn_only),

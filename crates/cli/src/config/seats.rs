@@ -1,4 +1,11 @@
 //! Plans the changes to seat types: their rules, limits, reservations and bindings.
+//!
+//! `config apply` compares a file (`goal.wanted`) with the cluster (`goal.current`), and makes a *step*, which is one
+//! write, for each difference. Types that the file omits are reset only if seats are *pruned*.
+//!
+//! A *principal* is `user:NAME` or `group:NAME`. A *reservation* keeps seats free for a principal, and a *limit* caps
+//! the seats that it may hold, which the API calls tokens there. A *binding* makes a type take its seats from a
+//! `feature` of another license server, its `source`. Such a type is *bound*, and any other is *licensed*.
 
 use std::collections::BTreeMap;
 
@@ -54,12 +61,14 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     Ok(steps)
 }
 
-/// Returns the steps for a type's rules, reservations and limits. `licensed` is the number of seats to rely on.
+/// Returns the steps for a type's rules, reservations and limits. `licensed` is the number of seats that the type is
+/// sure to have. It only affects the order of the reservations, and 0 is always safe.
 fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -> Vec<Step> {
     let rules = SeatType {
         reserve: None,
         limits: None,
-        // A cluster that reports no order serves by arrival, and cannot be asked to.
+        // An older cluster reports no queue order and does not accept one. It always serves by arrival, so if the file
+        // asks for that, the field is left out.
         order: wanted.order.filter(|order| before.order.is_some() || *order != QueueOrder::Arrival),
         source: None,
         feature: None,
@@ -138,6 +147,7 @@ fn reservations(
         .map(|principal| seats(before, principal).max(seats(wanted, principal)))
         .fold(0, u64::saturating_add);
     let grows_first = peak <= licensed && principals.len() <= MAX_RESERVATIONS;
+    // `false` sorts first, so this puts the growing reservations first if `grows_first`, and last otherwise.
     principals.sort_by_key(|principal| (seats(wanted, principal) > seats(before, principal)) != grows_first);
 
     let step = |principal: &String| {
@@ -195,7 +205,8 @@ fn check_references(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Seat
 
 /// Checks the rules as the cluster would.
 fn check_rules(name: &str, wanted: &SeatType) -> Result<(), Fault> {
-    // The principals of all rules are collected in one list, so that they are checked together.
+    // The principals of `allow`, `deny` and `priorities` are put into the deny list of otherwise default rules, only so
+    // that one call checks them all.
     let mut listed = SeatRules::default();
     for (key, principal) in principals(wanted) {
         let invalid =
@@ -226,7 +237,8 @@ fn check_reservations(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Se
         |principal: &str| before.reserve.as_ref().and_then(|all| all.get(principal)).copied().unwrap_or_default();
     let sum = reserved().map(|(_, seats)| *seats).fold(0, u64::saturating_add);
 
-    // The size of a bound type is only known once its feature has been read.
+    // The size of a bound type is only known once an agent has read its feature from the other server. Until then,
+    // `u64::MAX` lets any total pass.
     let is_unread = wanted.feature.is_some() && wanted.feature != before.feature;
     let count = match goal.current.seats.get(name) {
         Some(&count) if !is_unread && (count > 0 || before.source.is_none()) => count,

@@ -1,4 +1,8 @@
 //! The `[settings]` section of a configuration file, and the steps that apply it.
+//!
+//! The table `SETTINGS` describes each setting. Its *key* is its name in the file, and its *field* is its name in the
+//! API. A value from the file is parsed and formatted again before it is compared, so that `60s` equals `1m`. A
+//! *policy* chooses between named behaviors of one vendor's API, and is set by a request of its own.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +61,8 @@ pub(super) fn steps(wanted: &Settings, current: &ClusterState) -> Result<Vec<Ste
     for (key, written) in &wanted.values {
         let (setting, value) = parse(key, written)?;
         let formatted = setting.unit.format(&value);
-        // Only differences are checked and sent, because older rules reject even an unchanged newer setting.
+        // Only differences are checked and sent, because a cluster that has not been upgraded rejects a request that
+        // mentions a newer setting, even with an unchanged value.
         if current_settings.values.get(key) != Some(&formatted) {
             check(key, &to_changes(Map::from_iter([(setting.field().to_owned(), value.clone())])), current.rules)?;
             changes.insert(setting.field().to_owned(), value);
@@ -96,6 +101,7 @@ fn check(key: &str, change: &SettingsChanges, rules: u32) -> Result<(), Fault> {
         return Err(fault(&at, format!("unknown time zone: {zone}; use an IANA name such as Europe/Berlin")));
     }
     let (settings, schedule) = domain_changes(change);
+    // This is the cluster's own validation, for the general settings as well as for the backup schedule.
     backup::change(&State::default(), &settings, schedule).map_err(refused(&at))?;
     if schedule != ChangeSchedule::default() && !rules.has_backups() {
         return Err(fault(&at, format!("{key} requires a cluster upgrade: run quartermaster cluster upgrade")));

@@ -1,4 +1,7 @@
 //! `--replay 30d`: shows what effect a change to a pool or license would have had on recent days.
+//!
+//! The node evaluates the recorded usage again as if the change had been made, and changes nothing. Its response lists
+//! days with whether a quota was and would be exceeded, and requests for seats that would have failed.
 
 use clap::Args;
 use quartermaster_client::types::DryRunReplay;
@@ -55,6 +58,7 @@ impl Replay {
         // Dry runs use a separate path, so a node without replay support cannot mistake this for the real change.
         let request = change.query("replay", format!("{days}d")).waiting(TIMEOUT);
         match Response::to(request, &client.with_dry_run()).await {
+            // `Strange` means that the response has an unexpected form. An older node returns an ordinary dry run.
             Err(ClientError::Strange { .. }) => {
                 Err(Failure::failed("this node does not support --replay; nothing was changed")
                     .hint("upgrade the node"))

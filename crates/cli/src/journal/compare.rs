@@ -1,4 +1,8 @@
 //! `journal verify` on a running cluster: compares the members' journals and has each member verify its files.
+//!
+//! A *digest* is a hash of the journal up to a record, so nodes with the same digest at the same record have the same
+//! history. The command asks each node for its latest record, and compares the digests at the lowest of those: if the
+//! nodes are at 100, 100 and 98, it compares at 98.
 
 use std::time::Duration;
 
@@ -59,7 +63,8 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     }
     let digests: Vec<&str> = nodes.iter().filter_map(|node| node.digest.as_deref()).collect();
 
-    // A shorter journal may be lagging or may have lost records. Only the nodes can tell, from their log positions.
+    // Equal digests do not reveal a node that has lost its latest records, because it looks like one that lags. The
+    // nodes detect that themselves from their Raft log positions, and report it as `state_differs`.
     let differing: Vec<&str> =
         members.iter().filter(|member| member.state_differs).map(|member| &*member.name).collect();
     let same = differing.is_empty() && digests.windows(2).all(|pair| pair[0] == pair[1]);
@@ -106,6 +111,7 @@ async fn position(client: &Client, member: &Member) -> Result<u64, String> {
     }
 }
 
+/// Makes a node respond from its own state, without consulting the leader.
 fn stale(request: Request) -> Request {
     request.query("consistency", "stale")
 }

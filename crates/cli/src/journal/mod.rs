@@ -1,4 +1,8 @@
 //! `journal`: lists the recorded commands and verifies that they have not been altered.
+//!
+//! Records are linked by hashes in two chains. *Audit records*, such as edits and logins, are kept forever. *Usage
+//! records*, such as reports and heartbeats, are dropped after the retention period. The *digest* is a hash that covers
+//! both, and a *signed position* is a node's signed statement of the journal's length and hashes.
 
 pub(super) mod compare;
 pub(super) mod explain;
@@ -83,6 +87,7 @@ impl JournalCommand {
 
 /// Recomputes both hash chains of a stopped node's journal.
 fn recompute<S: Server>(context: &Context, data_dir: &Path) -> Result<(), Failure> {
+    // The length is a placeholder until the callback learns the total.
     let bar = print::bar(u64::MAX, "checking records");
     let verified = S::verify_journal(data_dir, None, |done, total| {
         bar.set_length(total);

@@ -1,4 +1,9 @@
 //! Signed positions: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
+//!
+//! A *signed position* is a node's signed statement of the journal's length and hashes. If the journal later has the
+//! same hashes at that record, its history has not been rewritten. There are two hashes. `audit` covers the *audit
+//! records*, such as edits and logins, which are kept forever. The *digest* also covers the *usage records*, such as
+//! reports and heartbeats, and can only be compared until those of the position's day are deleted.
 
 use std::path::Path;
 
@@ -29,7 +34,7 @@ pub(crate) async fn print(context: &Context, client: &Client) -> Result<(), Fail
     context.out.either(&signed.json, || signed.text.clone())
 }
 
-/// Reads a signed position in text or JSON form and verifies its signature.
+/// Reads a signed position in text or JSON form, and verifies it against `authority`, the CA's certificate in PEM.
 pub(crate) fn read(file: &Path, authority: &str) -> Result<Position, Failure> {
     let text = files::read_text(file, MAX_POSITION_BYTES)?;
     let json: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
@@ -76,6 +81,7 @@ pub(crate) async fn verify<S: Server>(context: &Context, file: &Path, data_dir: 
 /// Recomputes the hashes at record `seq` from the files of a stopped node.
 async fn in_files<S: Server>(data_dir: &Path, seq: u64) -> Result<Option<JournalHashes>, Failure> {
     let dir = data_dir.to_owned();
+    // The length is a placeholder until the callback learns the total.
     let bar = print::bar(u64::MAX, "checking records");
     blocking(move || {
         let verified = S::verify_journal(&dir, Some(seq), |done, total| {

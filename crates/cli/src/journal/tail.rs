@@ -1,4 +1,8 @@
 //! `journal tail`: lists and searches records.
+//!
+//! The journal has two classes of records. *Bulk records* are usage reports, heartbeats and the like, and are by far
+//! the most numerous. All others are *audit records*, and `--audit` lists only those. The client's `Journal` is a
+//! cursor that fetches the matching records page by page.
 
 use clap::Args;
 use indicatif::ProgressBar;
@@ -95,10 +99,12 @@ impl Tail {
                     Some(seq) => seq,
                     None => latest_seq(client).await?.saturating_add(1),
                 };
+                // Search backward from `before`. The search also positions the cursor for `--follow`, so the 0 has no
+                // effect.
                 let mut journal = journal(0);
                 printer.newest(&mut journal, before, self.lines).await?;
                 if self.follow {
-                    printer.tail(journal, true).await?;
+                    printer.tail(journal, self.follow).await?;
                 }
             }
         }
@@ -260,6 +266,7 @@ fn record_row(record: &Value, with_header: bool) -> String {
         }
     };
 
+    // The digest, which is the only `Short` column, is left out of the table.
     let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
     let head =
         if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };

@@ -2,6 +2,10 @@
 //!
 //! The quota and each seat type get a license of their own, which is recognized by its label and owner. Running the
 //! command again replaces that license, so the command sets an amount instead of adding to it.
+//!
+//! How the old license goes away depends on the cluster's version. A current cluster removes it in the write that
+//! installs the new one. An older cluster does so only if both are in the same *series*, which means that they have the
+//! same `id` claim and key, and the new one has a higher *issue number*. Otherwise, a second write removes it.
 
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File};
@@ -109,7 +113,8 @@ struct Issuer {
 impl Issue {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         if let Some(quota) = self.quota.as_ref().filter(|quota| quota.lacks_unit) {
-            context.client.confirm_if_signed_in(&format!("issue only {}?", quota.amount.describe()), false)?;
+            let skip_prompt = false;
+            context.client.confirm_if_signed_in(&format!("issue only {}?", quota.amount.describe()), skip_prompt)?;
         }
 
         let amounts: Vec<Amount> = self.quota.map(|quota| quota.amount).into_iter().chain(self.seats).collect();
@@ -208,7 +213,8 @@ impl Amount {
 
 impl<'a> Target<'a> {
     fn new(amount: Amount, expires: Option<Moment>, installed: &'a [License]) -> Result<Target<'a>, Failure> {
-        // A vendor's program rejects every seat of its type once a foreign license contributes to that type.
+        // A license with a `Program` term is verified by the vendor's own program. That program rejects every seat of
+        // its type once a license from anyone else adds to the type, so issuing one would lock its users out.
         let is_site_bound = |license: &&License| license.terms.iter().any(|term| matches!(term, Term::Program { .. }));
         if let Amount::Seats(name, _) = &amount
             && amount.granted_by(installed.iter().filter(is_site_bound)) > 0
@@ -218,7 +224,8 @@ impl<'a> Target<'a> {
         }
 
         let previous: Vec<&License> = installed.iter().filter(|license| amount.is_self_issued(license)).collect();
-        // Changing only the amount must not cancel the renewal reminder.
+        // Without `--expires`, the new license keeps the previous expiry, so that changing the amount does not make it
+        // permanent.
         let unexpired = previous.iter().find(|license| license.state != LicenseState::Expired);
         let expires: Option<Timestamp> = match expires {
             Some(given) => given.unless_never(),
@@ -240,6 +247,7 @@ impl<'a> Target<'a> {
         let has_series = cluster.rules.has_extended_licenses();
         let key_id = issuer.public.id();
         let predecessor = self.previous.iter().find(|license| has_series && license.key.as_deref() == Some(&key_id));
+        // The API's field `issue` is the id of the series, whereas the claim `issue` below is the number within it.
         let series = predecessor.map_or_else(|| uuid::Uuid::new_v4().to_string(), |license| license.issue.clone());
 
         let mut claims = Map::new();

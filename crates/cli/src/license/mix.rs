@@ -2,6 +2,9 @@
 //!
 //! A program cannot choose which license its seat comes from. If one license of a seat type allows borrowing and
 //! another does not, for example, borrowing works for some seats only.
+//!
+//! A vendor's program only accepts licenses that are *bound to a site*, which means issued for particular clusters.
+//! *Borrowing* is taking a seat for offline use.
 
 use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
 
@@ -24,7 +27,8 @@ fn coexists(added: &License, other: &License) -> bool {
         return false;
     }
 
-    // A license with an issue number replaces the others of its series.
+    // A license with a revision number (`Term::Issue`) replaces its earlier revisions. Those have the same key and the
+    // same series id, which is in the field `issue`.
     let has_issue_number = added.terms.iter().any(|term| matches!(term, Term::Issue { .. }));
     if has_issue_number && other.key == added.key && other.issue == added.issue {
         return false;
@@ -51,7 +55,8 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
 
     let missing = features(better).filter(|feature| !features(lesser).any(|other| other == *feature));
     let mut lacks: Vec<String> = missing.map(|feature| format!("the feature {feature}")).collect();
-    // A cutoff date in the future does not exclude any release yet.
+    // A license may cover only the program's releases up to a date. That matters once the date has passed, which is
+    // judged by the latest start of the two licenses and the creation of the better one.
     if let Some(until) = lesser_terms.releases_until
         && better_terms.releases_until.is_none_or(|better_until| better_until > until)
         && until < better.starts.max(lesser.starts).max(better.created)

@@ -1,4 +1,8 @@
 //! `license`: signs and inspects licenses offline, and manages a cluster's installed licenses.
+//!
+//! *Claims* are the fields that an issuer writes into a license, and *terms* are what it grants, such as a daily volume
+//! or seats. A license and its revisions form a *series*: the field `issue` is the id of the series, and the *issue
+//! number* counts the revisions. A *replay* shows how a change would have affected recent days, without making it.
 
 pub(super) mod group;
 pub(super) mod help;
@@ -283,7 +287,8 @@ fn print_license(
     Ok(())
 }
 
-/// Warns about seats that cannot all be used, because each needs a worker. Reading the signed document covers all formats.
+/// Warns if a license has fewer *workers*, the parallel tasks that its seats share, than seats, because each seat needs
+/// one. The signed document is checked instead of the claims, whose names differ between formats.
 fn warn_of_missing_workers(document: &str) {
     let Ok(license) = signing::inspect(document, &Map::new()).and_then(|verdict| verdict.license) else { return };
     for grant in license.seat_grants().filter(|grant| (1..grant.count).contains(&grant.workers)) {
@@ -324,6 +329,7 @@ fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf
 
     // A failure leaves neither file. A stray public key could be taken for that of an older private key, and be trusted.
     files::write_new(&public, public_key.to_pem().as_bytes(), false)?;
+    // Only this file is private. Each `keep_if_shown` removes its file if the result that it gets is a failure.
     let written = files::write_new(&out, private_pem.as_bytes(), true);
     keep_if_shown(&public, written.and_then(|()| keep_if_shown(&out, context.out.one(&output, &fields))))?;
     context.out.say("keep the private key offline; to trust the public key, run: quartermaster key trust FILE");
@@ -347,8 +353,8 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     };
 
     let mut output = verdict_json(&file.display().to_string(), &verdict, now());
-    let is_foreign = verdict.signature == Signature::NotChecked && !keys.is_empty();
-    if is_foreign {
+    let has_other_signer = verdict.signature == Signature::NotChecked && !keys.is_empty();
+    if has_other_signer {
         output["signature"] = format!("not signed by any of the given keys: the stated key is {}", verdict.key).into();
         output["verdict"] = "license is not valid with the given keys".into();
     }

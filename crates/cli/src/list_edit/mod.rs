@@ -115,7 +115,9 @@ impl<'a> Editor<'a> {
         self.required_options = options;
     }
 
-    /// Reads the object. A replacement does not depend on it, and gets `None` if it is missing or cannot be read.
+    /// Reads the object, and starts a new attempt. With `--append` or `--remove`, any failure is an error. A command
+    /// that replaces the list needs the old one only for its warnings, so it gets `None` if the object is missing or
+    /// cannot be read.
     pub(crate) async fn read<T: DeserializeOwned>(&mut self, request: Request) -> Result<Option<T>, Failure> {
         self.etag = None;
         self.losses.clear();
@@ -123,7 +125,8 @@ impl<'a> Editor<'a> {
 
         let reply = match self.client.send(request).await {
             Ok(reply) => reply,
-            // A wrong password must not count twice, and an outage must not take two timeouts.
+            // Even a replacement stops if the cluster is unavailable (`tried` lists the nodes that failed) or the
+            // credentials are wrong. Its write would time out again, or count a second time toward a lockout.
             Err(error) if !self.mode.replaces() || !error.tried().is_empty() => return Err(error.into()),
             Err(error @ ClientError::Refused { status: 401, .. }) => return Err(error.into()),
             Err(ClientError::Refused { status: 404, .. }) => return Ok(None),

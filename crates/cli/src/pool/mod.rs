@@ -1,4 +1,8 @@
 //! `pool`: manages pools, which divide a stack's daily quota among slaves.
+//!
+//! A pool's *gate* is how agents tell a log pipeline to stop when the quota is used up. An *adjustment* is an
+//! operator's correction of the reported usage. Changes are sent through `Replay::send`, which with `--replay` only
+//! shows how they would have affected recent days.
 
 mod selection;
 mod slaves;
@@ -210,6 +214,7 @@ impl PoolCommand {
             }
             PoolCommand::Edit { name, quota, slaves, mode, no_slaves, description, owner, no_owner, gate, replay } => {
                 let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
+                // `None` leaves the owner unchanged, and `Some(None)` removes it.
                 let owner = (no_owner || owner.is_some()).then_some(owner);
                 let mut changes = PoolChanges {
                     quota,
@@ -228,7 +233,8 @@ impl PoolCommand {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
                 }
 
-                // The cluster appends by itself, which needs no permission to read the pool.
+                // Replacing or removing slaves starts by reading the current list. `--append` skips that, because the
+                // API can append by itself, and so needs no permission to read the pool.
                 if changes.slaves.is_some() && !mode.append {
                     return SlavesEdit { pool: &name, changes, mode, replay }.run(context, &client).await;
                 }
@@ -287,6 +293,7 @@ async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Fail
             print::grid(&["SLAVE", "USED TODAY", "SHARE", "GUID"], used.into_iter().map(row).collect(), &[1, 2]);
         context.out.text(&format!("\n{table}"))?;
     }
+    // A cursor for a next page means that the response has only some of the slaves.
     if pool.slaves_next.as_ref().is_some_and(Option::is_some) {
         context.out.say(&format!(
             "to see the remaining slaves, run: quartermaster usage history --top {}",

@@ -1,4 +1,8 @@
 //! Changes the list of a pool's slaves.
+//!
+//! The pool is read, and its new list is written on the condition that nobody has changed the pool meanwhile. Otherwise
+//! `Editor::write` returns `None`, and the edit starts over. With `--replay`, nothing is written, and the command shows
+//! how the change would have affected recent days.
 
 use quartermaster_client::types::{Pool, PoolChanges};
 use quartermaster_client::{Client, Request};
@@ -47,7 +51,8 @@ impl SlavesEdit<'_> {
     }
 }
 
-/// Refuses to write back an old name that ends in `*`, because it would become a pattern and match other slaves.
+/// Fails if `slaves` has a *literal*: a name such as `web-*` that was stored before the cluster supported patterns, and
+/// matches only itself. Writing it back would turn it into a pattern that matches other slaves.
 fn check_no_literals(pool: &Pool, slaves: &[String]) -> Result<(), Failure> {
     match pool.literal_slaves.iter().find(|name| slaves.contains(name)) {
         Some(name) => Err(Failure::refused(format!("this change would turn the slave `{name}` into a pattern"))

@@ -1,4 +1,10 @@
 //! `seat bind` and `seat unbind`: tie a seat type to a feature of another license server.
+//!
+//! The other server, such as FlexNet, is the *source*, and a *feature* is a product that it licenses. An agent polls
+//! the server, and each result is a *reading*. Jobs queue in the cluster for the seats that the last reading found
+//! free, less some *spare* ones. A *reservation* here is one that is configured on that server.
+//!
+//! This module also prints seat types for the other `seat` commands, because a binding adds fields to them.
 
 use clap::Args;
 use quartermaster_client::types::{Holding, NewSeatBinding, Page, SeatType, Source, SourceHolder};
@@ -35,6 +41,9 @@ const COLUMNS: [Field; 3] = [
     ("STALE", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
 ];
 
+/// The fields of a binding. *Outside* seats are in use without a session in the cluster, and *unmatched* ones have a
+/// session but are not listed by the server. *Withheld* seats are not granted until the next reading, because the
+/// server may have refused a job.
 const FIELDS: [Field; 11] = [
     ("Source", pointer!(SeatType.binding, SeatBinding.source), Kind::Plain),
     ("Feature", pointer!(SeatType.binding, SeatBinding.feature), Kind::Plain),
@@ -165,6 +174,7 @@ fn is_bound(seat_type: &Value) -> bool {
 /// Prints a seat type, with its binding if it has one.
 pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> {
     let binding: &[Field] = if is_bound(seat_type) { &FIELDS } else { &[] };
+    // The binding goes after "Free", and "Available" goes before it.
     let fields = with_fields(context, &TYPE, binding, 5);
     let fields = with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], 4);
     context.out.one(seat_type, &[&fields[..], &SHARING].concat())
@@ -176,7 +186,7 @@ pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
     let mut columns = with_fields(context, &TYPES, if types.iter().any(is_bound) { &COLUMNS } else { &[] }, 4);
 
     if context.out.is_table() {
-        // A node before 0.6 only reports the free seats.
+        // A table shows AVAILABLE instead of FREE, unless the node is older than 0.6 and does not report it.
         if types.iter().any(|seat_type| seat_type.pointer(AVAILABLE).is_none()) {
             return columns;
         }

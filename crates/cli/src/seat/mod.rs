@@ -1,4 +1,9 @@
 //! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs that need them.
+//!
+//! A holder *returns* its own seat, whereas an operator *releases* somebody else's. To *borrow* a seat is to keep it
+//! for a fixed time without heartbeats, with a signed *proof* that can be checked offline. *Workers* are the parallel
+//! tasks that a seat allows. A *bound* seat type gets its seats from another license server instead of a license. A
+//! *seat token* is a credential for one session, and is unrelated to the tokens of `seat limit`, which count seats.
 
 pub(super) mod bind;
 mod change;
@@ -355,7 +360,8 @@ fn queue_columns(context: &Context, queue: &Value) -> Vec<Field> {
     columns
 }
 
-/// The user or group need not exist yet. The seats are blocked regardless, so an unknown name gets a warning.
+/// Reserves seats for a user or group. The cluster accepts a name that does not exist and still keeps the seats from
+/// everyone else, so such a name gets a warning.
 async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
     let holder = match principal.split_once(':') {
         Some(("user", user)) => Request::user(user),
@@ -380,7 +386,8 @@ async fn session(context: &Context, name: String) -> Result<(Client, u64), Failu
     labels::own_seat(&client, name).await.map(|id| (client, id))
 }
 
-/// Sends a request about the caller's own seat. A seat's token is deleted with the seat, so a node can only respond 401.
+/// Sends a request about the caller's own seat. A seat token is deleted when its session ends, so a node then reports
+/// invalid credentials instead of an ended session. A hint explains that.
 async fn as_holder(context: &Context, client: &Client, request: Request) -> Result<Reply, Failure> {
     client.send(request).await.map_err(|error| match error {
         ClientError::Refused { status: 401, .. } if context.client.has_token() => {

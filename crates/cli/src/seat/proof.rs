@@ -1,4 +1,9 @@
 //! Saves the proof of a borrowed seat, and verifies proofs offline (`seat verify`).
+//!
+//! A *proof* is a node's signed statement that someone holds a seat. There are two kinds. A *borrow proof*, from
+//! `seat borrow`, says that the seat may be used offline until a fixed time, and is verified with the cluster's CA. A
+//! proof from `seat proof` shows a vendor's program that the seat is covered by that vendor's licenses, and is verified
+//! with the vendor's key (`--issuer`).
 
 use std::path::{Path, PathBuf};
 
@@ -93,6 +98,7 @@ fn verdict(authority: &str, text: &str, now: Moment) -> Result<Value, Failure> {
     let issued = Moment(borrowed.issued_ms);
     let until = Moment(borrowed.until_ms);
 
+    // The node's certificate must have been valid when the proof was issued.
     let node = identity::verify_by_node(authority, &proof.certificate, &payload, &signature, issued.seconds())
         .map_err(invalid)?;
 

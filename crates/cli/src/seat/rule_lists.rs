@@ -1,4 +1,8 @@
 //! The options of `seat rules` that set lists: who is allowed, who is denied, and who has priority.
+//!
+//! The API replaces whole lists. An `Editor` therefore reads the current rules, applies the given entries, and writes
+//! the result unless someone else has changed the rules meanwhile, in which case the edit starts over. It also notes
+//! each *loss*, which is something that the change removes, and prints the options that restore it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -99,6 +103,8 @@ impl RuleLists {
                 "to shut someone out, use --deny FOR --append; to allow only certain users, use --allow on its own",
             ));
         }
+        // The first allow list shuts out everyone else. If `rules` could not be read, it is unknown whether this is the
+        // first.
         if current.is_none() && rules.is_some() {
             editor.note_loss("the access of everyone who is not listed".to_owned(), "--allow-all".to_owned());
         }

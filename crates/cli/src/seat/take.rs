@@ -1,4 +1,8 @@
 //! `seat take`: takes a seat with a full lease, or waits in the queue for one. On failure, no seat is held.
+//!
+//! *Workers* are the parallel tasks that a seat allows, out of a total that the seats of a type share. A *bound* type
+//! gets its seats from another license server. The command exits while the seat is held, so its caller has to send the
+//! heartbeats and return the seat.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -114,7 +118,8 @@ impl Take {
     fn write_output(&self, context: &Context, response: &SeatAnswer) -> Result<(), Failure> {
         let show = || context.out.one(&json!(response.seat), &SESSION);
         let (Some(path), Some(token)) = (&self.token_out, &response.token) else { return show() };
-        files::write_new(path, token.as_bytes(), true)?;
+        let is_private = true;
+        files::write_new(path, token.as_bytes(), is_private)?;
         keep_if_shown(path, show())
     }
 }
@@ -138,6 +143,7 @@ pub(super) fn failure(error: SeatError) -> Failure {
 
     let hint = match error.refusal() {
         Some(Refusal::NoSeatLeft { .. }) => "use --wait 10m to wait in the queue, or ask a holder to return a seat",
+        // The limit of a user or group is the cause, so the hints about the type's workers do not apply.
         Some(Refusal::NoWorkersLeft { limit_of: Some(_), .. }) => return error.into(),
         Some(Refusal::NoWorkersLeft { asked, workers, .. }) if asked > workers => {
             "request fewer, because the type does not have that many; `seat run base hpc=28` sets an amount for each type"

@@ -1,4 +1,8 @@
 //! The options and output that `seat verify` and `seat run` share for checking a vendor's licenses.
+//!
+//! A vendor's program does not trust the customer's cluster. It asks for a *proof*, a signed statement that its seat is
+//! covered by the vendor's licenses, and checks it against the vendor's keys and its own release date. A `Program`
+//! holds these two values, and the options let the command line do the same check.
 
 use std::path::PathBuf;
 
@@ -35,6 +39,7 @@ const FIELDS: [Field; 8] = [
 ];
 
 impl Vendor {
+    /// Returns the values to check proofs against, or `None` if the options were not given.
     pub(super) fn program(&self) -> Result<Option<Program>, Failure> {
         let Some(released) = &self.released else { return Ok(None) };
         let pem = |file: &PathBuf| key::read_public(file, None).map(|key| PublicKey::from_trusted(&key).to_pem());

@@ -1,4 +1,8 @@
 //! `usage history` and `usage changes`: daily usage, top consumers and week-over-week changes.
+//!
+//! A day's usage can change afterwards, through an operator's *adjustment* or through *late usage*, which arrives after
+//! the day has become final. Only the figures by pool or stack include those changes. The others list the affected days
+//! as *unadjusted*. A day is *closed* once it has ended, and *unknown* if its data is incomplete or missing.
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};
@@ -92,7 +96,8 @@ impl Grouping {
     }
 }
 
-/// A caller who may not view the cluster can read usage only as the owner of a pool, which needs newer rules anyway.
+/// Returns true if the cluster is new enough to filter usage by pool. A caller who may not view its version can only be
+/// reading usage as the owner of a pool, and every cluster that has pool owners also has the filter.
 async fn counts_usage_by_pool(client: &Client) -> Result<bool, Failure> {
     match client.cluster().await {
         Err(ClientError::Refused { status: 403, .. }) => Ok(true),
@@ -197,7 +202,8 @@ fn say_if_unadjusted(days: &[Date]) {
     }
 }
 
-/// Formats rows as CSV. A day that has only late usage has no row, so every row lists the unadjusted days.
+/// Formats rows as CSV, with a last column that lists all unadjusted days. A flag on each row would not do, because a
+/// day that has only late usage has no row.
 fn usage_csv(rows: &[Value], columns: &[Field], unadjusted_days: &[Date]) -> String {
     let days = days_text(unadjusted_days);
     let mut rows = rows.to_vec();
@@ -245,7 +251,8 @@ const DAY: [Field; 10] = [
 
 /// Flattens the rows of all days. Totals are omitted, so that a spreadsheet does not count bytes twice.
 fn day_rows(history: &UsageHistory) -> Vec<Value> {
-    // Neither an idle day nor an unknown one has a row, so every row says which are unknown.
+    // A day without rows may have had no usage, or may be unknown. To tell them apart, every row lists the unknown
+    // days.
     let unknown = DayState::Unknown.days_in(&history.states);
 
     let mut rows = Vec::new();
@@ -256,7 +263,7 @@ fn day_rows(history: &UsageHistory) -> Vec<Value> {
             row[name!(UsageDay.closed)] = json!(day.closed);
             row[name!(UsageDay.state)] = json!(day.state);
             row["unknown_days"] = json!(unknown);
-            // Within a pool, only the day has a quota.
+            // With `--pool`, the rows have no quotas of their own, so each repeats the pool's quota for that day.
             if day.quota_bytes.is_some() {
                 row[name!(UsageRow.quota_bytes)] = json!(day.quota_bytes);
                 row[name!(UsageRow.over)] = json!(day.over);

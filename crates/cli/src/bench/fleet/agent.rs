@@ -1,4 +1,10 @@
 //! A simulated agent, which sends the same requests as `agent`.
+//!
+//! A plain agent reports one host's usage, and asks for its remaining quota after each report. With `--gates`, it acts
+//! like an agent with a *gate*, which tells a log pipeline when a team has used up its quota. It then runs three loops:
+//! it reports for two teams, polls their quotas, and sends *check-ins* that tell the cluster that it is alive.
+//!
+//! Reports are numbered, so that a repeated one counts only once. The *epoch* identifies one series of such numbers.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -66,6 +72,7 @@ impl Agent<'_> {
     /// Runs the agent with this number until the end of the run.
     pub(super) async fn simulate(run: &Run, number: u32) -> Result<(), Failure> {
         let options = &run.options;
+        // The agents start evenly spread over the warm-up.
         sleep_until(run.start + options.warm_up * number / options.agents).await;
 
         let host = match run.hosts.get(number as usize) {
@@ -121,7 +128,7 @@ impl Agent<'_> {
     async fn report_loop(&self) -> Result<(), Failure> {
         let has_gate = self.run.options.gates;
         let epoch = format!("{}{}", if has_gate { EPOCH_PREFIX } else { "" }, self.new_id());
-        // A team's sequence numbers start at the current time.
+        // As in the real agent, a team's sequence numbers start at the current time.
         let mut sequence = if has_gate { crate::now().0 } else { 1 };
 
         loop {
@@ -141,10 +148,10 @@ impl Agent<'_> {
     /// Sends reports until they are counted, and returns the time at which the cluster wants the next ones.
     async fn deliver(&self, reports: &[Report]) -> Result<Instant, Failure> {
         let mut pace = Pace::default();
-        let left = Arc::default();
+        let clusters_to_skip = Arc::default();
         loop {
             let request = Request::report(reports).key(self.new_id());
-            let delivery = Box::pin(self.client.deliver_usage(request, reports.len(), &left)).await;
+            let delivery = Box::pin(self.client.deliver_usage(request, reports.len(), &clusters_to_skip)).await;
             let response = delivery.map(|delivery| delivery.response);
             let next = Instant::now() + pace.after(&response);
 
@@ -190,6 +197,7 @@ impl Agent<'_> {
         Ok(())
     }
 
+    /// Asks for the remaining quotas. Returns the delay that an overloaded node has asked for, or zero.
     async fn check_quotas(&self) -> Result<Duration, Failure> {
         self.count_check(Box::pin(self.client.headroom(&self.slaves)).await.err())
     }

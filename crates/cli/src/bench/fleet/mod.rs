@@ -220,6 +220,7 @@ impl Run {
             let random = u32::from(uuid::Uuid::new_v4().as_bytes()[0]);
             let job_end = self.options.job_time.map_or(end, |average| end.min(Instant::now() + average * random / 128));
             let was_stopped = tokio::time::timeout_at(job_end, seat.lost()).await.is_ok();
+            // A new id means that the client has lost the seat and has taken another by itself.
             self.outcome.borrow_mut().lost_seats += u64::from(was_stopped || seat.details().seat != id);
             seat.release().await?;
         }

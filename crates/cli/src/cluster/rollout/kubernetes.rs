@@ -1,4 +1,7 @@
 //! The few requests to the Kubernetes API that a rollout needs. Errors are messages for the log.
+//!
+//! A *rollout* replaces the outdated pods of the cluster's StatefulSet one at a time. It runs in a pod of its own,
+//! which the Helm chart creates.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -86,8 +89,9 @@ impl Kubernetes {
         Ok(pods)
     }
 
-    /// Makes the pods below a partition start with the latest revision, unless the StatefulSet has changed since it was
-    /// read. Only the 0.4 chart needs and permits this.
+    /// Makes all new pods start with the latest revision, unless the StatefulSet has changed since it was read. The 0.4
+    /// chart sets a partition, and Kubernetes creates the pods below it from `currentRevision`, so that field is
+    /// overwritten. Later charts neither need nor permit this.
     pub(super) async fn use_latest_revision(&self, set: &StatefulSet) -> Result<(), String> {
         let patch = json!({
             "metadata": { "resourceVersion": set.resource_version },

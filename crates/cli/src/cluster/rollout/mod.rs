@@ -98,7 +98,9 @@ impl Rollout {
     /// Takes one step, which replaces at most one pod.
     async fn step(&self, api: &Kubernetes) -> Result<Progress, String> {
         let set = api.stateful_set(&self.stateful_set).await?;
-        // The previous rollout pod keeps running until its successor is ready, and a rollback may return to it.
+        // The checksum identifies the release that this rollout pod belongs to. During an upgrade, the previous
+        // release's pod keeps running until its successor is ready, and must not act. It waits instead of exiting,
+        // because a rollback may make it current again.
         if let Some(checksum) = self.checksum.as_ref().or(self.until.as_ref())
             && set.checksum.as_ref() != Some(checksum)
         {
@@ -108,6 +110,7 @@ impl Rollout {
             let message = format!("all pods are ready and have revision {}", set.update_revision);
             return Ok(Progress { is_complete: true, message });
         }
+        // The 0.4 chart sets a partition, below which a deleted pod would come back with the old revision.
         if set.is_observed && set.creates_outdated_pods {
             api.use_latest_revision(&set).await?;
             return Ok(Progress::incomplete(format!("new pods now get revision {}", set.update_revision)));
@@ -131,8 +134,9 @@ impl Rollout {
     }
 }
 
-/// Fails if the cluster may need the vote of `pod`, because a voter no longer has a pod, or a pod is still a learner.
-/// Readiness shows neither.
+/// Fails if the Raft majority may depend on `pod`, although the other pods are ready. With more voters than pods, a
+/// voter is already missing. With fewer, some pod is still a *learner*, which is ready but has no vote. The check is
+/// skipped if no pod can be asked for the number of voters.
 async fn check_voters(api: &Kubernetes, set: &StatefulSet, pods: &[Pod], pod: &Pod) -> Result<(), String> {
     let Some(ready) = pods.iter().find(|pod| pod.is_ready) else { return Ok(()) };
     let Some(voters) = api.voters(ready).await else { return Ok(()) };

@@ -9,6 +9,10 @@
 //! | licensed, or `--on-loss stop` | stop | pause, and get a seat again | stop |
 //! | bound | run on | run on, as outside use | stop |
 //! | `--on-loss continue` | run on | run on, and queue again unless it is bound | the same |
+//!
+//! A `Slot` is the job's need for one seat, and a `Term` is the state of that seat since its last renewal. A background
+//! task does the renewing. `enforce` implements the first row of the table, and `tolerate` the other two. *Outside use*
+//! is use that the other server reports, but for which the cluster has no session.
 
 use std::time::Duration;
 
@@ -45,7 +49,9 @@ fn trouble(term: &Term, resumed: Option<Instant>) -> Option<Trouble> {
         Some(End::Released) => Some(Trouble::Final(term.clone())),
         Some(End::Expired) => Some(Trouble::Recoverable(term.clone())),
         None if !time_until_notice(term).is_zero() => None,
-        // A new renewal only helps if the lease is old, and not if the license is about to end.
+        // The time is up. The job gets another chance if it was suspended since the last renewal, and that renewal is
+        // more than half a lease old. After a more recent one, it is the license that is ending, and renewing would not
+        // help.
         None if resumed.is_some_and(|at| at >= term.age.started) && term.age.elapsed() > term.length / 2 => {
             Some(Trouble::Recoverable(term.clone()))
         }
@@ -96,14 +102,16 @@ impl Holder {
             return std::future::pending().await;
         }
 
-        // A job starts on fresh leases, so an old one reveals a suspension before the first check.
+        // A job only starts on seats that were renewed within half a lease. If one is older already, this process must
+        // have been suspended since then.
         let is_old = slots.iter().filter_map(|slot| slot.term()).any(|term| term.age.elapsed() > term.length / 2);
         let mut resumed = is_old.then(Instant::now);
         let mut tick = MAX_TICK;
         let mut since_last_check = Stopwatch::start(&self.client);
         loop {
-            // A late timer reveals SIGSTOP, a frozen cgroup and sleep alike. A gap of three ticks is too short to cost a
-            // seat, which is renewed after a third of its lease.
+            // If more than three ticks have passed since the last check, this process was suspended, whether by
+            // SIGSTOP, a frozen cgroup or sleep. A shorter gap cannot cost a seat: a tick is at most a tenth of the
+            // lease, and a seat is renewed after a third of it.
             let previous_check = std::mem::replace(&mut since_last_check, Stopwatch::start(&self.client));
             if previous_check.elapsed() > 3 * tick {
                 resumed = Some(Instant::now());
@@ -112,7 +120,8 @@ impl Holder {
             let mut pause = MAX_TICK;
             for term in slots.iter().filter_map(|slot| slot.term()) {
                 self.warn_of_overuse(&term);
-                // A suspension can also fall within this check, which is then repeated.
+                // If this process was suspended during this very check, `resumed` is out of date. The result is then
+                // ignored, and the next round decides.
                 if let Some(trouble) = trouble(&term, resumed)
                     && since_last_check.elapsed() <= 3 * tick
                 {
@@ -133,7 +142,8 @@ impl Holder {
             if term.end == Some(End::Released) && self.policy.on_loss.is_none() {
                 return self.stop(control, &term, &loss.to_string());
             }
-            // The next reading counts the program's own checkout, so another seat would count it twice.
+            // The program still has its license from the other server, and the cluster will count that as outside use
+            // when the server is next polled. Taking a new seat could count the program twice.
             if slots[0].is_bound() {
                 return self.say(&format!("warning: {loss}; the program keeps running outside the queue"));
             }
@@ -151,7 +161,8 @@ impl Holder {
         }
     }
 
-    /// Waits until a node says that a seat has ended. After an outage, the cluster still has it.
+    /// Waits until a node says that a seat has ended. A lease that runs out without a response only causes a warning,
+    /// because the cluster extends leases after an outage, and so may still have the seat.
     async fn wait_for_end(&self, slots: &mut [&mut Slot]) -> Term {
         let mut was_overdue = false;
         loop {

@@ -4,6 +4,10 @@
 //! decides whether to start over because the vendor's server refused the program, and `release` returns them.
 //!
 //! Nothing here touches a process or a signal, so the simulation in `crates/simulation` runs this very code.
+//!
+//! A seat is *bound* if it stands for a license of another server, such as FlexNet. The program still checks that
+//! license out itself, and can be refused if somebody else was faster. The cluster learns of such use from *readings*,
+//! for which an agent polls the server. A `Term` is the state of a seat since its last renewal.
 
 mod hold;
 mod take;
@@ -85,9 +89,11 @@ struct Slot {
     position: usize,
     request: SeatRequest,
     seat: Option<SupervisedSeat>,
-    /// The seat that the running program was told about. A replacement must be as good.
+    /// The seat that the running program was told about, or `None` before it starts. If that seat is lost, its
+    /// replacement must have the same type, workers (parallel tasks) and features.
     promised: Option<Term>,
-    /// How the job has returned its earlier seats while it waited for this one.
+    /// How often the job has returned the seats of the preceding slots, so that they would not be idle while it waited
+    /// for this one.
     returns: Returns,
 }
 
@@ -100,6 +106,7 @@ impl Slot {
         self.term()?.end
     }
 
+    /// Returns true if the program has started on a bound seat.
     fn is_bound(&self) -> bool {
         self.promised.as_ref().is_some_and(|term| term.seat.bound)
     }
@@ -214,9 +221,9 @@ impl JobSeats {
         take::give_back(&mut slots, JobEnd::Refused, wait).await?;
         self.holder.fill(&mut slots, wait, cancel).await?;
 
-        // The program should not start again until the vendor's server has been read again, or all requeues would be
-        // used up at once. A cluster that waits for that reading keeps the seat's id. With any other, the job waits
-        // here.
+        // A refused program should not start again before the next reading, or it would use up all of its requeues at
+        // once. If the job has got a seat with the same id, the cluster has already made it wait for that reading.
+        // Otherwise, the job waits here for the default interval between readings, and then checks its seats again.
         let has_kept_id = slots.iter().filter_map(|slot| slot.term()).any(|term| refused_ids.contains(&term.seat.seat));
         if !refused_ids.is_empty() && !has_kept_id {
             cancel.run_until_cancelled(sleep_until(next_reading)).await;

@@ -3,6 +3,10 @@
 //! A job has one [`Slot`] for each seat type, and they are filled in order. A seat may be lost while the job waits for
 //! the next one, so all slots are checked again after each step. A slot has a `promised` seat once the program has
 //! started.
+//!
+//! A `Term` is the state of a seat since its last renewal. A seat is *bound* if it stands for a license of another
+//! server, such as FlexNet, which the program checks out itself. An agent polls that server, and each result is a
+//! *reading*.
 
 use std::time::Duration;
 
@@ -18,7 +22,7 @@ use super::waiting::{OtherSlots, Status};
 use super::{FAILED, Holder, NO_SEAT, OnLoss, RunError, Slot, any_change};
 use crate::seat::take::failure;
 
-/// A bound seat is checked again if the last news about it is older than this when the program is about to start.
+/// A bound seat is renewed before the program starts if its grant or last renewal is older than this.
 const MAX_GRANT_AGE: Duration = Duration::from_secs(10);
 
 /// The time limit for taking all seats of a job.
@@ -45,7 +49,7 @@ impl Wait {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Readiness {
     Ready,
-    /// The last news is too old to rely on.
+    /// The last renewal is too old to rely on.
     Unconfirmed,
     Missing,
     /// A reading since the grant has shown that the license server has no room.
@@ -73,7 +77,8 @@ impl Slot {
     /// Returns the request for this slot. A replacement must have the type and the workers of the promised seat.
     fn next_request(&self, wait: Wait) -> SeatRequest {
         let mut request = self.request.clone();
-        // A running program holds its bound seat at the server, so it would wait for itself.
+        // A job does not queue to replace a bound seat. Its program still holds the license at the other server, so it
+        // could be waiting for the very license that it occupies.
         request.wait = if wait.for_seats.is_some() && !self.is_bound() { Some(wait.left()) } else { None };
         if let Some(Term { seat, .. }) = &self.promised {
             request.product = Some(seat.product.clone());
@@ -151,7 +156,9 @@ impl Holder {
             self.say(&format!("warning: {prefix}the seat is lost, because {cause}; starting over"));
         }
 
-        // A seat that is lost or in use is replaced from scratch, so the job gives up the later ones before it asks.
+        // If this slot had a seat before, that seat and those of the later slots are returned first, so that the job
+        // takes them in order again. Both kinds of `JobEnd` keep its place in the queue, but `Unused` is only for a
+        // program that has not started.
         let (earlier, rest) = slots.split_at_mut(index);
         let has_started = rest[0].promised.is_some();
         if has_started || rest[0].seat.is_some() {
@@ -165,29 +172,33 @@ impl Holder {
             status_sender.send_replace(Status::waiting_as(entry));
         };
 
-        // While the request waits, `tend` returns the seats that the job should not keep. It ends the wait if an
-        // earlier seat is lost.
+        // Two futures run side by side. One requests the seat and publishes its status. The other follows that status,
+        // gives back the seats that the job should not keep meanwhile, and cancels the request if an earlier seat is
+        // lost.
         let give_up = cancel.child_token();
         let request = slot.next_request(wait);
+        // `short_lease` only applies to a bound seat, whose expiry does not stop the job without `--on-loss stop`.
         let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
         let take = async {
             let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
             status_sender.send_replace(Status::Done);
             taken
         };
-        let tend_others = async {
-            let tended = self.tend(OtherSlots { earlier, later }, &mut slot.returns, status_receiver, wait).await;
+        let give_back_others = async {
+            let given_back = self
+                .give_back_while_waiting(OtherSlots { earlier, later }, &mut slot.returns, status_receiver, wait)
+                .await;
             give_up.cancel();
-            tended
+            given_back
         };
 
-        let (taken, tended) = join(take, tend_others).await;
+        let (taken, given_back) = join(take, give_back_others).await;
         match taken {
             Ok(seat) => slot.seat = Some(seat),
-            Err(SeatError::Cancelled) => return tended,
+            Err(SeatError::Cancelled) => return given_back,
             Err(error) => return Err(run_error(error, &prefix)),
         }
-        tended?;
+        given_back?;
 
         if !slot.keeps_promise() {
             return Err(RunError::no_seat("the available seat lacks features that the program was started with"));

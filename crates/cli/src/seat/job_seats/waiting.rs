@@ -1,4 +1,5 @@
-//! Decides which seats a job keeps while it waits for another one.
+//! Decides which seats a job keeps while it waits for another one. A job that needs several seat types has a *slot* for
+//! each, and fills them in the order of the types' names. While it waits:
 //!
 //! - It returns its *later* seats, whose types sort after the one that it waits for. No cycle of waiting jobs can then form.
 //! - It returns its *earlier* seats too, so that they do not stand idle, unless it is first in the queue.
@@ -17,7 +18,8 @@ use tokio::sync::watch;
 use super::take::{Wait, give_back};
 use super::{Holder, RunError, Slot, any_change};
 
-/// Maximum number of times that a job returns its earlier seats for one type. The journal keeps every checkout.
+/// Maximum number of times that a job returns its earlier seats for one type. It is limited because taking them again
+/// adds records that the journal keeps forever.
 const MAX_RETURNS: u32 = 50;
 
 /// How far a request for a seat has got.
@@ -70,8 +72,9 @@ pub(super) struct OtherSlots<'a, 'slot> {
 }
 
 impl Holder {
-    /// Returns the seats that the job should not keep, until its request is done or an earlier seat is lost.
-    pub(super) async fn tend(
+    /// Gives back the seats that the job should not keep, whenever the status of its request changes. Ends when the
+    /// request is done or an earlier seat is lost.
+    pub(super) async fn give_back_while_waiting(
         &self,
         OtherSlots { earlier, later }: OtherSlots<'_, '_>,
         returns: &mut Returns,
@@ -88,7 +91,8 @@ impl Holder {
                 give_back(later, JobEnd::Unused, wait).await?;
             }
 
-            // A paused program may still be using its seats.
+            // Earlier seats are only given back before the program has started, which is while `promised` is unset.
+            // Later, the program is merely paused, and may still be using them.
             let has_unused = earlier.iter().any(|slot| slot.seat.is_some() && slot.promised.is_none());
             if let Status::Queued(position) = status
                 && has_unused

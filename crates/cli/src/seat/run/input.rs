@@ -1,5 +1,6 @@
-//! Gives a requeued program the same input again. If it got only what its first run has left unread, it might do
-//! nothing and still succeed.
+//! Gives a requeued program the same input again. `seat run` *requeues* a program that exits because it got no license:
+//! it waits for a seat and starts the program once more. If the program then got only the input that its first run has
+//! left unread, it might do nothing and still succeed.
 //!
 //! [`Input::mark`] records the position of each input before the program starts. [`Input::rewind`] seeks back if
 //! standard input is a file. No other input can be rewound, so it fails if the program may have consumed any.
@@ -36,12 +37,13 @@ enum Position {
     File {
         offset: u64,
     },
-    /// A person types it again, or it cannot be read at all.
+    /// A terminal, at which a person can type the input again, or a descriptor that is closed.
     NothingToRestore,
-    /// Nobody can write to it any more, so its length shows whether anything was read.
+    /// A pipe without a writer. The number of unread bytes shows whether anything was read.
     ClosedPipe {
         bytes: u64,
     },
+    /// A pipe that may still be written to, with the number of its unread bytes.
     OpenPipe {
         bytes: u64,
     },
@@ -56,7 +58,8 @@ impl Input {
         let mut paths = arguments.iter().filter_map(|argument| argument.to_str()?.rsplit('=').next());
         let piped_argument = paths.find(|path| is_pipe(path)).map(str::to_owned);
 
-        // A socket cannot be watched, because `recv` leaves no trace.
+        // A pipe that is empty before and after the run may still have carried data in between, so it is watched for
+        // reads and writes. That does not work for a socket, because `recv` causes no inotify event.
         let standard = Position::of_standard_input();
         let is_fifo = fstat(stdin()).is_ok_and(|file| FileType::from_raw_mode(file.st_mode) == FileType::Fifo);
         let is_empty_pipe = is_fifo && standard == Position::OpenPipe { bytes: 0 };
@@ -76,6 +79,7 @@ impl Input {
     /// Returns true if standard input is a pipe that is known to have carried no byte since the mark.
     fn is_unused_pipe(&self) -> bool {
         let Some(traffic) = &self.traffic else { return false };
+        // FIONREAD returns the number of unread bytes. The pipe must be empty, and the watch must have no events.
         ioctl_fionread(stdin()) == Ok(0) && ioctl_fionread(traffic) == Ok(0)
     }
 
@@ -90,7 +94,8 @@ impl Input {
             _ => {}
         }
 
-        // Programs leak idle pipes to their children, so here an empty one does not count as input.
+        // The other descriptors are not rewound, so they must be unchanged. An open pipe with data may have been read
+        // and refilled. An empty one is accepted, because programs often leak idle pipes to their children.
         let now = other_positions();
         for (descriptor, before) in &self.others {
             if now.get(descriptor) != Some(before) || matches!(before, Position::OpenPipe { bytes: 1.. }) {
@@ -114,6 +119,7 @@ impl Position {
     fn of_pipe(pipe: &impl AsFd) -> Position {
         let mut polled = [PollFd::new(pipe, PollFlags::IN)];
         let result = poll(&mut polled, Some(&Timespec::default())).and_then(|_| ioctl_fionread(pipe));
+        // If the pipe cannot be examined, assume the worst: that it is open and has data.
         let Ok(bytes) = result else { return Position::OpenPipe { bytes: u64::MAX } };
 
         // A socket at its end is readable, but has no bytes.

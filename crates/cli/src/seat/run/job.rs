@@ -5,6 +5,11 @@
 //!
 //! The supervisor sleeps until a signal arrives, the seats change, or a scan of the processes is due. After each scan, it
 //! sends the signals that the job's state calls for.
+//!
+//! A *scan* lists the system's processes to find the job's *members*. A job is *paused* with SIGSTOP while a seat is
+//! being replaced. To *stop* a job means to end it, with SIGTERM and then SIGKILL, whereas `is_stopped` on a process
+//! has the Unix meaning of suspended. Members that outlive the program may *linger* for a while before they are
+//! stopped. *Daemons*, which have their own session and have lost their parent, are not members.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -107,8 +112,9 @@ impl Job {
 
         let program = spawn()?;
 
-        // The program may install a handler for a signal that it has inherited as ignored, so those are forwarded too. But
-        // a signal cannot be ignored again once it is handled, and the next run would no longer be protected by `nohup`.
+        // From now on, also forward the signals that were inherited as ignored, because the program may install
+        // handlers for them. This is skipped if the program may be started again: a signal that we handle is no longer
+        // inherited as ignored, so the next run would lose the protection of `nohup`.
         if !may_requeue {
             // This can only fail for an invalid signal number.
             drop(signals.add(&FORWARDED));
@@ -211,7 +217,8 @@ impl Job {
             return Outcome::Interrupted;
         }
 
-        // A launcher's success says nothing about the work that a signal has cut short.
+        // With `--linger forever`, the program may only have launched the real work. If a signal has cut that work
+        // short, the signal is reported instead of the program's success.
         let late_signal = if self.linger == Linger::Forever { self.late_signal } else { None };
         let by_signal = self.unhandled_signal.or(late_signal).map(Outcome::from_signal);
         failure.or(by_signal).or(self.exit.map(|exit| exit.outcome)).unwrap_or(Outcome::Exited(FAILED))
@@ -246,10 +253,12 @@ impl Job {
         let mut table = processes::list();
         if let Some(table) = &mut table {
             table.retain(|pid, _| Some(*pid) != witness);
+            // The supervisor's children in its own group are helpers, such as the shell that writes a message.
             table.retain(|_, process| process.parent != supervisor || process.group != supervisor);
         }
 
-        // If the table shows the effects of a signal to the group, the witness has got that signal by now.
+        // The witness is checked after the processes are listed. If a signal to the group has killed some of them, it
+        // has then reached the witness too, and their orphans are not mistaken for daemons.
         self.relay.check_witness();
         let phase = if self.stopping_since.is_some() {
             Phase::Stopping
@@ -290,13 +299,15 @@ impl Job {
         }
     }
 
+    /// Continues or ends a job that the terminal has suspended, if no shell is left to do so.
     fn apply_job_control(&mut self, table: &ProcessTable) {
         let Some(group) = self.group else { return };
         let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), &self.paused) else { return };
         match remedy {
             Remedy::HangUp => processes::signal_group(group, Signal::HUP),
             Remedy::Continue => {}
-            // It has been continued once, to handle SIGTERM.
+            // The job is already being stopped, and was continued then to handle SIGTERM. Another SIGCONT would only
+            // make it use the terminal and be suspended again.
             Remedy::Stop if self.stopping_since.is_some() => return,
             Remedy::Stop => {
                 say("error: the program needs the terminal, but no shell can bring it to the foreground; stopping it");
@@ -346,6 +357,8 @@ impl Job {
         self.exit?.at.checked_add(limit)
     }
 
+    /// Returns the time for SIGKILL: `notice` after SIGTERM, or just before a lost seat's time is up if that is
+    /// earlier.
     fn kill_deadline(&self, notice: Duration) -> Option<Instant> {
         let before_loss = self.control.stop_by.map(|at| at.checked_sub(POLL_INTERVAL).unwrap_or(at));
         let after_notice = self.stopping_since.map(|since| since + notice);
@@ -409,11 +422,13 @@ impl Job {
         }
     }
 
+    /// Records a signal, and forwards it unless the program has exited or has received it as part of the group.
     fn handle_signal(&mut self, received: &ReceivedSignal) {
         let ReceivedSignal { signal, reached_group } = *received;
         let is_terminating = self.terminating.contains(&signal);
         if is_terminating {
-            // The signal that is about to be forwarded may turn the program's children into orphans.
+            // The signal that is about to be forwarded may turn the program's children into orphans. Scan first, so
+            // that they are known as members.
             if reached_group.is_none() && self.exit.is_none() {
                 self.scan();
             }
@@ -448,8 +463,10 @@ impl Job {
 
         let is_group_terminated = self.group_terminated.is_some_and(|at| at.elapsed() < MAX_NOTICE);
         let terminated_group = if is_group_terminated { self.group } else { None };
+        // The loop below skips the group that gets, or has just got, the signal as a whole.
         let spared_group = self.own_group.or(terminated_group);
-        // Signals are forwarded to the program's own group only while the program lives.
+        // The program's own group has already been forwarded a recent SIGTERM, unless that came after the program's
+        // exit.
         if !is_group_terminated || self.late_signal.is_some() {
             self.signal_own_group(Signal::TERM);
         }
@@ -457,7 +474,8 @@ impl Job {
             if spared_group.is_none_or(|group| group.as_raw_pid() != process.group) {
                 processes::signal(pid, Signal::TERM);
             }
-            // After Ctrl-Z, it could not handle the signal. A paused job must not run without its seat.
+            // A process that Ctrl-Z has suspended must be continued to handle the signal. That is not done for a paused
+            // job, which must not run without its seat.
             if process.is_stopped && !self.control.is_paused {
                 processes::signal(pid, Signal::CONT);
             }
@@ -503,11 +521,13 @@ impl Job {
 /// Prepares to find the processes of a job that is about to start in the wrapper's `group`.
 fn members_before_start(wrapper: Pid, group: Option<Pid>) -> Members {
     let supervisor = process::getpid();
-    // QEMU makes up the entry in `/proc` that a process reads about itself.
+    // Both processes are in the same session. The wrapper's is read first, because QEMU makes up the entry in `/proc`
+    // that a process reads about itself.
     let session = Pid::as_raw(processes::session_of(wrapper).or_else(|| processes::session_of(supervisor)));
 
-    // A shell has created the group for this command line, so the orphans that appear in it are the job's. A group that
-    // a script leads can also have the orphans of its other commands.
+    // If orphans are not adopted and the program has no group of its own, they can only be found in the wrapper's
+    // group. That is safe if the wrapper leads the group, because a shell has then created it for this command line. A
+    // group that a script leads can also have the orphans of its other commands.
     let needs_wrappers_group = !platform::adopts_orphans() && !platform::needs_own_group();
     if needs_wrappers_group
         && group == Some(wrapper)

@@ -1,9 +1,11 @@
-//! Keeps a job from staying stopped, and holding its seats, when no shell is left to continue it.
+//! Keeps a job from staying stopped, as after Ctrl-Z, and holding its seats, when no shell is left to continue it. This
+//! runs in the *supervisor*, the process of `seat run` that holds the seats. It is the program's parent, but is in
+//! another process group.
 //!
 //! The kernel normally prevents that. A process group is *orphaned* if none of its processes has a parent in another
 //! group of the same session. A stopped group that becomes orphaned gets SIGHUP and SIGCONT, and the terminal cannot stop
 //! an orphaned group. But the supervisor is such a parent, so the job's group is never orphaned, and the supervisor has to
-//! apply these rules itself. It cannot leave the session instead, because it starts witnesses and requeued programs there.
+//! apply these rules itself. It cannot leave the session instead, because it has to start further processes there.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +20,7 @@ pub(super) enum Remedy {
     HangUp,
     /// The kernel would have discarded the SIGTSTP. Send SIGCONT.
     Continue,
-    /// It has used the terminal from the background, and would do so again. Stop the job.
+    /// It has used the terminal from the background, and would do so again. Terminate the job.
     Stop,
 }
 
@@ -44,6 +46,7 @@ impl JobControl {
 
     /// Checks the job's process group. The processes in `paused` were stopped by the supervisor, which will continue them.
     pub(super) fn check(&mut self, table: &ProcessTable, group: i32, paused: &BTreeSet<i32>) -> Option<Remedy> {
+        // Both fields describe the time since the previous check, so they are reset here.
         let JobControl { stop_signal, waits_for_shell: had_shell } = std::mem::take(self);
         if !table.iter().any(|(pid, process)| process.group == group && process.is_stopped && !paused.contains(pid)) {
             return None;
@@ -56,7 +59,8 @@ impl JobControl {
             return Some(Remedy::HangUp);
         }
 
-        // Whoever sends SIGSTOP to an orphaned group, such as a scheduler, also continues it.
+        // Without a signal from the terminal, the group was stopped by SIGSTOP. That needs no remedy, because whoever
+        // sent it, such as a scheduler, will also continue the group.
         stop_signal.map(|signal| if signal == SIGTSTP { Remedy::Continue } else { Remedy::Stop })
     }
 }
@@ -65,7 +69,8 @@ impl JobControl {
 fn has_shell(table: &ProcessTable, group: i32) -> bool {
     let members: Vec<i32> = table.iter().filter(|(_, process)| process.group == group).map(|(pid, _)| *pid).collect();
 
-    // Supervisors descend from the group. It can have several, as under `make -j`.
+    // Look for a parent in the same session that is not a supervisor. There can be several of those, as under
+    // `make -j`, but each descends from a process in the group. So only parents outside that family count.
     let family = processes::subtrees(table, &members);
     let mut eldest = members.iter().map(|pid| &table[pid]).filter(|member| !family.contains_key(&member.parent));
     eldest.any(|member| match table.get(&member.parent) {

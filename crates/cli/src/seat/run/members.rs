@@ -1,4 +1,5 @@
-//! Decides which processes are the job.
+//! Decides which processes are *members* of the job that `seat run` has started. The seats are held until all members
+//! have exited, and members are terminated if a seat is lost. A session here is a Unix session, as `setsid` creates.
 //!
 //! A *daemon* has its own session, and lost its parent before the job began to stop or pause. Daemons and their
 //! descendants are not part of the job. Every other descendant of the program is.

@@ -9,6 +9,10 @@
 //!   ├ program     stays in the wrapper's process group, where it would be without `seat run`
 //!   └ witness     reveals which signals were sent to that whole group (see `relay`)
 //! ```
+//!
+//! A job is *requeued* if its program exits with one of the codes in `--requeue-on`, because the vendor's own license
+//! server has refused it. It then waits for its seats again, and the program starts anew. A `Term` is the state of a
+//! seat since its last renewal, and `length` is that of its lease.
 
 mod input;
 mod job;
@@ -277,7 +281,8 @@ impl Run {
 
             let input = self.mark_input();
             let spawn = || self.spawn(context, &seats.promised());
-            let job = match Job::start(spawn, signals, wrapper, self.linger, input.is_some()) {
+            let may_requeue = input.is_some();
+            let job = match Job::start(spawn, signals, wrapper, self.linger, may_requeue) {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;
@@ -330,11 +335,13 @@ impl Run {
     /// Holds the seats until the last process of the job has exited. If the job is to queue again, the result has the
     /// signals for that wait. Otherwise, the seats are returned.
     async fn run_job(&self, mut job: Job, seats: &mut JobSeats, input: Option<Input>) -> ControlFlow<Outcome, Signals> {
+        // This is the time between SIGTERM and SIGKILL: half of the shortest lease, up to a maximum.
         let notice = seats.promised().iter().map(|term| term.length / 2).fold(MAX_NOTICE, Duration::min);
         let control = watch::Sender::new(Control::default());
         seats.hold(&control, job.wait(control.subscribe(), notice)).await;
 
-        // Listen before looking at the pending signals, so that none falls in between.
+        // `input` is only set if the job may be requeued. The signal stream for the next wait is opened before the
+        // job's pending signals are handled, so that no signal is lost in between.
         if let Some(input) = input
             && let Ok(signals) = handled_signals()
         {

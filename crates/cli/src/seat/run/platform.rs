@@ -53,8 +53,8 @@ pub(super) fn notify_when_orphaned(parent: Pid) -> io::Result<()> {
     std::thread::Builder::new().spawn(watch).map(drop)
 }
 
-/// Returns true if the program gets its own process group, through which orphans that are not adopted can be found. It
-/// could not read from a terminal there.
+/// Returns true if the program must start in a process group of its own. If orphans cannot be adopted, such a group is
+/// the way to find them. It is not used when there is a terminal, because only the foreground group can read from that.
 pub(super) fn needs_own_group() -> bool {
     // The terminal can go away at any time, and all callers must get the same result.
     static HAS_TERMINAL: LazyLock<bool> = LazyLock::new(|| File::open("/dev/tty").is_ok());

@@ -130,7 +130,7 @@ fn find(pid: Pid) -> Option<Process> {
 /// Returns the process group of `pid`, or `None` if its id is 0. That happens if the group was created outside this PID
 /// namespace, or if init has never created one.
 pub(super) fn group_of(pid: Pid) -> Option<Pid> {
-    // rustix assumes that the id is never 0, which holds only on other systems.
+    // rustix's `getpgid` assumes that the id is never 0. On Linux it can be, so it is read from the process list there.
     if cfg!(target_os = "linux") { Pid::from_raw(find(pid)?.group) } else { process::getpgid(Some(pid)).ok() }
 }
 
@@ -190,7 +190,7 @@ pub(super) fn signal_group(group: Pid, signal: Signal) {
     }
 }
 
-/// A process may have exited since it was last seen.
+/// Discards the result of a call on another process, which may have exited since it was last seen.
 pub(super) fn ignore_error<T>(_: rustix::io::Result<T>) {}
 
 #[cfg(test)]

@@ -1,9 +1,15 @@
-//! Determines which signals the program has already received, so that none is delivered twice.
+//! Determines which signals the program of `seat run` has already received, so that none is delivered twice. The
+//! process that the user has started, the *wrapper*, shares a process group with the program. It sends a copy of each
+//! signal to its child, the *supervisor*, in which this code runs.
 //!
 //! A signal for the wrapper alone (`kill PID`) must be forwarded. A signal for its process group (Ctrl-C, `kill %1`,
 //! `timeout`) or for every process (systemd, `srun`) reaches the program directly. The receiver of a signal cannot tell
 //! these cases apart, so an idle process in the same group acts as a witness: if a signal kills it, the program got
 //! that signal too.
+//!
+//! For example, Ctrl-C kills the witness, which is noted in `witnessed`, and a new witness starts. The wrapper's copy
+//! of SIGINT waits in `pending` for 100 ms, and is then reported as having reached the group. After `kill PID`, the
+//! witness is still alive at that point, so the caller has to forward the signal.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -47,7 +53,7 @@ pub(super) enum Event {
 
 pub(super) struct Relay {
     signals: Signals,
-    /// The wrapper's process group. It may have no id.
+    /// The wrapper's process group, or `None` if it has no id here, as when it was created outside this PID namespace.
     group: Option<Pid>,
     /// `None` if it could not be started, as in a container without `cat`.
     witness: Option<Witness>,
@@ -82,7 +88,8 @@ impl Relay {
                 biased;
                 signal = self.signals.next() => {
                     if signal == SIGCHLD {
-                        // The check continues a stopped witness, which erases the signal that has stopped it.
+                        // Collect these signals first. `check_witness` continues a stopped witness, after which the
+                        // system no longer reports the signal that has stopped it.
                         let job_control_signals = processes::job_control_signals();
                         self.check_witness();
                         return Event::Children { job_control_signals };
@@ -114,7 +121,8 @@ impl Relay {
         let reached_group = if self.witness.is_some() {
             self.witnessed.remove(&signal).filter(|at| arrived < *at + MAX_COPY_DELAY)
         } else {
-            // On a terminal, these two most likely come from the keyboard.
+            // Without a witness, we have to guess. On a terminal, these two signals most likely come from the keyboard,
+            // and so have reached the whole group.
             (matches!(signal, SIGINT | SIGQUIT) && File::open("/dev/tty").is_ok()).then_some(arrived)
         };
         Some(ReceivedSignal { signal, reached_group })

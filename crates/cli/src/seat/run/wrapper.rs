@@ -1,5 +1,8 @@
 //! The wrapper is the process that the user started. It forwards signals to the supervisor and exits with the
 //! supervisor's exit status.
+//!
+//! The *supervisor* is a second copy of `seat run`, which holds the seats and starts the user's program. There are two
+//! processes so that, if either is killed, the other can end the job, which must not run without a seat.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -31,13 +34,15 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     command.env(WRAPPER_VARIABLE, std::process::id().to_string());
     let supervisor = Pid::from_child(&command.spawn().map_err(cannot_supervise)?);
 
-    // The supervisor has inherited the ignored signals. Forward those too, in case the program installs a handler.
+    // Ignored signals, as under `nohup`, were left alone so far, so that the supervisor would inherit them as ignored.
+    // From now on they are forwarded too, in case the program installs a handler.
     for signal in FORWARDED {
         signals.add_signal(signal).map_err(cannot_handle)?;
     }
 
-    // No shell could resume the session leader's group, as under `ssh -t`, so the kernel normally discards Ctrl-Z for
-    // it. It no longer does once the program's parent is in another group.
+    // If our group is that of the session leader, as under `ssh -t`, no shell could resume it after Ctrl-Z. The kernel
+    // normally discards Ctrl-Z for such a group, but not while the program's parent, the supervisor, is in another one.
+    // So the wrapper catches SIGTSTP, and continues the group itself.
     let own_pid = process::getpid();
     let session_group = processes::group_of(own_pid).filter(|group| processes::session_of(own_pid) == Some(*group));
     if session_group.is_some() {
@@ -52,7 +57,8 @@ pub(super) fn run() -> Result<Outcome, Failure> {
                 kill(orphans);
             }
             got_sigint |= signals.pending().any(|info| info.si_signo == SIGINT);
-            // A SIGINT that only the program received is reported like any other signal.
+            // The wrapper only dies of SIGINT, which aborts a calling script, if it has received that signal itself. A
+            // SIGINT that only the program received becomes an exit code, like any other signal.
             return Ok(if got_sigint { outcome } else { Outcome::Exited(outcome.code()) });
         }
 
@@ -63,7 +69,8 @@ pub(super) fn run() -> Result<Outcome, Failure> {
                     processes::signal_group(group, Signal::CONT);
                 }
             }
-            // The terminal has sent it to the program too, and the witness cannot show that: it ignores this signal.
+            // The terminal has sent this to the program too. The supervisor only recognizes duplicates of fatal
+            // signals, so this one is dropped here.
             SIGWINCH if info.si_code == SI_KERNEL => {}
             number => {
                 if let Some(signal) = Signal::from_named_raw(number) {
@@ -87,6 +94,8 @@ fn adopt_orphans() -> Option<Members> {
 
 /// Kills what the supervisor has left of the job, and waits until it is gone.
 fn kill(members: &mut Members) {
+    // With `Running`, orphans that have their own session count as daemons and are spared. With `Stopping` below, the
+    // processes that the killing turns into orphans are not.
     members.update(processes::list().as_ref(), Phase::Running);
     while !members.running().is_empty() {
         for pid in members.running().into_keys() {

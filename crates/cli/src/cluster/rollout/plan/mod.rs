@@ -1,4 +1,7 @@
 //! Chooses the next step of a rollout from the state of the StatefulSet and its pods.
+//!
+//! A *rollout* replaces each *outdated* pod, whose revision is not that of the latest pod template, by removing it so
+//! that Kubernetes creates it anew. Each pod runs one node, and a majority of them must stay up.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -78,7 +81,8 @@ pub(super) fn next<'a>(set: &'a StatefulSet, pods: &'a [Pod]) -> Step<'a> {
         pods.iter().rev().partition(|pod| pod.revision == set.update_revision);
     let ready = pods.iter().filter(|pod| pod.is_ready).count() as u64;
 
-    // A broken revision must not spread. Without a majority, however, even a working one can do no more than start.
+    // A broken revision must not spread, so every updated pod has to be ready before the next is replaced. But no pod
+    // can become ready while the cluster has no majority. If none is ready, having started is therefore enough.
     let works = |pod: &Pod| if ready == 0 { pod.is_started } else { pod.is_ready };
     if let Some(pod) = updated.iter().find(|pod| !works(pod)) {
         return Step::Wait(format!("{} has the new revision and is not ready", pod.name));
