@@ -1,4 +1,8 @@
 //! `backup`: saves the cluster's entire state to a single file, and verifies backup files.
+//!
+//! A backup is a signed archive whose *head* describes the cluster and the last record. It is verified in two stages.
+//! Unpacking checks the checksums, and the signature if `authority`, the CA's certificate, is given. Loading then
+//! checks the state and the journal, which this build cannot do for a backup from a newer version.
 
 use std::cell::Cell;
 use std::fs;
@@ -112,7 +116,8 @@ impl Save {
         let mut part = Part::create(file, 0o600)?;
         let client = context.client.connect()?;
         let authority = context.client.ca_text()?;
-        // Each node's stale state is different, and the operator has chosen this one.
+        // With `--stale`, the operator wants the state of this very node, so the client must not fail over to others
+        // that it has discovered.
         let client = if self.stale { client.without_discovery() } else { client };
 
         let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
@@ -241,6 +246,7 @@ async fn verify(file: &Path, name: &Path, authority: Option<String>) -> Result<V
 
 /// Loads an unpacked backup to verify it, with a progress bar.
 pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
+    // The length is a placeholder until the callback learns the total.
     let bar = print::bar(u64::MAX, "loading");
     let loaded = backup::check(dir, head, |done, total| {
         bar.set_length(total);
@@ -250,7 +256,8 @@ pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
     loaded
 }
 
-/// Unpacks a backup with a progress bar. Stops as soon as the rest would not leave enough space free.
+/// Unpacks a backup with a progress bar. Stops as soon as the rest would leave less free space than `keep`, which is
+/// what a node on the same disk needs.
 pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>, keep: Keep) -> Result<Contents, BackupError> {
     let disk = fs::File::open(files::parent(to)).map_err(BackupError::Write)?;
     let bar = print::bar(u64::MAX, "unpacking");

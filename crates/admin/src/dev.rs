@@ -92,7 +92,8 @@ async fn install_sample(url: &str, password: &str, dir: &Path) -> Result<(), Fai
     client.send(Request::root(["readyz"])).await?;
 
     let key = SigningKey::generate(Algorithm::Ed25519)?;
-    files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), true)?;
+    let is_private = true;
+    files::write_new(&dir.join("issuer.pem"), key.to_pem()?.as_bytes(), is_private)?;
     client.trust_key(&NewKey { public_key: key.public()?.to_pem(), label: "Sample issuer".to_owned() }).await?;
 
     let claims = ClaimsFile::parse(CLAIMS).map_err(|problem| Failure::failed(problem.to_string()))?;

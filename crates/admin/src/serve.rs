@@ -1,4 +1,8 @@
 //! `serve`: runs a node in the foreground.
+//!
+//! A node normally starts from its data directory. An empty one can be set up in two ways: from a *prepared* file,
+//! which `cluster prepare` has written for this node, or with `--form`, by which nodes form a cluster through a
+//! directory that they share.
 
 use std::path::{Path, PathBuf};
 
@@ -47,6 +51,7 @@ pub(super) struct Serve {
 
 impl Serve {
     pub(super) fn run(self, manual: Manual) -> Result<(), Failure> {
+        // The operator may just have written the file. Sync it, so that the node can still start after a power failure.
         if let Some(path) = &self.config {
             durable::sync_foreign(path);
         }
@@ -62,6 +67,7 @@ impl Serve {
 
         // If the file's existence cannot be checked, assume that it exists, so that reading it reports the real error.
         let prepared = settings.prepared.clone().filter(|file| file.try_exists().unwrap_or(true));
+        // Without a way to set the directory up, it must already be a node's.
         if !self.form.is_wanted() && prepared.is_none() {
             NodeFile::read(&data_dir).map_err(|error| match error {
                 ConfigError::NotDataDir(_) => failure(error).hint(empty_dir_hint(settings.prepared.as_deref())),
@@ -69,6 +75,8 @@ impl Serve {
             })?;
         }
 
+        // A setup command that was interrupted at its very end may have left the file that marks the directory as
+        // unfinished.
         setup::remove_stale_marker(&data_dir).map_err(failure)?;
         // The data may just have been copied from another disk, and the node is about to acknowledge writes on top of it.
         durable::sync_foreign_dir(&data_dir);

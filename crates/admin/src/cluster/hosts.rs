@@ -23,6 +23,7 @@ pub(super) fn choose(required: Vec<String>, earlier: Vec<String>, removed: &[Str
     }
 
     hosts.extend(earlier.into_iter().filter(|host| !is_removed(host)));
+    // This second call removes duplicates.
     Ok(with_loopback(hosts))
 }
 
@@ -30,7 +31,9 @@ fn canonical(host: &str) -> String {
     host.parse::<IpAddr>().map_or_else(|_not_an_address| host.to_ascii_lowercase(), |address| address.to_string())
 }
 
-/// Returns the names that all of the `served` certificates have, such as a load balancer's, except the members' own.
+/// Guesses the names for a node whose previous certificate is unknown. `served` has the names in the certificate that
+/// each running node presents, by node id. The result is those that all have in common, such as a load balancer's,
+/// without loopback and the members' own hosts.
 pub(super) fn shared(served: &BTreeMap<u64, Vec<String>>, members: &[Member]) -> Vec<String> {
     let member_hosts = with_loopback(members.iter().filter_map(|member| host_of(&member.api).ok()).collect());
     let mut hosts = served.values().next().cloned().unwrap_or_default();

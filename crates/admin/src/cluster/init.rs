@@ -77,6 +77,9 @@ impl ServerCommand for Init {
             prompt::new_secret(self.admin_password_file.as_deref(), "password", "--admin-password-file FILE")?;
         let password = hash_password(password.expose()).map_err(failure)?;
 
+        // While `fill` below writes the files, the data directory has a marker file with the hash of the new CA's key.
+        // If an interrupted run has left that marker, its files and its CA are removed here, so that the command can be
+        // repeated.
         let remove_ca = |key: &str| Ok(ClusterCa::remove_unused(&self.operator_dir, key)?);
         let dir = EmptyDir::create_with_undo(&self.data_dir, remove_ca).map_err(failure)?;
         if ClusterCa::is_in(&self.operator_dir) {

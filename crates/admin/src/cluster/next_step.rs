@@ -1,4 +1,9 @@
 //! Builds the start command that is shown to the user after a new node's data directory or prepared file has been created.
+//!
+//! The node's public addresses determine the settings that it needs, such as where to listen. Those that differ from
+//! the defaults are shown as flags of `serve`, or as lines for the configuration of the systemd service. A *prepared
+//! file*, from `cluster prepare`, lets a node with an empty data directory create or join a cluster. *Plain* means
+//! without TLS.
 
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -84,9 +89,11 @@ impl NewNode<'_> {
     /// Returns instructions for the packaged service, including the settings that its configuration lacks.
     fn start_service(self, is_root: bool) -> String {
         let settings = self.settings();
+        // The only settings without an address are the switches that turn TLS off.
         let is_plain = settings.iter().any(|setting| setting.address.is_none());
 
-        // The packaged configuration listens on all IPv4 addresses, which is not allowed without TLS.
+        // A setting can be omitted if the packaged configuration covers it. That listens on the default ports of all
+        // IPv4 addresses, which includes loopback. Without TLS, however, the node must listen on loopback only.
         let is_packaged = |setting: &Setting| {
             let Some(address) = setting.address else { return false };
             let ip_suits = address.ip() == Ipv4Addr::UNSPECIFIED || (address.is_ipv4() && !is_plain);
@@ -113,7 +120,8 @@ impl NewNode<'_> {
         let peer = listen(peer_host, peer_port.parse().unwrap_or(PEER_PORT), self.plain_peers);
         let mut settings = vec![Setting::listener("listen", api), Setting::listener("peer_listen", peer)];
 
-        // Other addresses on loopback suggest several nodes on one machine, so each needs its own for metrics too.
+        // A node on loopback with an address or ports other than the default probably shares its machine with other
+        // nodes. Their default metrics addresses would collide, so it gets the port after its other two.
         let metrics_ip = if api.is_ipv4() { api.ip() } else { Ipv4Addr::LOCALHOST.into() };
         let is_default = metrics_ip == Ipv4Addr::LOCALHOST && (api.port(), peer.port()) == (API_PORT, PEER_PORT);
         if api.ip().is_loopback() && peer.ip().is_loopback() && !is_default {

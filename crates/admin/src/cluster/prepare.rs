@@ -1,4 +1,11 @@
 //! `cluster prepare`: writes one file per node. The nodes use these files to form a cluster without a shared disk.
+//!
+//! Each file holds a *ticket*: the node's id and certificates, the members' addresses, and a secret that lets the node
+//! join. The first node of a new cluster also gets a `Bootstrap`, with the settings and the administrator to create it
+//! with. A file that only renews a member's certificates has an empty secret.
+//!
+//! The *operator directory* holds the cluster's CA, and a record of the host names in the certificates that it has
+//! issued. If it has no CA yet, the command prepares a new cluster, offline. Otherwise it contacts the existing one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -216,7 +223,8 @@ impl Prepare {
         let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
 
-        // A restore or rescue only records the new cluster id in the copy of the operator directory that it was given.
+        // A restore or rescue gives the cluster a new id, which this copy of the operator directory may not know. The
+        // id is added if the cluster has the same *site*, which is the hash of the CA's public key.
         let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
             authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;
@@ -249,6 +257,7 @@ impl Prepare {
                     };
                     (ticket, "renew its certificates")
                 }
+                // The node is new, or replaces the member `lost`.
                 lost => {
                     if let Some(lost) = lost {
                         client.remove_member(lost.id).await?;
@@ -322,7 +331,8 @@ impl Prepare {
             let earlier = self.earlier_hosts(authority, &node.name, &cluster.members, &served)?;
             let hosts = self.certified_hosts(&node, earlier)?;
 
-            // A renewal is exempt, because that is how the nodes come to trust a new CA.
+            // A trial certificate shows whether a joining node and the remaining members would trust each other. A
+            // renewal need not pass that check, because renewing is how the members come to trust a new CA.
             let trial = certify(authority, node.id, &hosts).map_err(failure)?;
             if self.replace || member.is_none() {
                 ticket::check_trust(&trial, staying.iter().copied())?;
@@ -340,8 +350,9 @@ impl Prepare {
         })
     }
 
-    /// Returns the names in the node's previous certificates. The record alone is not enough, because versions before
-    /// 0.4 do not keep it, and the operator directory may be an old copy.
+    /// Returns the names in the node's previous certificates, from the operator directory's record, the node's previous
+    /// file, and the certificate that it presents now (`served`). The record alone is not enough, because versions
+    /// before 0.4 do not keep it, and the directory may be an old copy.
     fn earlier_hosts(
         &self,
         authority: &ClusterCa,

@@ -1,4 +1,8 @@
 //! The checks of `cluster prepare --replace`: which node each argument means, and whether that node is down.
+//!
+//! That command removes a node that has lost its disk, and lets it join again with a new id. A removal is permanent, so
+//! an argument must match both a node's name and its host. Each argument arrives as a `TicketMember`, whose name and
+//! addresses were derived from it: `n2.example` has the name `n2`.
 
 use std::time::Duration;
 
@@ -40,7 +44,8 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
     let host = peer_host(&requested.peer);
     let is_host = |other: &str| other.eq_ignore_ascii_case(host);
 
-    // Only `cluster prepare` shortens a host name to a node name, so other nodes can have the whole of it.
+    // `cluster prepare` names the node on `n2.example` just `n2`. A node that was set up in another way may have the
+    // whole host name as its name, so both are accepted.
     let is_named = |node: &TicketMember| node.name == requested.name || is_host(&node.name);
     let Some(old) = known_nodes(cluster).find(is_named) else {
         if !lists_former_members(cluster) {

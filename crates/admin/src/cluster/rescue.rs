@@ -1,5 +1,8 @@
 //! `cluster rescue`: recovers from one surviving disk when the majority is permanently lost. The result is a cluster
 //! with one voter, a new cluster id and the same CA. Runs offline.
+//!
+//! The command does not change the node's state itself. It saves a *first command*, which the node applies at its next
+//! start, and which sets the new cluster id and makes the node the only member.
 
 use std::path::PathBuf;
 
@@ -75,6 +78,7 @@ impl ServerCommand for Rescue {
         let survivor = survivor?;
         let state = survivor.state;
 
+        // The ids differ if an earlier restore or rescue has written node.toml, but its first command has not run yet.
         if state.cluster_id != file.cluster {
             return Err(Failure::usage(
                 "this node was restored and has not started yet: start it instead of rescuing it",
@@ -113,6 +117,7 @@ impl ServerCommand for Rescue {
                 api: file.api.as_str().into(),
             },
             end_tokens: self.end_tokens,
+            // The node fills in the time when it applies the command.
             now: Moment(0),
         };
         write_first_command(&self.data_dir, &first_command).map_err(failed)?;
@@ -144,6 +149,7 @@ async fn refuse_if_others_respond(
         *id != survivor_id && !is_gone
     });
 
+    // Load the IP addresses that the node has saved for its peers, in case their names no longer resolve.
     quartermaster_replica::recall_addresses(&options.data_dir);
     let responding = node::answering(others.map(|(_, member)| member)).await;
     let Some(Member { name, peer, .. }) = responding.first() else { return Ok(()) };

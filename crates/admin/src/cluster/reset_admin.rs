@@ -1,5 +1,8 @@
 //! `cluster reset-admin`: restores access to a cluster in which no administrator can sign in. Runs offline, on the
 //! machine that has the CA's key.
+//!
+//! The command writes a request with the new password's hash, and signs it with the CA's key as proof of authority. A
+//! node that finds the request in its data directory when it starts verifies and applies it.
 
 use std::path::PathBuf;
 

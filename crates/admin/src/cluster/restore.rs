@@ -27,7 +27,8 @@ use crate::exit::failure;
 use crate::print::{self, Field, Kind};
 use crate::{Context, Failure, ServerCommand, backup, blocking, files};
 
-/// Maximum number of days by which cluster time steps forward automatically.
+/// A restored cluster's time resumes from that of the backup. It catches up with the nodes' clocks by itself only if it
+/// is behind by less than this many days.
 const MAX_STEP_DAYS: u64 = 40;
 
 const EXAMPLES: &str = "\
@@ -89,6 +90,8 @@ impl ServerCommand for Restore {
         let output = blocking(move || {
             let file = files::open(&self.file)?;
             let dir = EmptyDir::create(&self.data_dir).map_err(failure)?;
+            // An empty marker file exists while the directory is filled, so that the next run can clean up after an
+            // interrupted one.
             dir.fill(NodeFile::RESTORE_BEGUN, "", failure, || self.restore(file, authority, &trusted, &hosts))
         })
         .await?;
@@ -154,6 +157,7 @@ impl Restore {
                 api: self.api.as_str().into(),
             },
             end_tokens: self.end_tokens,
+            // The node fills in the time when it applies the command.
             now: Moment(0),
         };
 
