@@ -2,6 +2,9 @@
 //! The [`engine`] calls them, [`command`] describes what can be requested, and [`stored`] has the layouts on disk. The
 //! other directories each hold one subject.
 //!
+//! An *intent* is a command together with its sender, as stored in the Raft log. A *stamp* is the time that the leader
+//! has put on its log entry. The outcome of each intent becomes a *record* in the journal.
+//!
 //! The rules are deterministic: no clock, randomness, I/O, async, floats, hash-map order or vendor terms. The same log
 //! gives the same state on every node, even when it is replayed years later.
 //!

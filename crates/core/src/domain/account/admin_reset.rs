@@ -1,4 +1,7 @@
 //! Recovery of an administrator account after it was disabled, deleted or demoted, or its password was lost.
+//!
+//! An operator signs a reset request with the key of the cluster's CA, and a node verifies it before it sends this
+//! command. The request's id is remembered, so that it works only once.
 
 use super::oidc::{OidcEvent, people};
 use super::user::User;

@@ -1,4 +1,8 @@
-//! Credentials that outlive their source, and are then good only for seats (since rules version 9).
+//! Lets a long job keep its seats after the credential that it started with has expired (since rules version 9).
+//!
+//! A *job login* is the token that a CI job gets in exchange for an identity provider's ID token. A *seat token* is
+//! issued with a seat, and its *source* is the token with which the seat was requested. A *person* is a user who signs
+//! in through a provider, and a *restricted* token is an API token that cannot create credentials.
 //!
 //! A job's login that has asked for seats *lapses* when it expires: it can still wait for, keep, replace and return those
 //! seats. The token of a seat that a person, a job or a restricted token took lapses with the token that took it: it can
@@ -164,7 +168,8 @@ pub fn is_lapsed(state: &State, token: &Token) -> bool {
                 .tokens
                 .get(*source)
                 .is_none_or(|source| source.expires <= state.now || is_lapsed(state, source)),
-            // The token is older than the rules, or than the account's identity.
+            // No source that lapses is recorded. For a person, this means that the token predates rules version 9 or
+            // the account's link to the provider, and it counts as lapsed. Other users' tokens do not lapse.
             None => state.rules.tracks_access() && accounts.oidc.person(&token.user).is_some(),
         },
         TokenKind::Session | TokenKind::Api | TokenKind::Restricted => false,

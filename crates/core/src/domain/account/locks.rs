@@ -1,4 +1,7 @@
 //! The table of login lockouts and its index.
+//!
+//! After too many failed logins, a user is locked out from one address for a while. Unlocking a user does not remove
+//! their lockouts. It records the current journal position, and only lockouts that began after it are in force.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,8 @@
 //! Commands and events for users, roles, tokens and lockouts. The types are in `user`, and groups are in `user_group`.
+//!
+//! A *login* is a token that was issued for signing in, as opposed to an API token or the token of a seat. An *intent*
+//! is a command together with its sender, the *actor*. Functions such as `delete_user` check a command and return its
+//! events, and those in the past tense, such as `user_deleted`, apply an event.
 
 mod admin_reset;
 mod administrators;
@@ -235,6 +239,7 @@ fn edit_user(
     }
 
     if user.roles != before.roles || user.disabled != before.disabled {
+        // Nodes cache verified passwords by this version, so raising it makes them check the account again.
         user.password_version += 1;
     }
 
@@ -494,6 +499,7 @@ pub(super) fn user_deleted(state: &mut State, name: &Name) {
     state.accounts.sources.remove(name);
     state.accounts.oidc.remove_user(name);
     seat::user_gone(state, name);
+    // This only refreshes the queues' copy of the memberships. The user has no jobs left that would need reordering.
     seat::memberships_changed(state, &[]);
 }
 

@@ -2,6 +2,10 @@
 //!
 //! An adjustment is stored beside the reported totals and never changes them, because warnings and signed reports rest
 //! on those. A new one replaces the previous one for its target, so a command that runs twice corrects only once.
+//!
+//! For example, if a pool reported 50 GB, an adjustment of -20 GB makes usage statements show 30 GB. An adjustment can
+//! name an *index*, which is the destination of the data in a usage report. *Late usage*, which arrived after its day's
+//! totals had become final, is added to the reported totals in the same way.
 
 use std::sync::Arc;
 
@@ -154,6 +158,8 @@ fn find_pool(state: &State, name: &Name, day: Day, reported: &Volume) -> Result<
 }
 
 pub(in crate::domain) fn adjusted(state: &mut State, adjustment: &Arc<Adjustment>) {
+    // An operator has now dealt with this pool and day, so refused reports and agents' notices of missing data no
+    // longer make it count as incomplete.
     late_usage::settle(state, adjustment.target.day, adjustment.target.pool);
     notice::settle(state, adjustment.target.day, adjustment.target.pool);
 

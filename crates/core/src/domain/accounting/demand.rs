@@ -1,5 +1,8 @@
-//! Records what granted use does not show, but advice on renewals needs: seats and quota that rules set aside, users who
-//! were denied, and gaps in the readings of sources (since rules version 9).
+//! Records daily signs that more was needed than was used, for the advice on license renewals (since rules version 9).
+//!
+//! Usage alone can understate the need. Seats may have been reserved but idle, and users may have been denied a seat. A
+//! *gate* may have closed, which tells log pipelines to stop a pool's data. And the peak of a *source*, another license
+//! server that an agent polls, may have fallen between two of its *readings*.
 
 use std::sync::Arc;
 
@@ -39,7 +42,8 @@ pub struct TypeDemand {
     pub seats: u64,
     /// True if no seat or no worker was left at some time. A request may then have got another type, or fewer workers.
     pub was_full: bool,
-    /// The number of different users who had a true denial.
+    /// The number of different users who got no seat, for a reason other than an access list or a limit of the seat
+    /// rules.
     pub denied_users: u64,
 }
 
@@ -87,6 +91,7 @@ pub(in crate::domain) fn close_day(state: &mut State) {
 
     let types = state.seats.types.clone();
     let mut open = OpenDemand::default();
+    // Every source starts the day as watched, and `check_source` removes it at its first gap.
     open.day.watched = state.sources.keys().cloned().collect();
     let whole = TypeDemand { is_whole: true, ..TypeDemand::default() };
     open.day.types = types.keys().map(|name| (name.clone(), whole)).collect();

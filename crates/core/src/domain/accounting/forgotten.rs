@@ -6,8 +6,9 @@
 //! was then removed. `remembers` is false for a late report that was first sent on Sunday, and true for one from
 //! Tuesday.
 //!
-//! Only late usage can be refused because of such doubt. For ordinary reports, the numbers of a removed slave are
-//! therefore kept until all of its days are final.
+//! A few days after its end, a day becomes *final*, and reports for it are *late usage*. Only those can be refused
+//! because of such doubt. To recognize duplicates among ordinary reports, the numbers of a removed slave are kept until
+//! all of its days are final. `calendar.starts[MAX_LATE_DAYS]` is the start of the oldest day that is not.
 //!
 //! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
 
@@ -133,7 +134,8 @@ pub(in crate::domain) fn remembers(state: &State, id: &str, epoch: &str, since: 
     let was_never_removed = forgotten.get(slave_key(id)) < since;
     let Some(slave) = state.slaves.get(id) else { return was_never_removed };
 
-    // An earlier report of the same intent can displace a closed epoch that the state still has.
+    // A slave keeps the hashes of a limited number of closed epochs, so this epoch may have been dropped from a full
+    // list. An epoch that is still listed is not safe either, because an earlier report of the same batch can drop it.
     let hash = epoch_hash(epoch);
     let was_never_displaced =
         slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;

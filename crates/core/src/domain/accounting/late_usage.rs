@@ -1,5 +1,9 @@
 //! Usage that arrived after its day had become final (since rules version 10).
 //!
+//! A day becomes *final* a few days after its end, and its reported totals then no longer change. Later usage is summed
+//! by day, pool and *index* (the destination of the data). The memory for each entry is charged to the account that
+//! sent it. A report's *fingerprint* is a hash of its slave, time and rows.
+//!
 //! Like an [adjustment](super::adjustment), it is stored beside the reported totals, but it accumulates. A refused report
 //! is kept until it is counted or an operator adjusts its pool and day, so that the day does not look complete.
 
@@ -17,13 +21,14 @@ use crate::domain::usage::backlog::LateUsageReported;
 /// Maximum size of an account's entries, which is enough for about 200,000 combinations of day, pool and index. Further
 /// usage is still counted, but for [`OTHER_INDEX`].
 pub const MAX_STORED_BYTES: usize = 16 << 20;
-/// The size of an account's entries from which a refusal only marks its day. This leaves room for counted usage.
+/// The size of an account's entries from which further refusals share one placeholder entry for each day. This leaves
+/// room for counted usage.
 const MAX_STORED_BYTES_FOR_REFUSALS: usize = MAX_STORED_BYTES / 2;
 /// The size that an entry is charged in addition to its names.
 const ENTRY_BYTES: usize = 64;
 /// The index that stands for those which were not stored individually.
 pub const OTHER_INDEX: &str = "(other)";
-/// The fingerprint of a day's mark for refusals that were not stored individually. No report has it.
+/// The fingerprint of that placeholder entry for refusals. No report has it.
 const OTHER_REFUSALS: u64 = 0;
 
 /// The late usage of a pool and an index on one day.
@@ -153,7 +158,9 @@ impl LateUsage {
     fn count(&mut self, event: &LateUsageReported, at: Moment) {
         let report = &event.report;
 
-        // A refused report returns either unchanged or in a new epoch. Any other report merely has the same content.
+        // If this is a retry of a refused report, drop the refusal. A retry has the same sequence number, or was
+        // renumbered in a new epoch. Another number in the same epoch is a different report that happens to have the
+        // same content.
         let key = (event.day, event.fingerprint);
         if self.refused.get(&key).is_some_and(|old| old.epoch != report.epoch || old.sequence == report.sequence) {
             self.remove_refusal(key);

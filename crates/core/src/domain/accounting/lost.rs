@@ -1,4 +1,8 @@
 //! Remembers the days of which a restore or a long outage has lost a part (since rules version 9).
+//!
+//! A restore loses everything that happened after its backup. An outage loses usage if it lasts longer than the few
+//! days for which a past day still accepts reports. Such days are marked, so that their figures are not taken as
+//! complete.
 
 use super::MAX_DAYS;
 use crate::domain::rules::Rules;
@@ -13,11 +17,13 @@ pub fn is_lost(state: &State, day: Day) -> bool {
 
 fn mark(state: &mut State, day: Day) {
     if !is_lost(state, day) {
+        // The archive serves as a set of days: an entry has no data, and counts as one row toward its size limit.
         state.accounting.lost.push(day, (), |()| 1);
     }
 }
 
-/// Marks the day of the backup, on which cluster time still stands. `at` is the actual time.
+/// Marks the day of the backup after a restore. The state's clock has not advanced since the backup, so that day is
+/// still `today`. `at` is the actual time of the restore.
 pub(in crate::domain) fn restored(state: &mut State, at: Moment) {
     if state.rules.records_demand() {
         mark(state, state.calendar.today);

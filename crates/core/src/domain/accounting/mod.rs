@@ -1,4 +1,7 @@
 //! The daily figures that statements are made from, since rules version 8. They affect no seat, quota or warning.
+//!
+//! A *statement* shows who used how much in a period. Today's measurements are *open*, and move into an [`Archive`]
+//! when the day ends. *Seat time* is the number of held seats multiplied by how long they were held.
 
 pub mod adjustment;
 pub mod demand;

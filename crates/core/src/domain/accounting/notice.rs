@@ -1,4 +1,6 @@
-//! What agents know to be wrong with their slaves' usage (since rules version 11).
+//! Stores *notices*, in which an agent says that a slave's usage may be wrong, for example because a log file could not
+//! be read (since rules version 11). A notice casts doubt on a range of days, until an operator *settles* them by
+//! correcting their usage.
 //!
 //! An agent can send a notice any number of times, and each version replaces the previous one. The days that an operator
 //! has settled with an [adjustment] are carried over, so repeating a notice never reopens them.
@@ -226,7 +228,8 @@ fn relevant_part(state: &State, mut notice: Notice) -> Option<Notice> {
     }
     notice.from = notice.from.max(first_day).min(notice.to);
 
-    // Existing content can have been counted before only if another epoch has reported since it was written.
+    // An agent that has lost its state starts a new epoch (series of report numbers), and may count old log content
+    // again. That is only possible if another epoch has reported since the content was written.
     if notice.kind == NoticeKind::ExistingContent {
         let NoticeKey { slave, since, subject } = &notice.key;
         let epochs = &state.slaves.get(slave)?.epochs;

@@ -60,6 +60,7 @@ pub(in crate::domain) fn restored(state: &mut State, restored: &RestoreCluster) 
     let ancestors = Arc::make_mut(&mut state.ancestors);
     ancestors.insert(0, Ancestor { cluster_id: from.clone(), seq: *seq });
     if ancestors.len() > MAX_ANCESTORS {
+        // Remove the second oldest. The original cluster must stay last, because the certificates carry its id.
         ancestors.remove(MAX_ANCESTORS - 1);
     }
     Arc::make_mut(&mut state.backups).running = None;

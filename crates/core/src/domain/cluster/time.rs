@@ -101,7 +101,8 @@ pub(in crate::domain) fn was_set(state: &mut State, to: Moment, calendar: &Calen
     source::time_back(state, |at| rewind.moment(at));
     job::time_back(state, |at| rewind.moment(at), |since, ends| rewind.end(since, ends));
     state.replies.redate(to, |at| rewind.moment(at));
-    // Report ids are stored with a time that is one hour ahead.
+    // The ids that detect duplicate usage reports are stored with their arrival time plus `REPORT_ID_MEMORY_MS`, so the
+    // threshold needs the same offset.
     state.report_ids.redate(to.plus_ms(REPORT_ID_MEMORY_MS), |at| at.minus_ms(rewind.ms));
 
     rewind_licenses(state, rewind);

@@ -1,4 +1,8 @@
 //! The kinds of records, each with its name, its hash chain and the rule that explains it.
+//!
+//! A *record* is an entry of the journal. Each record is hashed together with the previous hash of its chain, so that a
+//! later change can be detected. There are two chains, so that frequent records can be deleted without breaking the
+//! chain of the permanent ones.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +37,8 @@ macro_rules! kinds {
                 }
             }
 
-            /// Returns the chain that records of this kind belong to, unless they are demoted.
+            /// Returns the chain that records of this kind normally belong to. An audit record that an account repeats
+            /// too often goes into the bulk chain instead.
             #[must_use]
             pub const fn class(self) -> Class {
                 match self {

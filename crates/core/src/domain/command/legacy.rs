@@ -1,4 +1,8 @@
-//! How commands differ under older rules.
+//! Handles commands in a cluster that still uses an older rules version, as it does until an upgrade is finalized.
+//!
+//! Older nodes cannot decode a command that sets a newer field, so such a command is rejected before it reaches the
+//! log. A client may set one without needing it, for example to say that a pool has no owner. Clearing the field lets
+//! that request succeed.
 
 use super::Command;
 use crate::domain::account::oidc::OidcCommand;
@@ -17,7 +21,8 @@ impl Command {
             {
                 *source = None
             }
-            // A mark has already let its rule past the node's check for broad rules.
+            // `intended` confirms that trust rules which strangers might match are meant that way. The accepting node
+            // has already checked this confirmation, so the rules can be stored without it.
             Command::User(UserCommand::Oidc(OidcCommand::SetTrust { intended, .. })) if !rules.tracks_access() => {
                 *intended = None
             }
@@ -30,7 +35,8 @@ impl Command {
     }
 }
 
-/// Returns true if rules version 9 records none of this command's numbers when it refuses the command.
+/// The journal normally keeps the numeric parameters of a refused command, such as a quota. Returns true for the
+/// commands for which rules version 9 omits them. The omission must be reproduced, because records are hashed.
 #[expect(clippy::wildcard_enum_match_arm, reason = "those rules can gain no further commands")]
 pub(super) fn loses_numbers(command: &Command) -> bool {
     match command {

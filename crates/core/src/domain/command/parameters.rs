@@ -1,5 +1,7 @@
-//! The parameters of a command that its audit record keeps if it is refused. They are hashed, so a change needs a new
-//! rules version.
+//! Extracts what the journal keeps of a refused command: the name of its object and its numeric parameters. A refusal
+//! has no events, so the record would otherwise not show what was requested.
+//!
+//! Records are hashed and must be identical on all nodes, so any change here needs a new rules version.
 
 use super::{Command, legacy};
 use crate::domain::account::oidc::OidcCommand;

@@ -1,5 +1,8 @@
 //! Deadlines: the start and end of licenses, the end of the license day, and the expiry of jobs, seats and credentials.
 //!
+//! The rules have no timers. The leader puts its time (a *stamp*) on each *batch* of writes in the Raft log, and
+//! whatever is due by then is recorded before those writes are decided.
+//!
 //! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next batch. In the
 //! meantime, the rules already treat overdue items as expired.
 
@@ -58,6 +61,7 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     }
 
     if day_has_ended {
+        // Refusals that were too frequent to audit individually are summarized before their day closes.
         if let Some(events) = repeats::next_counts(state) {
             return Some((CommandKind::CountRefusals, events));
         }
@@ -69,6 +73,7 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
         return Some((CommandKind::PassTime, vec![Event::CalendarChanged { calendar: stamp.calendar }]));
     }
 
+    // A reading of another license server's free seats expires if no newer one arrives.
     let stale = binding::due(state, stamp.at);
     if !stale.is_empty() {
         return Some((CommandKind::PassTime, stale));
@@ -94,6 +99,8 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     }
 
     let events = expired_credentials(state, stamp.at, budget);
+    // After an outage, records without events show that the cluster is running, so that a further outage can be
+    // measured.
     let is_tick = stamp.at > state.now && outage::next_deadline(state).is_some_and(|due| due <= stamp.at);
     (is_tick || !events.is_empty()).then_some((CommandKind::PassTime, events))
 }

@@ -1,5 +1,10 @@
 //! Deduplication of retried proposals, and of requests with the same idempotency key.
 //!
+//! A write (an *intent*) can reach the log twice. A node may propose it to Raft again, in which case it has the same
+//! id. Or a client may repeat its request, with the same `Idempotency-Key`. Both are mapped to the journal record of
+//! the first attempt, which holds the reply. Ids are only remembered for *audit* commands, because the others, such as
+//! usage reports and heartbeats, are safe to repeat.
+//!
 //! Old entries are evicted only while a record is applied, so that a replay evicts exactly the same entries.
 
 use super::record::{Outcome, Record};
@@ -66,7 +71,7 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
     let Some(key) = &intent.key else { return KeyStatus::New };
     let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
 
-    // A report from before rules version 10 has its whole hash.
+    // The stored hash of a report is truncated since rules version 10, and complete before, so accept either form.
     if before.body != key.body && before.body != recorded_hash(state.rules, intent, key.body) {
         return KeyStatus::OtherRequest { key: key.key.clone() };
     }

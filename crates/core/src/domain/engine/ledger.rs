@@ -1,4 +1,10 @@
 //! The ledger, which owns the state and is the only code that changes it. It does no I/O.
+//!
+//! Each entry of the Raft log is a *batch* of *intents* (write requests), with a *stamp* that gives the leader's time.
+//! The ledger decides each intent, puts the outcome into a journal *record*, and applies that record to the state.
+//! Records form two hash chains, whose latest hashes are the *heads*. *Audit* records are kept forever, and *bulk*
+//! records, such as usage reports, only for a while. An audit record that an account repeats too often is *demoted* to
+//! a bulk record.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -295,6 +301,7 @@ impl Ledger {
         apply::apply_reports(state, reports);
         observe(state, record, reports, slaves_before, bytes.len() as u64);
 
+        // Given the previous heads, the database can compute a bulk record's digest instead of storing it.
         let follows = state.rules.computes_bulk_digests().then_some(state.heads);
         state.heads = state.heads.after(state.rules, class, &bytes);
         // Each day starts a new bulk chain, so that old days can be dropped. The `DayClosed` event keeps the old head.

@@ -1,4 +1,6 @@
-//! The step after `evolve`: updates the parts of the state that depend on a whole record instead of on its events.
+//! Updates the parts of the state that depend on a whole journal record, such as per-account counters and the tables
+//! that detect retries. It runs for each record after `evolve` has applied its events, which say neither who sent the
+//! request nor whether it was refused.
 
 use super::deduplication;
 use super::record::{Outcome, Record};
@@ -26,7 +28,7 @@ pub(super) fn observe(
         }
     }
 
-    // Events do not name their actor, to whom the limits and a seat's token belong.
+    // Charge the record to its sender's daily limits, and remember which credential was used to take a seat.
     let reported = fair_use::reports::count(state, record, reports, slaves_before);
     account::derived::track(state, record);
     fair_use::count(state, record, size, reported);

@@ -1,6 +1,7 @@
 //! Details stored in audit records: a request's origin, its stated reason and, if it was refused, its parameters.
 //!
-//! Usage reports and heartbeats are too frequent to carry these details.
+//! *Audit records* are the journal entries that are kept forever. The others, called *bulk records*, include usage
+//! reports and heartbeats, and are too frequent to carry these details.
 
 use std::net::IpAddr;
 

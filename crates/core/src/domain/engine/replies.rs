@@ -1,5 +1,8 @@
 //! Tables that map intents and idempotency keys to the records that hold their replies. The `deduplication` module
 //! decides what is stored and for how long.
+//!
+//! An *intent* is a write in the Raft log, which a node may propose twice under the same id. An *idempotency key* is
+//! chosen by a client, which sends it again when it retries. `seq` is the position of a record in the journal.
 
 use serde::{Deserialize, Serialize};
 
@@ -159,8 +162,9 @@ impl IdempotencyKeys {
 
     /// Removes the oldest key of the busy accounts if they hold more than half of all keys, and otherwise the oldest key.
     ///
-    /// Either way, half of the table is newer than the removed key. Equal shares would not ensure this: among thousands
-    /// of accounts, one that many machines share would lose its keys before their first retry.
+    /// Either way, at least half of the table is newer than the removed key, so a recent key is never lost. Giving each
+    /// account an equal share of the table would not ensure this. Among thousands of accounts, a share would be so
+    /// small that an account used by many machines would lose its keys before their first retry.
     pub(in crate::domain) fn make_room(&mut self) {
         let busy = || self.busy_users.iter().filter_map(|user| self.by_user.get(user));
         let held: usize = busy().map(|positions| positions.len()).sum();

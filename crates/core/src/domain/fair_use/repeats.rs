@@ -1,8 +1,9 @@
 //! Keeps repeated requests out of the audit chain, whose records are never deleted.
 //!
-//! Refusals, no-op requests, lockouts and source descriptions can be repeated indefinitely. The first few each day
-//! become audit records. Later ones get the same response, but are demoted to bulk records. Before the day closes, an
-//! audit record states how many refusals were demoted, so the counts stay exact.
+//! Refusals, no-op requests, lockouts and *descriptions* (an agent's list of the licenses of a *source*, another
+//! license server) can be repeated indefinitely. The first few each day become audit records. Later ones get the same
+//! response, but are *demoted* to bulk records, which the journal deletes after the retention period. Before the day
+//! closes, an audit record states how many refusals were demoted, so the counts stay exact.
 
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +58,7 @@ impl RefusalCount {
 
 /// Returns the number under which a refusal's variant is stored.
 fn variant(refusal: &impl Serialize) -> u32 {
+    // An encoded enum begins with the number of its variant, so the fallback to `u32::MAX` is never needed.
     let bytes = codec::encode(RECORD_FORMAT, refusal);
     codec::decode_front(RECORD_FORMAT, &bytes).map_or(u32::MAX, |(variant, _)| variant)
 }

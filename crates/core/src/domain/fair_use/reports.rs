@@ -1,5 +1,9 @@
 //! Per-account limits on usage reports: bytes, report ids and new slaves.
 //!
+//! A report without a sequence number carries a *report id*, which the cluster must remember to detect duplicates.
+//! Reports arrive in batches, one for each *intent* (write request). `Admission` checks them while the intent is
+//! decided, and `count` updates the counters when it is applied.
+//!
 //! An account that is scoped to a slave is subject to the per-slave limits. It has its own counters, so no other
 //! account can use up its allowance. An account with no scope, or with a pattern, has the same limits for each
 //! slave, and higher limits for all of its slaves combined.
@@ -120,6 +124,8 @@ impl<'s, 'a> Admission<'s, 'a> {
     /// Returns true if the slave stays within its daily limit. Usually that is so even if all bytes of the intent were
     /// its own, and they need not be summed by slave.
     fn fits_slave(&mut self, slave: Option<&Slave>, id: &str, bytes: u64) -> bool {
+        // For an account with a single slave, `bytes_left` already enforces this limit. The slave's own total is
+        // ignored, because other accounts can add to it.
         let used = match slave {
             Some(slave) if !self.is_single_slave => slave.used.on(self.state.calendar.today),
             Some(_) | None => 0,

@@ -30,7 +30,7 @@ use super::time::Moment;
 pub struct Gates {
     /// The policies that differ from the default, by pool.
     pub policies: Map<Name, GatePolicy>,
-    /// The end of each pool's latest opening, which may have passed.
+    /// The time until which an operator has forced each pool's gate open. It may have passed.
     openings: Map<Name, Moment>,
     pub agents: Agents,
     pub today: Enforcement,
@@ -142,7 +142,8 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Res
         GateCommand::CheckIn(check_in) => {
             let mut events = agent::check_in(state, &actor.user, check_in)?;
 
-            // Sweeping a few slaves with each check-in needs no index, which every usage report would have to update.
+            // Teams report as transient slaves, which are removed after a week without a report. Each check-in examines
+            // the next few slaves for that. An index by expiry would have to be updated by every usage report.
             let (expired, to) = transient::sweep(state, &state.gates.swept_to);
             if !expired.is_empty() || to != state.gates.swept_to {
                 events.push(GateEvent::Swept { expired, to }.into());

@@ -1,4 +1,7 @@
-//! A pool's thresholds, its warn-only mode, and openings by an operator.
+//! The settings of a pool's *gate*, which tells log pipelines whether the pool has spent its daily budget.
+//!
+//! As usage grows, the gate changes from open to *near* and then to *closed*, by default at 90% and 98% of the budget.
+//! In *warn-only* mode it never closes. An operator can also keep it open until a given time, which is an *opening*.
 
 use serde::{Deserialize, Serialize};
 

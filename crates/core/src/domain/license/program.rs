@@ -1,7 +1,8 @@
 //! The license terms for a vendor's own program, since rules version 7.
 //!
-//! The program enforces these terms itself, using its seat proof. The cluster's site id is not part of the state, so
-//! site restrictions are checked by the node that accepts the license.
+//! The program enforces these terms itself, using its *seat proof*, a signed message from the cluster that lists its
+//! licenses. A *site* is a cluster, identified by the key of its CA. That key is not part of the state, so site
+//! restrictions are checked by the node that accepts the license.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +36,8 @@ impl License {
         self.terms.iter().find_map(|term| if let Term::Program(terms) = term { Some(terms) } else { None })
     }
 
-    /// Returns true if this is a native license with the claim `issue`.
+    /// Returns true if this license is in Quartermaster's own (native) format and has a revision number, which its
+    /// document calls `issue`.
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         let is_own = |term: &Term| matches!(term, Term::Issue(issue) if Some(&issue.series) == self.series().as_ref());

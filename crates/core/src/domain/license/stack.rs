@@ -141,8 +141,8 @@ pub(in crate::domain) fn warnings_reset(state: &mut State, stack: &Name, through
     }
 }
 
-/// Returns true if this group has a valid license. A license in its bridged second yields to a renewal in another
-/// group.
+/// Returns true if this group has a valid license. A license that expires at 23:59:59 is still valid during that
+/// second, but does not count here, so that a renewal that starts then can activate another group.
 pub(in crate::domain) fn group_counts(state: &State, group: &str) -> bool {
     state.licensing.licenses.values().filter(|license| license.expires > state.now).any(|license| {
         license.meters().any(|meter| *meter.group == *group) && license.status(state, state.now) == LicenseStatus::Valid

@@ -1,4 +1,5 @@
-//! Validation of license terms.
+//! Validates the *terms* of a license before it is installed. Each term is one thing that the license grants or
+//! restricts, such as a daily volume (a *meter*), seats, or a limit on a gauge that slaves report (a *level*).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,8 @@
 //! Pools, which divide a stack's volume among slaves.
+//!
+//! A *sized* pool has a quota in bytes, and a `MAX` pool gets the rest of its stack. A pool lists its slaves by id
+//! (GUID) or by a *pattern* such as `web-*`. Patterns are stored in a different form than users write them, because
+//! under older rules `web-*` was an ordinary id, and pools may still list such ids.
 
 pub mod owner;
 
@@ -407,6 +411,7 @@ fn check_quota(state: &State, stack: &Name, pool: &Name, quota: Quota, before: O
                 return Err(Refusal::MaxPoolExists { pool: other.name.clone() });
             }
             if free_bytes == 0 {
+                // A `MAX` pool asks for no particular size, but needs at least one byte.
                 return Err(Refusal::QuotaBeyondStack { asked_bytes: 1, free_bytes });
             }
         }

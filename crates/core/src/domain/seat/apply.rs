@@ -1,6 +1,10 @@
 //! Applies seat events to the state. This cannot fail, because all checks were made before the event was written.
 //!
 //! The helpers are named after the events that they apply. For example, `taken` applies `SeatEvent::Taken`.
+//!
+//! Sessions and queue entries share one sequence of ids. A type's *tally* has its running totals, in which `held_back`
+//! counts the free seats that are reserved for a *principal* (a user or a group). A *bound* type gets its seats from
+//! another license server, and `evidence` tracks what is known about them between two polls of that server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -58,8 +62,10 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
 fn prepare(state: &mut State, event: &SeatEvent) {
     match event {
         SeatEvent::Taken { session, hash } => {
-            put_token(state, session, 1, *hash);
-            // `fold` does this for a client that has waited, because its queue entry lists its principals.
+            let first_version = 1;
+            put_token(state, session, first_version, *hash);
+            // A session of a bound type is charged to the reservations of its user and groups, which are looked up in
+            // the accounts. If the client has waited, `fold` does this instead, using the queue entry.
             if state.seats.evidence.types.contains_key(&session.seat_type)
                 && !state.seats.queue_entries.contains_key(&session.id)
             {
@@ -81,7 +87,8 @@ fn prepare(state: &mut State, event: &SeatEvent) {
             }
         }
         SeatEvent::Ended { ids, cause } => {
-            // Unless the holder has returned it, the program may still have its seat at the server.
+            // Unless the holder has returned the seat, the program may still be using it at the other server. Marking
+            // the session as unconfirmed keeps the seat from being granted before the next poll.
             if *cause != EndCause::Returned && state.rules.frees_only_listed_and_returned_seats() {
                 Arc::make_mut(&mut state.seats).evidence.set_confirmed(ids, false);
             }
@@ -335,7 +342,8 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
 
 /// Ends sessions and queue entries. `end_of` returns the time at which a session has ended.
 fn all_ended(seats: &mut Seats, ids: &[u64], cause: EndCause, end_of: impl Fn(&Session) -> Moment, today: Day) {
-    // A job that gives up together with the session that it waited for has still waited at its limit.
+    // The history distinguishes jobs that gave up at a limit from those that lacked seats. Find the former before
+    // anything ends, because a session in `ids` may be what fills their limit.
     let is_restricted =
         |id: &&u64| seats.queue_entries.get(*id).is_some_and(|entry| queue::is_restricted(seats, entry));
     let restricted: BTreeSet<u64> = ids.iter().filter(is_restricted).copied().collect();
@@ -398,9 +406,9 @@ fn session_ended(seats: &mut Seats, id: u64, cause: EndCause, now: Moment, today
     if let Some(principal) = &session.reservation {
         give_up_reservation(seats, seat_type, principal, 1);
     }
-    let tokens = seats.evidence.weight_of(id).seats();
+    let weight = seats.evidence.weight_of(id).seats();
     evidence::session_ended(seats, &session, now);
-    index::session_ended(seats, &session, tokens, now);
+    index::session_ended(seats, &session, weight, now);
     forget_unlicensed(seats, seat_type);
     update_ready(seats, seat_type);
 }

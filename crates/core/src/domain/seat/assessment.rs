@@ -1,4 +1,10 @@
-//! Compares a reading of a license server with the sessions of a bound type (since rules version 9).
+//! Works out how many seats of another license server are used by others than this cluster's jobs (since rules version
+//! 9).
+//!
+//! A *bound* seat type queues jobs for one feature of such a server. This module runs for each *reading* of the
+//! server's status that an agent sends. The reading's `Survey` has a *line* for each checkout, reservation and queued
+//! request. A session's *workers* are the number of the server's seats that its job needs. A session is *confirmed*
+//! once a reading shows that its job has really checked out.
 
 use std::collections::BTreeMap;
 
@@ -37,13 +43,15 @@ struct HostListing {
 struct Attribution {
     /// The checked-out seats that sessions explain.
     matched: u64,
-    checked_out_by_others: u64,
+    /// The remaining checked-out seats in the lines.
+    listed_for_others: u64,
     queued_by_others: u64,
     /// The sessions that the server lists for the first time.
     confirmed: Vec<u64>,
 }
 
-/// Returns an event for each bound type that a survey has counted. Any other type keeps its last count.
+/// Returns an event for each bound type that a survey has counted. Any other type keeps its last count. `source` names
+/// the server, and `values` has the total in use for each feature.
 pub(in crate::domain) fn assess(
     state: &State,
     source: &Name,
@@ -73,7 +81,7 @@ pub(in crate::domain) fn assess(
 ///
 /// For example, a server has issued 20 seats, reports 10 in use, and keeps 2 more for a group of desktops:
 ///
-/// | host | checked out | queued | workers of sessions | matched | checked out by others | queued by others |
+/// | host | checked out | queued | workers of sessions | matched | listed for others | queued by others |
 /// |---|---|---|---|---|---|---|
 /// | node1 | 4 | 0 | 4 | 4 | 0 | 0 |
 /// | node2 | 3 | 0 | 1 | 1 | 2 | 0 |
@@ -81,19 +89,19 @@ pub(in crate::domain) fn assess(
 /// | desk | 3 | 1 | 0 | 0 | 3 | 1 |
 /// | total | 10 | 3 | 7 | 5 | 5 | 1 |
 ///
-/// Outside are (10 - 5) + 1 + 2 = 8 seats. The sessions hold 7, so 20 - 7 - 8 = 5 are free or spare. The sessions on node1
-/// and node2 are confirmed, and the 2 workers on node3 are unmatched.
+/// Outside are (10 - 5) + 1 + 2 = 8 seats. The sessions hold 7, which leaves 20 - 7 - 8 = 5. The sessions on node1 and
+/// node2 are confirmed, and the 2 workers on node3 are unmatched.
 fn assess_type(state: &State, seat_type: &Name, listing: &Listing, survey: &Survey) -> SeatEvent {
     let began = state.now.minus_ms(survey.age_ms);
     let attribution = Attribution::by_host(&state.seats, seat_type, listing, began);
 
-    let checked_out = checked_out_outside(listing, &attribution);
-    let queued = queued_outside(listing, &attribution, checked_out);
+    let used_by_others = checked_out_outside(listing, &attribution);
+    let queued = queued_outside(listing, &attribution, used_by_others);
     let reserved = listing.reserved_for_others;
 
     let count = Count {
         issued: listing.issued,
-        outside: checked_out + queued + reserved,
+        outside: used_by_others + queued + reserved,
         unmatched: state.seats.tally(seat_type).workers.saturating_sub(attribution.matched),
         at: state.now,
         until: state.now.plus_ms(VALID_INTERVALS * survey.interval_ms),
@@ -116,19 +124,19 @@ fn checked_out_outside(listing: &Listing, attribution: &Attribution) -> u64 {
 
     let min_used_by_jobs = attribution.matched.min(1);
     let max_used_by_others = listing.used.saturating_sub(min_used_by_jobs);
-    let by_lines = attribution.checked_out_by_others.min(max_used_by_others);
+    let by_lines = attribution.listed_for_others.min(max_used_by_others);
 
     by_total.max(by_lines)
 }
 
 /// Returns the seats that others will get from the server's queue before any job does.
-fn queued_outside(listing: &Listing, attribution: &Attribution, checked_out: u64) -> u64 {
+fn queued_outside(listing: &Listing, attribution: &Attribution, used_by_others: u64) -> u64 {
     if listing.reserved_for_jobs == 0 {
         return attribution.queued_by_others;
     }
 
     // Those who wait at the server cannot get the seats that it keeps for our jobs.
-    let out_of_reach = checked_out + listing.reserved_for_others + listing.reserved_for_jobs;
+    let out_of_reach = used_by_others + listing.reserved_for_others + listing.reserved_for_jobs;
     attribution.queued_by_others.min(listing.issued.saturating_sub(out_of_reach))
 }
 
@@ -166,7 +174,7 @@ impl Attribution {
         for (host, lines) in &listing.hosts {
             let mut workers = 0;
             for session in seats.sessions_on(seat_type, host) {
-                // The line that matches a session started during the reading may belong to its predecessor.
+                // If the session started after the reading began, the line may belong to an earlier job on its host.
                 let is_listed = workers < lines.checked_out && session.since <= began;
                 let evidence = seats.evidence.sessions.get(&session.id);
                 if is_listed && evidence.is_some_and(|evidence| !evidence.is_confirmed) {
@@ -177,7 +185,7 @@ impl Attribution {
 
             let matched = lines.checked_out.min(workers);
             attribution.matched += matched;
-            attribution.checked_out_by_others += lines.checked_out - matched;
+            attribution.listed_for_others += lines.checked_out - matched;
             attribution.queued_by_others += lines.queued.saturating_sub(workers - matched);
         }
         attribution

@@ -1,5 +1,7 @@
 //! Seat types that are bound to a feature of another license server. Only since rules version 8.
 //!
+//! That server is a *source*. An agent polls it, and each *reading* has the value of a *meter* for each feature.
+//!
 //! The other server still grants the seats; the queue only decides when a job starts. A session's workers are the
 //! number of that server's seats that it needs. A checkout is granted if
 //!
@@ -7,9 +9,10 @@
 //! workers held + workers requested + outside + spare + withheld <= issued
 //! ```
 //!
-//! `outside` is the part of the server's usage that no session explains. It is computed per host at each reading,
-//! because a session starts before its program checks out and ends after the program has checked in. For
-//! `withheld`, see [`evidence`](super::evidence).
+//! `issued` is the server's total, and `spare` is what the operator wants to leave free for others. `outside` is the
+//! part of the server's usage that no session explains. It is computed per host at each reading, because a session
+//! starts before its program checks out and ends after the program has checked in. `withheld` seats were free at the
+//! last reading, but may have been taken since (see [`evidence`](super::evidence)).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -403,7 +406,8 @@ pub(super) fn bound(seats: &mut Seats, seat_type: &Name, binding: &Binding) {
     }
     seats.bindings.former.remove(seat_type);
 
-    // The rules of a type outlast it. Nobody can see them then, so a new type must not inherit them.
+    // When a type is removed, its rules, limits and reservations stay in the state, where no operator can see them.
+    // Clear them, so that a new type of the same name does not inherit them.
     if !seats.types.contains_key(seat_type) {
         seats.rules.remove(seat_type);
         seats.sharing.forget(seat_type);

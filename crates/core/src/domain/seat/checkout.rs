@@ -1,5 +1,12 @@
 //! Seat checkout. Seats, workers, reservations, access lists and limits are checked in one decision, so the last seat
 //! is never granted twice.
+//!
+//! A checkout first passes the checks that apply even if it could wait (`admit`). It then gets a seat if one is free
+//! and no waiting client comes first. Otherwise it is queued, if it has asked for that, or refused.
+//!
+//! A licensed type has a number of seats, which share a number of *workers* (parallel tasks). A *bound* type gets its
+//! seats from another license server, and a request's workers are the number of seats that it needs there. Seats can be
+//! reserved for a *principal*, which is a user or a group.
 
 use super::binding::BoundType;
 use super::event::SeatEvent;
@@ -84,13 +91,15 @@ fn decide_for_type(
     let name = &seat_type.name;
     let mut entry = admit(state, &intent.actor.user, request, seat_type)?;
 
+    // The index is active since rules version 11. Both functions call `allocate` below, and also consider the queue.
     let allocate = if seats.index.is_active { queue::newcomer::allocate } else { queue::legacy::allocate };
     let refusal = match allocate(seats, seat_type, &entry, request.queue, state.now) {
         Ok(allocation) => return Ok(taken(state, request, entry, allocation)),
         Err(refusal) => refusal,
     };
 
-    // Waiting cannot help a request that is larger than the type or a limit. The size of a renewal is still unknown.
+    // Waiting cannot help a request that is larger than the type or a limit. An expired type is an exception, because
+    // its renewal may be large enough.
     let exceeds_type = entry.need.least > max_workers(seats, seat_type) && !is_expired(seats, seat_type);
     let exceeds_limit = matches!(refusal, Refusal::TokenLimit { limit, asked, .. } if asked > limit);
     if !request.queue || exceeds_type || exceeds_limit {
@@ -101,7 +110,8 @@ fn decide_for_type(
         return Err(Refusal::TooMany { what: "clients in line for one type".into(), limit: max_waiting });
     }
 
-    // A user's jobs are ordered by id, so a job that gets its earlier id back keeps its position.
+    // A job that has returned its seat in order to ask again gets its earlier id back. A user's jobs are ordered by id,
+    // so it keeps its position.
     entry.id = seats.evidence.place_of(name, &entry.user, &request.client).unwrap_or(entry.id);
     Ok(SeatEvent::Queued { entry: Box::new(entry) })
 }
@@ -372,6 +382,8 @@ fn allocate_bound(
     let reservation = reservation_of(seats, seat_type, principals);
     let unused = seats.free_bound_workers(&seat_type.name, now);
 
+    // A client may use the unreserved seats and its own reserved ones. Before rules version 9, when `evidence` is
+    // empty, it could use only one of the latter.
     let own = if seats.evidence.types.contains_key(&seat_type.name) {
         bound_queue::reserved_for(seats, &seat_type.name, principals)
     } else {

@@ -1,4 +1,7 @@
 //! Seat events. Like all events, they contain everything needed to apply them.
+//!
+//! A *bound* type gets its seats from a feature of another license server, of which an agent takes periodic *readings*.
+//! A session's *token* is its credential, whereas the `tokens` of a limit are a number of seats.
 
 use serde::{Deserialize, Serialize};
 
@@ -114,7 +117,8 @@ pub enum SeatEvent {
     Counted { seat_type: Name, count: Count },
     /// The last reading of a bound type became stale.
     CountExpired { seat_type: Name },
-    /// Like `Counted`. This and all later variants exist since rules version 9.
+    /// Like `Counted`, with the server's reservations and queue, and the sessions that it lists. This and all later
+    /// variants exist since rules version 9.
     Assessed { seat_type: Name, count: Count, assessment: Box<Assessment> },
     /// The job of a session has ended in this way. The session ends with the next event.
     Finished { id: u64, ending: Ending },

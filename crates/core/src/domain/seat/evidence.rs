@@ -1,5 +1,8 @@
 //! What is known about the seats of a bound type between two readings (since rules version 9).
 //!
+//! A *bound* type queues jobs for the seats of another license server, and a *reading* is an agent's periodic report of
+//! that server's status.
+//!
 //! A reading says how many seats are free, as [`assessment`](super::assessment) explains. Desktops can take those seats
 //! at any time, and the only sign of that before the next reading is a job that the server refuses. Clients cannot be
 //! relied on to report a refusal, so the cluster uses only the readings and the way that sessions end:
@@ -102,6 +105,7 @@ pub struct TypeEvidence {
 /// The additional state of a session of a bound type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionEvidence {
+    /// The number of the server's seats that the session counts as.
     pub weight: Weight,
     /// The reserved seats that it uses beyond its first, which is in [`Session::reservation`].
     pub reserved: Vec<(Principal, u64)>,
@@ -325,7 +329,8 @@ pub(super) fn job_finished(seats: &mut Seats, id: u64, ending: Ending, now: Mome
             seats.evidence.requeue(&session, now);
             false
         }
-        // An unused seat casts no doubt on the reading, but only that reading says that it is free.
+        // The job never ran, so it gives no reason to doubt the reading. It has not shown that its seats exist either,
+        // so they go to the next job at once only if the reading is still trusted.
         Ending::Unused => {
             seats.evidence.keep_place(&session, now);
             !is_in_doubt(seats, &session.seat_type)
@@ -351,7 +356,8 @@ pub(super) fn session_ended(seats: &mut Seats, session: &Session, now: Moment) {
         return;
     }
 
-    // The count matters even if it is stale, because a slow reading that began before now may still renew it.
+    // Passing `Moment(0)` ignores the age of the last reading. Its free seats must be withheld even if it is too old,
+    // because a slow reading that began before now may still arrive and report them as free.
     let free = seats.free_bound_workers(&session.seat_type, Moment(0));
     if let Some(evidence) = seats.evidence.types.get_mut(&session.seat_type) {
         evidence.withheld += free;

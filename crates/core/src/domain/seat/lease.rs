@@ -1,4 +1,8 @@
 //! Operations on a seat after checkout: renewing, claiming, borrowing, returning and releasing it.
+//!
+//! A client *claims* a seat to get a new token (credential) for it, for example after it was granted from the queue. It
+//! *borrows* a seat to use it offline, without heartbeats. A holder *returns* their own seat, whereas an operator
+//! *releases* somebody else's.
 
 use std::collections::BTreeSet;
 
@@ -86,7 +90,8 @@ pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Optio
     }
 }
 
-/// Returns the events of a checkout whose client has asked for a short lease. Only a bound type has such leases.
+/// Returns the events of a checkout whose client has asked for a short lease. The wish is ignored unless the type is
+/// bound to another license server.
 pub(super) fn shorten(state: &State, mut granted: SeatEvent) -> Vec<Event> {
     let is_bound = |seat_type: &str| state.seats.bindings.types.contains_key(seat_type);
     let id = if let SeatEvent::Taken { session, .. } = &mut granted
@@ -150,6 +155,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     binding::check_not_bound(state, seat_type)?;
 
     let rules = state.seats.rules_of(seat_type);
+    // A borrowed seat that was ended early still counts, because the signed proof for its offline use stays valid.
     let borrowed = state.seats.tally(seat_type).borrowed + proofs::without_seat(state, seat_type);
     if !session.borrowed && borrowed >= rules.borrow_seats {
         return Err(Refusal::BorrowBeyondLimit { seat_type: seat_type.clone(), borrowed, limit: rules.borrow_seats });
@@ -157,6 +163,7 @@ pub(super) fn borrow(state: &State, stamp: &Stamp, actor: &Actor, id: u64, for_m
     crate::domain::name::check_range("for_ms", for_ms, 1_000, rules.borrow_ms)?;
 
     let wanted = stamp.at.plus_ms(for_ms);
+    // If sessions of this type are assigned to specific licenses, those licenses determine the end.
     if cover::decides_borrows(state, seat_type) {
         return Ok(SeatEvent::Borrowed { id, until: cover::borrow_until(state, session, wanted)? });
     }
@@ -203,6 +210,7 @@ pub(super) fn licensed_until(state: &State, session: &Session, from: Moment, wan
     let is_rival = |other: &Session| other.borrowed && other.seat_type == session.seat_type && other.id != session.id;
     let has_room = |at: Moment| {
         let seats = sum_at(&seat_grants, at);
+        // A session without workers cannot run short of them, so they count as unlimited.
         let workers = if session.workers > 0 { sum_at(&worker_grants, at) } else { u64::MAX };
 
         // The totals usually show that there is room, without a visit to any session.

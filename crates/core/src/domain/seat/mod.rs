@@ -2,6 +2,10 @@
 //!
 //! A session holds one seat, and possibly workers, until it is returned or its lease ends. If no seat is free, a client
 //! may wait in a queue. No function here loops over all sessions, because every query uses an index.
+//!
+//! A seat type is either *licensed*, or *bound* to a feature of a *source*, which is another license server. *Workers*
+//! are the parallel tasks that a licensed seat may run or, for a bound type, the seats that a job needs from that
+//! server.
 
 mod apply;
 pub mod assessment;
@@ -90,7 +94,8 @@ pub enum SeatCommand {
     /// token replaces the first.
     Checkout {
         request: Checkout,
-        /// True if the client's job outlives its lease, which can therefore be short if the type is bound.
+        /// Asks for a short lease, so that a dead client is noticed sooner. This suits a client whose job keeps running
+        /// if the lease ends. It is ignored unless the type is bound.
         short_lease: bool,
     },
     /// Extends the actor's own session or queue entry by another lease.
@@ -146,7 +151,8 @@ pub enum SeatCommand {
     },
     /// Removes a type's binding. Its sessions continue.
     Unbind { seat_type: Name },
-    /// Limits the tokens that a user, or the members of a group together, may hold; 0 removes the limit.
+    /// Limits what a user, or the members of a group together, may hold; 0 removes the limit. These `tokens` are not
+    /// credentials, but licensed seats or the workers of a bound type.
     Limit { seat_type: Name, principal: Principal, tokens: u64 },
     /// Ends the queue entries of a user, for one type or for all.
     CancelWaiting { seat_type: Option<Name>, user: Name },

@@ -7,6 +7,9 @@
 //!
 //! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.
+//!
+//! For example, a lease of 15 minutes has 4 left when an outage begins. Afterward it has 15 again. If a second outage
+//! begins 5 minutes later, and the client has not renewed, it has 10 left after that one.
 
 use std::sync::Arc;
 

@@ -71,14 +71,16 @@ pub struct Seats {
     pub queue_entries: Map<u64, Arc<QueueEntry>>,
     /// Daily statistics by day and type.
     pub days: Map<(Day, Name), SeatDay>,
-    /// The ends of borrow proofs that outlast their sessions, by type and session.
+    /// When the signed proofs for offline use expire, if they outlast their sessions. The key is the type and session.
     pub proofs: Map<(Name, u64), Moment>,
     /// The licenses that cover each session.
     pub covers: Covers,
     pub outages: Outages,
     /// The types whose seats belong to other license servers.
     pub bindings: Bindings,
+    /// What is known about those servers' seats between two polls.
     pub evidence: Evidence,
+    /// The orders of the queues, and the limits of users and groups.
     pub sharing: Sharing,
 
     /// The order of all queues. This field and those below are derived from the ones above, and from the user groups.
@@ -100,7 +102,8 @@ pub struct Seats {
     pub tokens: Map<u64, u64>,
     /// Types whose queue can advance now.
     pub ready: Set<Name>,
-    /// The value of this predicate under the active rules. It is copied here because `ready` depends on it.
+    /// A copy of `Rules::gives_workers_to_waiting_clients` for the active rules version. The code that computes `ready`
+    /// needs it, and sees only this struct.
     pub gives_workers_to_waiting_clients: bool,
 }
 

@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The number of seats that a session counts as in reservations, peaks and statements. For a bound type, this is its
-/// number of workers. Any other session counts as one seat, however many workers it has.
+/// The number of seats that a session counts as in reservations, peaks and statements.
+///
+/// If its type is bound to another license server, a session's workers are the seats that it takes from that server, so
+/// 4 workers count as 4 seats. Any other session counts as one seat, however many workers it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Weight(u64);
 

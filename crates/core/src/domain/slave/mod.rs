@@ -1,4 +1,9 @@
 //! Slaves and their usage reports. See [`super::usage`] for how a report is counted.
+//!
+//! A slave's id is called its GUID. So that each report is counted once, a slave gives its reports increasing
+//! *sequence* numbers within an *epoch*, and starts a new epoch if it loses track of them. Numbers that have not
+//! arrived form *gaps*. If there are too many gaps or epochs, the oldest is *closed*, and its reports are refused. A
+//! report without a number needs a unique *report id* instead.
 
 pub mod lookup_cache;
 pub mod pattern;
@@ -21,7 +26,7 @@ use super::refusal::Refusal;
 use super::state::State;
 use super::time::{Day, Moment};
 
-/// Maximum number of reports in one intent, so that applying it takes well under 20 ms.
+/// Maximum number of reports in one intent (write request), so that applying it takes well under 20 ms.
 pub const MAX_REPORTS_PER_INTENT: usize = 2_500;
 /// Maximum number of rows in one report.
 pub const MAX_ROWS_PER_REPORT: usize = 10_000;

@@ -1,5 +1,8 @@
 //! The table of all slaves, which consists of an array of slaves and a separate index by GUID.
 //!
+//! A slave's GUID is its id, and its *slot* is its position in the array. A *frozen view* is a clone of the state that
+//! readers use while writes continue, and which shares all unchanged memory with it.
+//!
 //! Every report changes a slave. The slave and the tree nodes on its path must then be copied, because a frozen view
 //! still refers to the old ones. The index changes only when a slave is added or removed. The array is a tree with a
 //! small branching factor, so a copy updates tens of reference counts instead of hundreds, however many slaves exist.
@@ -103,6 +106,7 @@ impl Slot {
     }
 }
 
+/// All slots are equal, so that a hint does not affect the comparison of the reports that carry it.
 impl PartialEq for Slot {
     fn eq(&self, _other: &Slot) -> bool {
         true

@@ -1,7 +1,11 @@
 //! Transient slaves, such as a team on one host, which report only while they have usage (since rules version 9).
 //!
-//! A slave declares itself transient through the name of its epoch. That needs no new field in usage reports, which
-//! older nodes would reject, and only an account that may report for the slave can do it.
+//! Each usage report names an *epoch*, the series within which the slave numbers its reports. A slave declares itself
+//! transient with a prefix in that name. That needs no new field in usage reports, which older nodes would reject, and
+//! only an account that may report for the slave can do it.
+//!
+//! Transient slaves are removed after a week without a report. Whenever an agent checks in, a *sweep* examines the next
+//! few slaves in the order of their ids.
 
 use std::ops::Bound;
 
@@ -33,6 +37,7 @@ pub fn is_idle(state: &State, id: &str) -> bool {
 /// Examines the slaves that follow `after`. Returns the expired ones, and the value of `after` for the next sweep.
 pub(in crate::domain) fn sweep(state: &State, after: &str) -> (Vec<SlaveId>, SlaveId) {
     let slaves: Vec<_> = state.slaves.range(Bound::Excluded(after), Bound::Unbounded).take(MAX_SWEPT).collect();
+    // At the end of the table, the empty id makes the next sweep start from the beginning.
     let next = slaves.get(MAX_SWEPT - 1).map(|last| last.id.clone()).unwrap_or_default();
 
     let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < state.now && is_transient(state, slave);

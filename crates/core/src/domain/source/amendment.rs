@@ -1,6 +1,11 @@
 //! Changes to the description of a source that is read by a status program (since rules version 9).
 //!
-//! Such a source may have thousands of features, and one reading may show only some of them.
+//! A *source* is another license server, and its *status program* is the vendor's tool that an agent runs to take a
+//! *reading*. The source's *description* has a *meter* for each licensed feature, and a license for each of the
+//! feature's expiry dates.
+//!
+//! There may be thousands of features, and one reading may show only some of them. [`FeatureObservation`] therefore
+//! merges a reading with the stored description, and an [`Amendment`] puts only the difference into the journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,7 +102,8 @@ impl FeatureObservation<'_> {
             let is_counted = self.counted.contains(&meter.name);
             let old = old_licenses.remove(&meter.name).unwrap_or_default();
             let new = new_licenses.remove(&meter.name).unwrap_or_default();
-            // A feature that is still served after its last known date must have been renewed.
+            // Keep the old dates if the reading adds nothing to them. But if they have all passed and the server still
+            // counts the feature, it must have been renewed, so they are dropped.
             let is_plausible = !is_counted || old.iter().any(|license| !is_undated(license) && license.expires > now);
             let licenses = if is_plausible && self.says_less(&new, &old) { old } else { new };
 

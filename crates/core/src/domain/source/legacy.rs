@@ -1,4 +1,7 @@
-//! How older rules decide about sources.
+//! How rules before version 9 treat *sources*, the other license servers that agents monitor.
+//!
+//! They have neither *surveys* (readings that list who holds each seat) nor *amendments* (partial updates of a source's
+//! licenses). They also keep the history of only a few *meters* (counted quantities) that a source no longer has.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,14 @@
 //! Sources, which are third-party license servers that an agent monitors. A source records what the server reported and
 //! when. It grants nothing, unless a seat type is [bound](super::seat::binding) to one of its meters.
+//!
+//! A *meter* is something that the server counts, such as the seats of one feature. An agent sends:
+//!
+//! - a *description*, which lists the server's licenses and meters;
+//! - *readings*, which have the current values of the meters;
+//! - a *verdict*, which is the server's own opinion of whether it is licensed;
+//! - *surveys*, which come with readings from a vendor's status program, and say who holds the seats.
+//!
+//! An account is *scoped* if it may report only for a certain source or certain slaves.
 
 pub mod amendment;
 mod legacy;
@@ -320,7 +329,8 @@ fn check_description(state: &State, name: &Name, description: &Description, max_
 
 /// Checks that all sources together stay within `max_items` if the source `name` gets this description.
 fn check_total_items(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
-    // Former meters count once their history is kept without a limit of its own.
+    // Since rules version 9, meters that are no longer described but still have a history count too. Older rules limit
+    // those separately.
     let size = |description: &Description, series: usize| {
         let meters = description.meters.len();
         description.licenses.len() + if state.rules.has_surveys() { meters.max(series) } else { meters }
@@ -334,7 +344,8 @@ fn check_total_items(state: &State, name: &Name, description: &Description, max_
     let series: BTreeSet<&Name> = kept.map(|(name, _)| name).chain(described).collect();
     let own = size(description, series.len());
 
-    // Scoped accounts may have exceeded `max_items`, which must not block a renewal on another source.
+    // A description that does not grow is always accepted. Scoped accounts have a higher limit, so the total may
+    // already exceed this actor's `max_items`, which must not keep a renewed license from being recorded.
     if state.rules.has_account_limits() && stored.is_some_and(|stored| own <= size_of(stored)) {
         return Ok(());
     }

@@ -1,7 +1,8 @@
-//! Readings of a status program, which say who holds each feature (since rules version 9).
+//! Stores *surveys*, which say who holds the seats of each feature of another license server (since rules version 9).
+//! An agent takes such a reading by running the status program of that server, which is called a *source*.
 //!
-//! A command has the whole reading, but its event has only the changes. Its record is never an audit record, because it
-//! may contain user names.
+//! A command has the whole reading, but its event has only the changes since the last one. It may contain user names,
+//! so it is never among the journal records that are kept forever.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -121,6 +122,7 @@ pub(in crate::domain) fn decide(state: &State, source: &Name, reading: &Reading,
     let stored = state.sources.get(source).cloned().unwrap_or_default();
     let began = state.now.minus_ms(survey.age_ms);
     let mut values: BTreeMap<Name, u64> = reading.values.iter().cloned().collect();
+    // Seat types that queue jobs for this server (*bound* types) get their new counts from the complete reading.
     let counts = assessment::assess(state, source, &values, survey);
 
     // Only described features are stored, because the limits of a source apply to its description.

@@ -1,4 +1,5 @@
-//! The stored layout of a log entry: a stamp, followed by intents.
+//! The stored layout of a Raft log entry, or *batch*: the leader's time (the *stamp*), followed by write requests
+//! (*intents*).
 //!
 //! An entry begins with one byte for its format. The stamp and each intent are then preceded by their length, in four
 //! little-endian bytes.
@@ -29,6 +30,7 @@ pub fn encode_batch(stamp: &Stamp, intents: &[Bytes]) -> Bytes {
         times => (SET_TIME_FORMAT, codec::encode(SET_TIME_FORMAT, &(stamp, times))),
     };
 
+    // The 5 bytes are the format and the length of the stamp.
     let size = head.len() + 5 + intents.iter().map(|intent| intent.len() + 4).sum::<usize>();
     let mut batch = Vec::with_capacity(size);
     batch.push(format);

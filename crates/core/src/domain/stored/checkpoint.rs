@@ -2,6 +2,10 @@
 //!
 //! A checkpoint is a sequence of chunks, so that a million slaves are never encoded as one value. It is written from a
 //! frozen view while the ledger continues to apply records.
+//!
+//! The first chunk is the *frame*: the state without its large collections, and without the fields that serde skips.
+//! The following chunks fill those in, and the loader rebuilds derived data at the end. An empty collection produces no
+//! chunk, so adding a new kind of chunk does not change the bytes of a state that does not use it.
 
 use std::sync::Arc;
 
@@ -479,6 +483,7 @@ fn load(state: &mut State, chunk: Chunk) {
         Chunk::Slaves(slaves) => slaves.into_iter().for_each(|slave| put_slave(state, slave)),
         Chunk::PoolUsers(users) => {
             for (pool, id) in users {
+                // Use the slave's own copy of the id, so that both share one allocation.
                 let id = state.slaves.get(&id).map_or(id, |slave| slave.id.clone());
                 state.placements.pool_users.insert((pool, id.into()));
             }

@@ -1,5 +1,7 @@
-//! Encodes the command inside a conditional one as bytes, so that its variant is known before it is decoded. Damaged bytes
-//! could otherwise nest commands until the stack overflows.
+//! The encoding of the inner command of a *conditional* command, which is one with a precondition such as `If-Match`.
+//!
+//! The inner command is stored as a byte string, so that its variant can be checked before it is decoded. Damaged bytes
+//! could otherwise nest conditional commands until the stack overflows.
 
 use serde::de::Error as _;
 use serde::{Deserialize as _, Deserializer, Serialize as _, Serializer};

@@ -1,4 +1,5 @@
-//! The encoding of intents in the log.
+//! The encoding of *intents*, the write requests in the Raft log. The first byte selects one of three formats: a plain
+//! intent, an intent followed by its *origin* (such as the client's address), or a batch of usage reports.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -52,7 +53,8 @@ impl Intent {
         }
 
         let parts = IntentRef { id, actor, key, command };
-        // Version 0.1 cannot decode an origin, and bulk records do not store one.
+        // Version 0.1 cannot decode an origin. It is also only needed for audit records, which the journal keeps
+        // forever.
         let keeps_origin = rules.has_record_details() && command.kind().class() == Class::Audit;
         Bytes::from(match origin {
             Some(origin) if keeps_origin => codec::encode(ORIGIN_FORMAT, &(parts, origin)),

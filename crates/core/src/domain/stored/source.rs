@@ -1,4 +1,8 @@
 //! The stored layout of the commands about sources.
+//!
+//! A released variant can never change, so a command that gained a field has a further variant here. `conversions!`
+//! maps in both directions between these variants and the commands that the rules use. Those under `same` are alike in
+//! both.
 
 use std::sync::Arc;
 

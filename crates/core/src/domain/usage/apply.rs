@@ -1,4 +1,8 @@
 //! Applies counted reports to the state: to their slaves, the day, the pools, and the related indexes.
+//!
+//! The result of each report has already been decided. A *late* report counts toward an earlier day. A slave's
+//! *placement history* lists the pools that it has been in, and determines which warnings it gets. Duplicates are
+//! recognized by a report's sequence number within its *epoch* (a series of numbers) or, if it has none, by its id.
 
 use std::sync::Arc;
 
@@ -175,8 +179,8 @@ impl Slave {
 /// If a slave is known only by a UUID and its report names exactly one host, uses that host as the slave's label.
 #[cold]
 fn label_by_host(state: &mut State, report: &ReportRef<'_>) {
-    // Skip reports with enough rows to be squashed. Their hosts may be missing now but present when the record is
-    // replayed, and both cases must give the same result.
+    // A report with this many rows may be squashed, which merges its rows and drops their hosts. Skip it, because the
+    // hosts may be missing now but present when the record is replayed, and both cases must give the same result.
     if report.rows.len() > state.settings.squash_threshold as usize {
         return;
     }
@@ -232,10 +236,11 @@ fn touch(state: &mut State, counted: &CountedReport<'_>) {
 }
 
 fn remember_id(state: &mut State, report: &ReportRef<'_>) {
+    // Removing up to two expired ids for each new one lets the table shrink, without a long pause.
     state.report_ids.forget_stale(state.now, 2);
     let id = id_hash(report.slave, &report.report_id);
-    // Remember the id for an hour after the report's arrival or its timestamp, whichever is later. The timestamp may be
-    // up to an hour in the future.
+    // The id must be remembered for an hour after the report's timestamp, which may be up to an hour in the future. The
+    // table keeps an id for an hour after the time given here, so pass the latest possible timestamp.
     state.report_ids.insert(id, state.now.plus_ms(REPORT_ID_MEMORY_MS));
     debug_assert!(state.report_ids.is_consistent(), "each report id has one time");
 }

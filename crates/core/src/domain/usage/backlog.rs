@@ -1,5 +1,8 @@
 //! Counts a reporter's backlog, which may reach into days that are final (since rules version 10).
 //!
+//! A *backlog* consists of the usage reports that could not be delivered earlier. A day accepts ordinary reports for a
+//! few days after its end, and is then *final*: its totals no longer change, and further usage is stored beside them.
+//!
 //! Every report passes the checks of an ordinary one, and is counted as such if its day still accepts it. A reporter can
 //! therefore send its reports in order, without knowing where that limit is. The others become [`late_usage`].
 
@@ -124,6 +127,7 @@ impl<'a> BatchCounter<'_, 'a> {
             if sent.day < adjustment::first_day(state) {
                 return Err(ReportRefusal::TooOld);
             }
+            // If the cluster has discarded the slave's sequence numbers since, it cannot rule out a duplicate.
             if !forgotten::remembers(state, report.slave, &sent.report.epoch, sent.earliest_attempt(state.now)) {
                 return Err(ReportRefusal::Forgotten);
             }
@@ -160,7 +164,8 @@ fn result_event(state: &State, actor: &Actor, sent: &BacklogReport, mut counted:
         return Event::ReportCounted(ReportCounted::from(&counted));
     }
 
-    // A report without permission must not change anybody's statement. The length of its names has not been checked.
+    // A report for a slave that the account may not report for must not affect any pool's figures. It was refused
+    // before the length of its names was checked, so they are truncated for the journal.
     let is_foreign = counted.status == ReportStatus::Refused(ReportRefusal::NotYourSlave);
     if is_foreign {
         shape::shorten(&mut counted.report);
@@ -184,7 +189,8 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
     if matches!(event.report.status, ReportStatus::Late(_)) {
         // A new slave joins its pool today, so that it does not inherit the pool's earlier warnings.
         let today = state.calendar.today;
-        apply::update_slave(state, &CountedReport::from(&event.report), today, false);
+        let counts_toward_today = false;
+        apply::update_slave(state, &CountedReport::from(&event.report), today, counts_toward_today);
     }
     late_usage::reported(state, event);
 }

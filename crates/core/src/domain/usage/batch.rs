@@ -1,15 +1,27 @@
-//! The binary encoding of report batches. A name that repeats within a batch is written only once.
+//! The binary encoding of batches of usage reports. Reports are the most frequent writes, so they have a compact format
+//! of their own instead of using serde.
 //!
-//! The log and the journal use the same encoding for reports and their results. A report is encoded when it is read
-//! from the socket, and stays encoded until its response is sent.
+//! A [`ReportBatch`] holds the reports as slaves sent them. It is part of an *intent*, which is a write request in the
+//! Raft log. A [`CountedBatch`] adds the *result* of each report: whether it was counted, and in which pool. It is part
+//! of the *record* that the journal stores for the intent. Both follow a header that the intent or record writes
+//! itself.
 //!
 //! A report has these parts, of which those in brackets are present only if its flags say so:
 //!
 //! ```text
-//! flags, slave, [sequence], [epoch, report id, pool], [time], [gauges], [number of rows], rows
+//! flags, slave, [sequence], [epoch, report id, pool], [time], [levels], [number of rows], rows
 //! ```
 //!
-//! Its result follows as `[status], [pool], stack, bytes, [disallowed bytes]`, and shares the report's flags.
+//! The sequence number, epoch and report id serve to detect duplicates. *Levels* are named values such as a number of
+//! shards. Each *row* has a number of bytes, and four names that say where the data came from. Names other than the
+//! slave's are *coded*: one that has occurred earlier in the batch can be replaced by its index.
+//!
+//! A record stores the results in one of two ways:
+//!
+//! - In general, each report is followed by `[status], [pool], stack, bytes, [disallowed bytes]`, which share the
+//!   report's flags. Bytes are *disallowed* if the stack's licenses do not cover their kind of data.
+//! - If all reports were accepted unchanged into the same pool, the result is *uniform*. It is written once, followed
+//!   by a copy of the intent's bytes, so that nothing has to be encoded again.
 
 use std::fmt;
 
@@ -226,7 +238,8 @@ impl<'a> BatchWriter<'a, '_> {
     /// Appends a report.
     pub fn put(&mut self, report: &ReportRef<'a>) {
         *self.reports += 1;
-        report.write(0, &mut self.to);
+        let no_result_flags = 0;
+        report.write(no_result_flags, &mut self.to);
     }
 }
 
@@ -294,7 +307,8 @@ impl fmt::Debug for ReportBatch {
     }
 }
 
-/// The error returned to serde. An intent with reports uses its own format, [`BATCH_FORMAT`].
+/// The error returned to serde. The enum of all commands derives serde's traits, so a batch must implement them. They
+/// are not used, because an intent with reports has its own format, [`BATCH_FORMAT`].
 const NOT_BY_SERDE: &str = "a batch of reports has its own format, and cannot be written by serde";
 
 impl Serialize for ReportBatch {
@@ -320,7 +334,8 @@ struct UniformResult {
 impl UniformResult {
     fn from_reports(reports: &[CountedReport<'_>]) -> Option<UniformResult> {
         let first = reports.first()?;
-        // A report with several rows may have been squashed, but a report with a single row never is.
+        // Counting may merge the rows of a report, which then differs from the intent's bytes. That cannot happen to a
+        // report with a single row.
         let is_uniform = |counted: &CountedReport<'_>| {
             counted.status == ReportStatus::Accepted
                 && counted.pool == first.pool
@@ -333,6 +348,7 @@ impl UniformResult {
     /// Reads a report as it was sent, and gives it the result that all reports in the batch share.
     fn read<'a>(&self, counted: &mut CountedReport<'a>, from: &mut Reader<'a>) -> Option<()> {
         counted.report.read(from)?;
+        // The copied bytes still have the report's time. Counting clears it once the day is known, so do the same here.
         counted.report.time = None;
         counted.status = ReportStatus::Accepted;
         counted.pool = self.pool;
@@ -343,6 +359,7 @@ impl UniformResult {
 
     fn put(&self, to: &mut Vec<u8>) {
         let mut to = Writer::new(to, 0);
+        // The pool's number is stored plus one, so that 0 can stand for no pool.
         to.number(self.pool.map_or(0, |pool| u64::from(pool) + 1));
         to.bytes(self.stack.as_bytes());
     }
@@ -362,7 +379,8 @@ pub struct CountedBatch {
     /// is followed by its result.
     written: EncodedReports,
     uniform: Option<UniformResult>,
-    /// The position of each report's slave in the slave table, if known.
+    /// The position of each report's slave in the slave table, which saves a second lookup. This is only a hint, so it
+    /// is neither stored nor compared, and is empty after decoding.
     slots: Vec<Slot>,
 }
 

@@ -1,5 +1,9 @@
 //! Counting of usage reports. Each byte is counted exactly once, on its day and in its pool.
 //!
+//! Reports arrive in batches, one for each *intent* (write request). A slave numbers its reports within an *epoch*, and
+//! numbers that have not arrived form *gaps*. To bound the state, a slave's oldest gap or epoch is *closed* if it has
+//! too many, and reports that belong to it are then refused.
+//!
 //! A report is counted in two steps:
 //!
 //! 1. `count_reports` in this file decides the result. For each report, `BatchCounter::count_report` checks its form
@@ -284,6 +288,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         };
 
         match status {
+            // The number also looks new if the slave has been removed since the report was counted.
             SequenceStatus::New => Ok(forgotten::was_counted(self.state, report, sequence)),
             SequenceStatus::Counted => Ok(true),
             SequenceStatus::Refused(refusal) => Err(refusal),
@@ -429,7 +434,7 @@ pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
     u64::from_be_bytes(*hash.first_chunk::<8>().expect("a SHA-256 has 32 bytes"))
 }
 
-/// Returns the sum of each gauge across all slaves that have reported recently.
+/// Returns the sum of each level (a gauge, such as a number of shards) across all slaves that have reported recently.
 #[must_use]
 pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     let mut sums = BTreeMap::new();

@@ -1,4 +1,10 @@
 //! Assigns slaves to pools and keeps a history of the assignments, which is used to compute warnings.
+//!
+//! A history is a list of *steps*, each with a pool and the slave's first day in it. With the steps (day 3, web) and
+//! (day 7, shop), a slave gets the warnings of web for days 3 to 6, and those of shop from then on.
+//!
+//! A pool lists slaves by id (GUID) or by a *pattern* such as `web-*`, and a *catch-all* pool takes the rest. Only
+//! *active* pools are used, which are those whose stack is in the license group that is currently selected.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -93,7 +99,8 @@ pub fn pool_for_all(state: &State) -> Option<&Pool> {
 }
 
 impl Placement {
-    /// Returns the slave's pool at the end of `day`, or `None` if the history begins later.
+    /// Returns the slave's pool at the end of `day`: `Some(None)` if it was in no pool, and `None` if the history
+    /// begins later.
     #[must_use]
     pub fn on(&self, day: Day) -> Option<Option<PoolUid>> {
         self.steps.iter().rev().find(|(from, _)| *from <= day).map(|(_, pool)| *pool)
@@ -277,6 +284,7 @@ fn affected_slaves(state: &State, before: &Members, after: &Members) -> BTreeSet
         }
     }
     if before.all != after.all {
+        // A change of the catch-all pool can affect any slave, and the empty prefix matches them all.
         prefixes.push("");
     }
 

@@ -109,6 +109,7 @@ impl Default for CountedReport<'_> {
     fn default() -> Self {
         CountedReport {
             report: ReportRef::default(),
+            // This is a placeholder until the report is counted or its result is decoded.
             status: ReportStatus::Duplicate,
             pool: None,
             stack: Name::default(),

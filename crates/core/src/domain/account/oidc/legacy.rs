@@ -1,4 +1,5 @@
-//! How older rules decide about OpenID Connect.
+//! Refuses the OpenID Connect commands that were added in rules version 9, while the cluster still uses an older
+//! version.
 
 use super::OidcCommand;
 use crate::domain::refusal::Refusal;

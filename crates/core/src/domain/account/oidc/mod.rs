@@ -2,6 +2,9 @@
 //!
 //! A trust rule lets a job sign in as an existing user. A group link gives people an account of their own, and a place
 //! in a user group. The accepting node verifies the ID token; the token itself never reaches the log.
+//!
+//! A trust rule is *broad* if none of its claims is known to identify the holder, so that strangers might match it. An
+//! administrator can *mark* such a rule as intended.
 
 mod legacy;
 pub mod people;
@@ -366,6 +369,7 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     let oidc = &state.accounts.oidc;
     let group = user_group::find_group(state, name)?;
     check_roles(state, intent, &group.roles)?;
+    // The members of a group can view the pools that it owns, and the actor must have any right that they give away.
     if state.pools.owners.values().any(|owner| owner == name) {
         check_within_own(state, &intent.actor, &[Right::View])?;
     }

@@ -1,5 +1,9 @@
 //! Turns a verified ID token into a login. The actor of the command is the account to sign in to, so that the account's
 //! limits apply.
+//!
+//! A CI *job* signs in to an existing account, which must have a *trust rule* that matches the token's claims. A
+//! *person* gets an account of their own, if one of their groups at the identity provider is *linked* to a user group.
+//! The groups that the provider has named are stored as the person's *voucher*.
 
 use serde::{Deserialize, Serialize};
 
@@ -133,6 +137,7 @@ fn sign_in_person(state: &State, intent: &Intent, request: &SignIn, groups: &[Na
 
     if linked.is_empty() {
         events.extend(revoke_access(state, user));
+        // A refusal cannot change the state. If there is access to revoke, the command succeeds without a login.
         return if events.is_empty() { Err(OidcRefusal::NoLinkedGroup.into()) } else { Ok(events) };
     }
 

@@ -1,4 +1,8 @@
 //! Trust rules, which let jobs sign in as an existing user.
+//!
+//! A CI platform (the *provider*) gives each job a signed ID token, whose *claims* describe the job. A rule lists the
+//! claims that it requires, such as `project_path=chips/sim`. A rule with only `ref=main` is *broad*, because a
+//! stranger's project could match it too.
 
 use std::collections::BTreeMap;
 
@@ -118,6 +122,7 @@ pub(super) fn set(
 ) -> Result<Vec<Event>, Refusal> {
     let oidc = &state.accounts.oidc;
     check_not_above(state, intent, user, find_user(state, user)?)?;
+    // The admitted jobs could view the pools that the user's groups own, so the actor must have that right too.
     if owner::owned_by(state, user).next().is_some() {
         check_within_own(state, &intent.actor, &[Right::View])?;
     }

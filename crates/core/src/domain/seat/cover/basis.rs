@@ -1,7 +1,10 @@
-//! The license data that is included in a seat proof.
+//! Selects the license data for a *seat proof*, the signed message with which a vendor's program (the *verifier*)
+//! checks that its seat is licensed.
 //!
-//! A session's *cover* is a sequence of *stages*, each a set of licenses. A proof lists the first stage as its
-//! licenses, and the later stages as their renewals.
+//! If the licenses are restricted to *sites* (certain clusters), in which case `License::program` is set, each session
+//! is assigned specific ones. This *cover* is a sequence of *stages*, each a set of licenses for a period. A proof
+//! lists the first stage as its licenses, and the later stages as their renewals. Any other session counts against all
+//! licenses of its type together.
 
 use super::held_by_others;
 use super::holds::Amount;
@@ -43,7 +46,8 @@ pub fn basis<'a>(state: &'a State, session: &'a Session) -> Basis<'a> {
     let offers = Offers::new(state, seat_type);
     let stages = Planner::new(&offers, &covers.holds, session).keep(covers.stages_of(session.id));
     let Some((first, later)) = stages.split_first() else {
-        // Verifiers accept any numbers in a seat's later proofs. Only a seat that has ended stops a running program.
+        // No license has room for this session. A running program would not stop merely because a renewed proof shows
+        // too many seats in use, so the proof says that the seat ends now.
         let held = held_by_others(state, &covers.holds, session).plus(Amount { seats: 1, workers: session.workers });
         return Basis { renewals: Vec::new(), held, ends: state.now, ..whole_type };
     };

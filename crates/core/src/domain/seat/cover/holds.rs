@@ -1,5 +1,9 @@
 //! Tracks the seats and workers of each license that are set aside for seat proofs (*holds*).
 //!
+//! A *proof* is a signed message that tells a vendor's program that its seat is licensed. It cannot be revoked, so its
+//! share of the license must not go to another session too early. Its *grace* is how long the program may keep running
+//! after the lease has ended.
+//!
 //! A *live* proof is renewed with its session's lease. A *saved* proof belongs to a borrowed seat, and has a fixed end.
 //! A hold lasts until the proofs of both kinds have ended.
 

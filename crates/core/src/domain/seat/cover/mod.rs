@@ -1,11 +1,16 @@
 //! The assignment of licenses to the sessions of a vendor's program, since rules version 8.
 //!
+//! The program (the *verifier*) checks its seat with a signed *proof*. A *live* proof is renewed with the lease, and a
+//! *saved* proof belongs to a seat that is borrowed for offline use.
+//!
 //! A proof cannot be revoked, and a verifier sees only one proof at a time. For each session, the cluster therefore
 //! sets aside a seat and workers from specific licenses (*holds*) for as long as any of the session's proofs may be
 //! valid. A proof lists only those licenses. The holds on a license never exceed what it grants, so the valid proofs
 //! never add up to more seats, workers, features or releases than the vendor has licensed.
 //!
-//! These assignments (*covers*) are derived from seat and license events, and have no events of their own.
+//! A session's assignment is its *cover*. It consists of *stages*: the licenses that it uses now, and those that take
+//! over when these expire. `plan` chooses them from the `Offers`, which are the usable licenses of the seat type.
+//! Covers are derived from seat and license events, and have no events of their own.
 
 mod basis;
 mod holds;
@@ -89,7 +94,8 @@ impl Covers {
                 continue;
             }
 
-            // If the license is exceeded, keeping the hold would only cost another session its cover, too.
+            // The hold normally lasts until the last live proof has expired. But if more of the license is held than it
+            // grants, the hold ends now, or further sessions would lose their covers to make room.
             let is_exceeded = offers.is_exceeded(&self.holds, held_license);
             let rest_ms = if is_exceeded { 0 } else { MAX_PROOF_LEASE_MS + hold.grace_ms };
             self.holds.end_live(key, hold.live_until.min(offers.now.plus_ms(rest_ms)));
@@ -257,7 +263,8 @@ pub(super) fn borrow_until(state: &State, session: &Session, wanted: Moment) -> 
     let mut ends = wanted;
     holds.expire(state.now);
 
-    // A shorter borrow may be planned differently, and the event has to lead to the plan that was checked here.
+    // If the licenses end too early, shorten the borrow and plan again. The event stores only the end, and applying it
+    // plans the cover anew, so the plan for exactly that end must be checked here.
     loop {
         let planner = Planner { ends, borrowed: true, ..Planner::new(&offers, &holds, session) };
         let stages = planner.plan(covers.stages_of(session.id));

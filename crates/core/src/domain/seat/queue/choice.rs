@@ -1,7 +1,11 @@
-//! Chooses the next job of a queue.
+//! Chooses the next job of a seat type's queue. It changes nothing, so it also serves to explain why a job waits.
 //!
-//! Each waiting user *offers* one job. Users are in the same *class* if they have the same reservations and group
-//! limits. Limits count *tokens*: one for each worker of a bound type, and otherwise one for each seat.
+//! Each waiting user *offers* one job, and the index keeps these offers sorted by priority and the queue's order. A
+//! *principal* (a user or a group) can have reserved seats, and a limit on what it holds. Users with the same
+//! reservations and group limits form a *class*, which is given as the list of the principals that have them.
+//!
+//! Limits count *tokens*. A job needs one, unless its type is bound to another license server. It then needs one for
+//! each seat that it takes from that server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,8 +88,11 @@ pub(super) fn choose<'a>(seats: &'a Seats, definition: &SeatType, now: Moment) -
     choice
 }
 
-/// Returns the oldest request that seems too large for the server, if it precedes all offers and fits after all. That
-/// happens when the server's reservations have shrunk, because their peak is remembered for a day.
+/// Returns the oldest request that seems too large for the other license server, if it precedes all offers and fits
+/// after all.
+///
+/// Such a request is not among the offers. But the server's size is estimated from the most seats that it has reserved
+/// for others within a day, so the estimate is too low once those reservations have shrunk.
 fn oversized_that_fits<'a>(
     seats: &'a Seats,
     definition: &SeatType,
@@ -106,8 +113,8 @@ fn oversized_that_fits<'a>(
 impl<'a> Choice<'a> {
     /// Keeps room for a job in the limits of its groups, and returns false if one of them has none.
     ///
-    /// The groups are taken in the order of their names, like locks. A job that needs room in two busy groups could
-    /// otherwise find one of them full forever.
+    /// The groups are visited in the order of their names, and the room in earlier groups stays set aside while the job
+    /// waits for a later one. Otherwise, a job in two busy groups might never find room in both at the same time.
     fn keep_tokens(&mut self, seats: &Seats, seat_type: &Name, class: &'a [Principal], tokens: u64) -> bool {
         for group in class.iter().filter(|principal| matches!(principal, Principal::Group(_))) {
             let Some(room) = limits::room(seats, seat_type, group) else { continue };

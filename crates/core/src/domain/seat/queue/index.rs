@@ -1,6 +1,11 @@
 //! Keeps the offers of each queue sorted. A user's *offer* is the one job with which they compete for the next seat,
 //! and their *place* is its sort key together with whether it may start.
 //!
+//! Each seat type has a `Line`, with a `Waiter` for each waiting user. The offers are grouped by *class*, which means
+//! by the reservations and group limits that apply to their users. A *rank* is an inverted priority, so the lowest
+//! comes first. *Tokens* are what limits count: one for each job or, if the type is *bound* to another license server,
+//! one for each seat that the job takes there.
+//!
 //! Everything here is derived from the stored state, and a node that loads a checkpoint computes the same index. A
 //! change to a job or a session only recomputes the place of its user. A change of rules, limits, reservations,
 //! memberships or a server's size recomputes the places of all waiting users, but never visits their jobs.
@@ -18,7 +23,8 @@ use crate::domain::seat::{QueueEntry, Session, apply, bound_queue};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The number of consecutive ids that are counted together. It is about the square root of the longest queue.
+/// The number of consecutive job ids in a *block*. Jobs are counted by block, so that finding a position only has to
+/// add up the earlier blocks and walk through one. The size is about the square root of the longest queue.
 const BLOCK_IDS: u64 = 256;
 
 /// The index of all queues. Empty before rules version 11.
@@ -38,10 +44,12 @@ pub struct Index {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Line {
     pub(super) waiters: Map<Name, Arc<Waiter>>,
+    /// The sort keys of the offered jobs, by class.
     pub(super) offers: Map<Class, Set<Key>>,
-    /// The rank and id of each [`Place::oversized`].
+    /// The rank and id of each user's oldest job, if it is too large for a bound type's server.
     pub(super) oversized: Set<(u8, u64)>,
-    /// The rank, [`Place::passable_since`] and name of each user who can become overdue.
+    /// The rank, [`Place::passable_since`] and name of each user who will move to the front of a fair queue if others
+    /// pass them too often.
     pub(super) passable: Set<(u8, u64, Name)>,
     /// The number of jobs by rank and block of ids.
     pub(super) blocks: Map<(u8, u64), u32>,
@@ -83,6 +91,7 @@ impl Waiter {
     /// Returns the id of the first job in each lane, from the smallest size to the largest.
     pub(super) fn first_of_each_lane(&self) -> impl Iterator<Item = u64> {
         let firsts = std::iter::successors(self.lanes.get_min(), |(workers, address, _)| {
+            // No job has the id `u64::MAX`, so this skips the rest of the current lane.
             self.lanes.get_next(&(*workers, address.clone(), u64::MAX))
         });
         firsts.map(|(.., id)| *id)
@@ -242,7 +251,7 @@ pub(in crate::domain::seat) fn entry_left(seats: &mut Seats, entry: &QueueEntry)
         seats.sharing.turns.entry(key.clone()).or_default().chosen = None;
     }
 
-    // A dismissal is complete once the user has no job left that it applies to.
+    // A dismissal is an order to end a user's waiting jobs up to `last_id`. It is complete once none of them is left.
     if seats.sharing.dismissals.get(&key).is_some_and(|dismissal| oldest.is_none_or(|id| id > dismissal.last_id)) {
         seats.sharing.dismissals.remove(&key);
     }
@@ -330,7 +339,8 @@ fn update_places_after(seats: &mut Seats, session: &Session) {
     let Session { seat_type, user, address, .. } = session;
     update_place(seats, seat_type, user);
 
-    // Checkouts count waiting jobs against `per_address`, so jobs wait at a full address only after it was lowered.
+    // If the session's address has just reached its limit or dropped below it, all users who wait from that address are
+    // affected. This only matters after `per_address` was lowered, because checkouts count waiting jobs against it too.
     let Some(line) = seats.index.lines.get(seat_type) else { return };
     let Some(limit) = seats.rules_of(seat_type).per_address else { return };
     if (limit.saturating_sub(1)..=limit).contains(&limits::sessions_at(seats, seat_type, address)) {

@@ -1,5 +1,10 @@
 //! The queue before rules version 11. Entries are served by the priority and the reservations that they had when they
 //! began to wait, and then in the order of arrival.
+//!
+//! A *rank* is an inverted priority, so the lowest is served first. A *principal* is a user or a group, and *owns* the
+//! seats that are reserved for it. The seats of a *bound* type belong to another license server, and are known only
+//! from an agent's periodic *readings*. Since rules version 9, such a type has an entry in `seats.evidence.types`, and
+//! others may pass a request that is too large for that server.
 
 use super::index::block_of;
 use super::{current_need, granted};
@@ -146,7 +151,8 @@ pub(in crate::domain::seat) fn allocate(
     can_wait: bool,
     now: Moment,
 ) -> Result<Allocation, Refusal> {
-    // A client that cannot wait for the next reading would fail for certain, so it may try the withheld seats.
+    // When a reading may no longer be accurate, its free seats are withheld until the next one. Refusing a client that
+    // cannot wait would fail its job for certain, so it is allowed to try those seats.
     let unwithheld = if can_wait { None } else { evidence::without_withheld(seats, &definition.name) };
     let seats = unwithheld.as_ref().unwrap_or(seats);
     allocate_behind_queue(seats, definition, &request.principals, request.need, request.rank, now)

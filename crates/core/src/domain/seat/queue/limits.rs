@@ -1,6 +1,8 @@
 //! What the current rules and limits forbid a waiting job to do. Only held seats count against a limit here.
 //!
-//! Limits count *tokens*. A job of a bound type holds one for each worker, and any other job holds one.
+//! The limit of a *principal* (a user or a group) counts *tokens*. A job holds one, unless its type is *bound* to
+//! another license server. It then holds one for each seat that it takes there, which its request calls workers. The
+//! rules `per_user` and `per_address` count sessions instead.
 
 use std::fmt;
 
@@ -111,7 +113,8 @@ pub(super) fn has_restrictions(seats: &Seats, seat_type: &Name) -> bool {
         || seats.sharing.limits_of(seat_type).next().is_some()
 }
 
-/// Remembers which limits had no room for another job like the one that is ending.
+/// Remembers which limits had no room for another job like the one that is ending. `waited_for_seats_ms` does not count
+/// the time up to now for their jobs, because more seats would not have helped them.
 pub(super) fn note_full_limits(seats: &mut Seats, session: &Session, tokens: u64, now: Moment) {
     if seats.sharing.limits.is_empty() {
         return;

@@ -1,4 +1,5 @@
-//! The queue of a seat type, for licensed and bound types alike.
+//! The queue of a seat type. It works alike for types that a license provides, and for *bound* types, whose seats
+//! belong to another license server and are known from an agent's periodic *readings*.
 //!
 //! Each waiting user *offers* one job: their oldest that could start if enough seats were free. One function, `choose`,
 //! sorts the offers and serves the first. If that job does not fit yet, the free seats are kept for it, so that a large
@@ -6,7 +7,7 @@
 //! keeps its place and is passed.
 //!
 //! For example, Ann holds all 4 seats and has 500 jobs waiting when Bob submits 3. In the order of arrival, Bob's jobs
-//! come last. In the fair order, the next seat is Bob's, because he holds 0 tokens and she holds 3. So is the one after
+//! come last. In the fair order, the next seat is Bob's, because he holds 0 seats and she holds 3. So is the one after
 //! that, at 1 against 2. From then on they hold 2 each, and a seat that one of them returns goes back to that user.
 //!
 //! A seat that becomes free is granted by a separate record in the same log entry, so that no other node or client can
@@ -50,7 +51,8 @@ use crate::domain::name::Name;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// Maximum number of dismissed entries that one event ends.
+/// Maximum number of dismissed entries that one event ends. A user's entries are *dismissed* when they are all
+/// cancelled, or when the user is added to the deny list.
 const MAX_DISMISSED_PER_EVENT: usize = 100;
 
 /// Returns the next steps of all queues, until they have used up `budget`. Empty when no client can be served.
@@ -75,13 +77,14 @@ pub(in crate::domain) fn grants(state: &State, budget: usize) -> Vec<Event> {
     events
 }
 
-/// Returns how much of a batch's budget a step uses. A dismissed entry counts twice as much as an expired one, because it
-/// also ends in the copy.
+/// Returns how much a step uses of the budget that limits the work for one log entry. A dismissed entry counts twice,
+/// because it is removed both from the copy in `grants` and from the real state.
 fn cost(step: &SeatEvent) -> usize {
     if let SeatEvent::Ended { ids, cause: EndCause::Released | EndCause::Denied } = step { 2 * ids.len() } else { 1 }
 }
 
-/// Returns true if a type's queue has a step to take. A reading counts as current until its expiry is recorded.
+/// Returns true if a type's queue has a step to take. The result is cached, so it must not depend on the time. With
+/// `Moment(0)` as the time, a reading counts as current until an event records its expiry.
 pub(super) fn can_advance(seats: &Seats, seat_type: &Name) -> bool {
     seats.sharing.next_dismissal(seat_type).is_some() || next_step(seats, seat_type, Moment(0)).is_some()
 }
@@ -106,14 +109,16 @@ fn next_step(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> 
         return Some(granted(seats, grant.entry, grant.allocation, now));
     }
 
-    // A reading may be wrong, so it never ends an entry.
+    // End a request that needs more workers than the licenses grant. Bound types, which are those in `evidence.types`,
+    // are exempt, because the reading that gave their size may be wrong.
     let first = choice.first?;
     if !seats.evidence.types.contains_key(seat_type) && first.need.least > definition.workers {
         return Some(SeatEvent::Ended { ids: vec![first.id], cause: EndCause::Hopeless });
     }
 
-    // The fair order changes whenever a job ends. Once seats are kept for a request, it must stay first, or they would
-    // have been idle for nothing. It is not chosen earlier, so that a newcomer can still get the next free seat.
+    // The fair order changes whenever a job ends. Once free seats are kept for a large request, it is therefore marked
+    // as *chosen* and stays first, or they would have been idle for nothing. While not even the smallest request would
+    // fit, nothing is being kept, so the order may still change.
     let can_be_chosen = seats.sharing.order_of(seat_type) == Order::Fair && !turns::is_chosen(seats, first);
     let smallest = Need { least: 1, most: 1 };
     let keeps_seats = || checkout::allocate(seats, definition, &seats.principals_of(first), smallest, now).is_ok();

@@ -1,4 +1,16 @@
-//! Decides whether a new checkout gets a seat at once.
+//! Decides whether a new checkout gets a seat at once. A free seat is not enough, because the checkout must not take it
+//! from a job that is waiting ahead of it. If it is refused here, the caller may put it in the queue.
+//!
+//! 1. Check the limits of the request's *principals*, which are its user and the user's groups.
+//! 2. Grant a free seat if the queue would serve this request next. To find out, add it to a copy of the queue.
+//! 3. If the client cannot wait, try again with the withheld seats.
+//!
+//! The last step only concerns a *bound* type, whose seats belong to another license server that an agent polls. When
+//! the last poll may no longer be accurate, the seats that it found free are *withheld* until the next one. For
+//! example, 5 seats are withheld, and waiting jobs need 3. A client that cannot wait may have up to the other 2.
+//!
+//! Limits count *tokens*. A job of a bound type needs one for each seat that it takes from that server, and its `need`
+//! and `workers` are that same number. Any other job needs one token.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +36,8 @@ pub(in crate::domain::seat) fn allocate(
     now: Moment,
 ) -> Result<Allocation, Refusal> {
     let principals = &request.principals;
-    // A request that is too large for the type is refused for that reason, which no limit can change.
+    // Skip the limits if the request is larger than the whole type. `checkout::allocate` then refuses it for its size,
+    // which is the more useful reason, because raising a limit would not help.
     if request.need.least <= checkout::max_workers(seats, definition) {
         check_limits(seats, request)?;
     }
@@ -33,18 +46,27 @@ pub(in crate::domain::seat) fn allocate(
     if allocation.is_ok() && would_be_next(seats, definition, request, now) {
         return allocation;
     }
+
+    // If a job is already waiting for room in the limit of one of the user's groups, report that limit as the reason.
     if let Some(group) = choose(seats, definition, now).closed_group(principals) {
         return Err(limit_refusal(seats, request, group));
     }
 
-    // A client that cannot wait for the next reading would fail for certain, so it may try the withheld seats.
+    // The withheld seats may well be free. Refusing a client that cannot wait would fail its job for certain, so it is
+    // allowed to try them.
     if !can_wait && let Some(unwithheld) = evidence::without_withheld(seats, &definition.name) {
         return allocate_left_over(&unwithheld, definition, request, now);
     }
-    allocation.and_then(|_| Err(checkout::no_seat(seats, definition)))
+
+    match allocation {
+        // Enough seats are free, but a waiting job comes first.
+        Ok(_) => Err(checkout::no_seat(seats, definition)),
+        Err(shortage) => Err(shortage),
+    }
 }
 
-/// Refuses a request for which a limit has no room. A limit that it can never fit comes first.
+/// Refuses a request for which a limit has no room. If a limit is smaller than the request itself, the refusal names
+/// that one, so that the caller can tell that waiting will not help.
 fn check_limits(seats: &Seats, request: &QueueEntry) -> Result<(), Refusal> {
     let seat_type = &request.seat_type;
     let tokens = limits::tokens_of(seats, request);
@@ -72,6 +94,7 @@ fn limit_refusal(seats: &Seats, request: &QueueEntry, principal: &Principal) -> 
 
 /// Returns true if the request would be served at once after joining the queue.
 fn would_be_next(seats: &Seats, definition: &SeatType, request: &QueueEntry, now: Moment) -> bool {
+    // `lines` has an entry only for the types for which somebody is waiting.
     if !seats.index.lines.contains_key(&definition.name) {
         return true;
     }
@@ -91,6 +114,7 @@ fn allocate_left_over(
 ) -> Result<Allocation, Refusal> {
     let allocation = checkout::allocate(seats, definition, &request.principals, request.need, now)?;
 
+    // Check that the seats would suffice for this request and the waiting ones together.
     let together = request.need.least.saturating_add(competing_tokens(seats, request));
     match checkout::allocate(seats, definition, &request.principals, Need { least: together, most: together }, now) {
         Ok(_) => Ok(allocation),
@@ -99,6 +123,10 @@ fn allocate_left_over(
 }
 
 /// Returns the tokens that the waiting requests of the same or a higher priority could take within their limits.
+///
+/// Users who have the same reservations and group limits form a *class*, which is given as the list of the principals
+/// that have them. Each user's demand is capped by their own limit, and the sum of each class by the limits of that
+/// class. If two users wait for 4 tokens each, and their group has room for 5, the result is 5.
 fn competing_tokens(seats: &Seats, request: &QueueEntry) -> u64 {
     let seat_type = &request.seat_type;
     let Some(line) = seats.index.lines.get(seat_type) else { return 0 };
@@ -109,12 +137,13 @@ fn competing_tokens(seats: &Seats, request: &QueueEntry) -> u64 {
 
     let mut by_class: BTreeMap<&[Principal], u64> = BTreeMap::new();
     for (user, waiter) in &line.waiters {
+        // A user is `Offering` if the queue considers one of their jobs. A lower rank means a higher priority.
         if let Standing::Offering(class) = &waiter.place.standing
             && waiter.place.key.rank <= request.rank
             && competes(class)
         {
-            let room = limits::room(seats, seat_type, &Principal::User(user.clone())).unwrap_or(u64::MAX);
-            *by_class.entry(&**class).or_default() += waiter.workers.min(room);
+            let own_room = limits::room(seats, seat_type, &Principal::User(user.clone()));
+            *by_class.entry(&**class).or_default() += own_room.map_or(waiter.workers, |room| waiter.workers.min(room));
         }
     }
 

@@ -2,6 +2,10 @@
 //!
 //! Each user competes with one job at a time. In the *fair* order, the user who holds the fewest tokens comes first
 //! within a priority, and users who hold equally many take turns.
+//!
+//! *Tokens* are what limits count. A job holds one, unless its type is *bound* to another license server. It then holds
+//! one for each seat that it takes there, and may be too large to fit even if that server is idle. A user's
+//! *principals* are the user and their groups.
 
 use std::sync::Arc;
 
@@ -21,12 +25,13 @@ pub(super) struct Key {
     pub(super) rank: u8,
     precedence: Precedence,
     held_tokens: u64,
+    /// A number that grows each time the user is sent behind those who hold equally many tokens.
     turn: u64,
     /// The offered job or, if there is none, the user's oldest.
     pub(super) id: u64,
 }
 
-/// A claim that comes before the number of held tokens.
+/// A reason to serve a user first, however many tokens they hold. Earlier variants win.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Precedence {
     /// Free seats are being kept for the job.
@@ -71,7 +76,8 @@ pub(super) fn place(seats: &Seats, waiter: &Waiter, oldest: &QueueEntry) -> Plac
     let turn = seats.sharing.turns.get(&(seat_type.clone(), user.clone())).copied().unwrap_or_default();
     let capacity = capacity(seats, seat_type, &principals);
 
-    // A job at its user's own limit is not skipped, or the user's smaller jobs could keep it waiting forever.
+    // Skip only the jobs that exceed a whole limit. A job that merely has no room in its user's limit now holds up the
+    // user's later jobs, or the smaller ones among them could keep it waiting forever.
     let max_tokens =
         principals.iter().filter_map(|owner| seats.sharing.limit_of(seat_type, owner)).fold(capacity, u64::min);
     let job = if rules.admits(&principals) { next_job(seats, waiter, turn.chosen, max_tokens) } else { None };
@@ -105,6 +111,7 @@ pub(super) fn capacity(seats: &Seats, seat_type: &Name, principals: &[Principal]
     if seats.evidence.types.contains_key(seat_type) {
         bound_queue::capacity(seats, seat_type)(principals)
     } else {
+        // A job of a licensed type needs only one token, so it is never too large.
         u64::MAX
     }
 }

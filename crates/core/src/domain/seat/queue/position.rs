@@ -5,6 +5,9 @@
 //! which jobs end first, so it is estimated in rounds: every user's first job, then every user's second, and so on.
 //!
 //! For example, if Ann has 3 jobs and is ahead of Bob, who has 2, her positions are 1, 3 and 5, and his are 2 and 4.
+//!
+//! A `Line` is the queue of one seat type, and has a `Waiter` with the jobs of each user. A *rank* is an inverted
+//! priority, so the lowest is served first. Job ids increase in the order of arrival.
 
 use super::choice::{Choice, choose};
 use super::index::{Line, Waiter, block_of};
@@ -28,6 +31,7 @@ enum Obstacle<'a> {
     Group(&'a Principal),
 }
 
+/// Returns what holds up a user's jobs, if anything. A group is *closed* while a job waits for room in its limit.
 fn obstacle<'a>(choice: &Choice<'_>, user: &'a Name, waiter: &'a Waiter) -> Option<Obstacle<'a>> {
     match &waiter.place.standing {
         Standing::Restricted => Some(Obstacle::Own(user)),
@@ -37,6 +41,8 @@ fn obstacle<'a>(choice: &Choice<'_>, user: &'a Name, waiter: &'a Waiter) -> Opti
     }
 }
 
+/// Returns what the queue would do next. With `Moment(0)` as the time, the last figures from another license server
+/// count as current until an event records their expiry.
 fn current_choice<'a>(seats: &'a Seats, seat_type: &Name) -> Choice<'a> {
     seats.types.get(seat_type).map(|definition| choose(seats, definition, Moment(0))).unwrap_or_default()
 }
@@ -49,6 +55,7 @@ pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
     let key = own.place.key;
 
     let choice = current_choice(seats, &entry.seat_type);
+    // Users who are held up do not count as ahead, unless the same obstacle also holds up this entry.
     let own_obstacle = obstacle(&choice, &entry.user, own);
     let is_passed =
         |user: &Name, waiter: &Waiter| obstacle(&choice, user, waiter).is_some_and(|found| Some(found) != own_obstacle);
@@ -76,7 +83,8 @@ fn arrived_before(waiter: &Waiter, rank: u8, id: u64) -> u64 {
 
 /// Returns how many jobs precede a job in the order of arrival.
 fn all_arrived_before(seats: &Seats, line: &Line, rank: u8, entry: &QueueEntry) -> u64 {
-    // Every response to a waiting client has its position, so add up whole blocks instead of walking the queue.
+    // Every response to a waiting client has its position, so walking the queue would be too slow. The index counts the
+    // jobs in each block of consecutive ids, which leaves only the entry's own block to walk.
     let block = block_of(entry.id);
     let in_earlier_blocks: u64 = line.blocks.range(..(rank, block)).map(|(_, count)| u64::from(*count)).sum();
 

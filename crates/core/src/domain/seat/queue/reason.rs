@@ -1,4 +1,8 @@
-//! Why a job waits.
+//! Explains why a queued job has not started, for its client and for the statistics.
+//!
+//! Some reasons apply only to a *bound* type, whose seats belong to a feature of another license server. An agent takes
+//! periodic *readings* of that server. When the last reading may no longer be accurate, the seats that it found free
+//! are *withheld* until the next one.
 
 use super::choice::choose;
 use super::limits::{self, Limiter};
@@ -55,9 +59,11 @@ pub fn wait_reason(seats: &Seats, entry: &QueueEntry, now: Moment) -> WaitReason
     }
 
     let Some(waiter) = seats.index.waiter(seat_type, &entry.user) else {
+        // The index of waiting users is empty before rules version 11.
         let is_first = legacy::position(seats, entry) == 1;
         return if is_first { shortage(seats, definition, entry, now) } else { WaitReason::OthersAhead };
     };
+    // This job is within its limits, but an earlier job of the same user is not, and holds it up.
     if waiter.place.standing == Standing::Restricted {
         return WaitReason::Limit(Limiter::Principal(Principal::User(entry.user.clone())));
     }
@@ -97,7 +103,8 @@ pub(in crate::domain::seat) fn lacks_seats(seats: &Seats, seat_type: &Name) -> b
         return true;
     }
 
-    // Each job that ends at a limit lets the next one wait briefly for a reading.
+    // Waiting only for the next reading is no shortage: it can happen whenever a job ends and makes room in a limit.
+    // With `Moment(0)` as the time, a reading counts as current until an event records its expiry.
     let first = choose(seats, definition, Moment(0)).first;
     first.is_some_and(|first| shortage(seats, definition, first, Moment(0)) != WaitReason::NextReading)
 }

@@ -1,11 +1,15 @@
-//! Whose turn it is in a fair queue. Unlike the index, this is stored, because it depends on the past.
+//! Tracks whose turn it is in a fair queue. This depends on the past, so it is stored in checkpoints.
+//!
+//! Among users of the same priority (or *rank*), a fair queue serves the one who holds the fewest seats. Users who hold
+//! equally many are *equals*, and the one with the lowest turn number is next. The numbers come from one counter.
 //!
 //! A user goes behind their equals whenever they begin to wait, and whenever one of their jobs starts or ends. On a
 //! single seat, the user whose job has just ended therefore lets everybody else go first.
 //!
-//! Users with fewer tokens could still pass a user with a long job forever. So each grant out of turn counts against
-//! the user who has waited longest, who becomes *overdue* after [`MAX_PASSES`] of them. Counting for only one user at a
-//! time keeps the order fair when hundreds wait: they would otherwise all be overdue.
+//! Users with fewer seats could still pass a user with a long job forever. So each grant out of turn is counted for the
+//! user who has waited longest. After [`MAX_PASSES`] of them, that user is *overdue*, and goes first regardless of the
+//! seats that they hold. Passes are counted for only one user at a time, because in a queue of hundreds, everybody
+//! would otherwise be overdue.
 
 use super::index;
 use crate::domain::name::Name;
@@ -16,6 +20,7 @@ use crate::domain::seat::{QueueEntry, Session};
 /// How often the user who has waited longest can be passed by users of the same priority.
 pub const MAX_PASSES: u32 = 50;
 
+/// Returns true if the queue is collecting free seats for this request, which therefore stays first.
 pub(super) fn is_chosen(seats: &Seats, entry: &QueueEntry) -> bool {
     let turn = seats.sharing.turns.get(&(entry.seat_type.clone(), entry.user.clone()));
     turn.is_some_and(|turn| turn.chosen == Some(entry.id))
@@ -33,6 +38,7 @@ pub(in crate::domain::seat) fn count_pass(seats: &mut Seats, session: &Session) 
     let Some(line) = seats.index.lines.get(seat_type).filter(|line| !line.passable.is_empty()) else { return };
 
     let rank = seats.rules_of(seat_type).rank(&seats.index.principals(user));
+    // `passable` is sorted by rank and then by the start of the wait, so this finds who has waited longest.
     let Some((passed_rank, passed_since, passed_user)) = line.passable.get_next(&(rank, 0, Name::default())).cloned()
     else {
         return;
