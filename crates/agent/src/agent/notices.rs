@@ -65,7 +65,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                     return Ok(Some(error));
                 }
             }
-            with_lock(&self.meter, move |meter| meter.notices.mark_sent(&report.notices)).await?;
+            with_lock(&self.meter, move |meter| meter.notices.mark_sent(&report.notices, now_ms())).await?;
         }
         Ok(None)
     }

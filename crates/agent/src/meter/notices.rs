@@ -28,7 +28,7 @@ use crate::spool::state::{SealedReport, total};
 
 /// The file in the state directory. Older versions ignore it.
 const NAME: &str = "notices";
-/// The age from which a notice that has been sent is no longer kept for a restored cluster.
+/// How long a notice is kept after it was sent, in case the cluster is restored from an earlier backup.
 const MAX_SENT_AGE_MS: u64 = 35 * DAY_MS;
 /// Maximum number of unreadable paths that each have their own notice.
 const MAX_SEPARATE_PATHS: usize = 20;
@@ -41,7 +41,8 @@ const REPEAT_INTERVAL_MS: u64 = 3_600_000;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
     notice: SlaveNotice,
-    is_sent: bool,
+    /// The time at which the cluster accepted the notice, or `None` if it has to be sent.
+    sent_ms: Option<u64>,
     /// For existing content, the sequence number of the last report whose bytes the notice includes.
     sequence: u64,
 }
@@ -67,12 +68,14 @@ pub(crate) struct Notices {
     saved: NoticesFile,
     /// The time at which this process last repeated its notices.
     repeated_ms: Option<u64>,
+    /// The last time at which a response showed this process whether the cluster has been restored, or 0 before that.
+    pub(super) answered_ms: u64,
 }
 
 impl Notices {
     pub(super) fn open(disk: Disk) -> Notices {
         let stored: NoticesFile = disk.read_json(NAME).unwrap_or_default();
-        Notices { disk, saved: stored.clone(), stored, repeated_ms: None }
+        Notices { disk, saved: stored.clone(), stored, repeated_ms: None, answered_ms: 0 }
     }
 
     /// Records that the state directory is new, and so cannot know what has been counted.
@@ -98,7 +101,7 @@ impl Notices {
         if report.sequence > entry.sequence {
             entry.notice.bytes = entry.notice.bytes.saturating_add(report.bytes());
             entry.sequence = report.sequence;
-            entry.is_sent = false;
+            entry.sent_ms = None;
         }
     }
 
@@ -119,9 +122,9 @@ impl Notices {
     }
 
     /// Marks notices as sent, unless they have changed in the meantime.
-    pub(crate) fn mark_sent(&mut self, sent: &[SlaveNotice]) {
+    pub(crate) fn mark_sent(&mut self, sent: &[SlaveNotice], now_ms: u64) {
         for entry in self.stored.entries.iter_mut().filter(|entry| sent.contains(&entry.notice)) {
-            entry.is_sent = true;
+            entry.sent_ms = Some(now_ms);
         }
         self.save();
     }
@@ -153,7 +156,7 @@ impl Notices {
         for entry in self.stored.entries.iter_mut().filter(|entry| entry.notice.kind == kind) {
             if !entry.notice.withdrawn && !current.iter().any(|notice| has_same_key(notice, &entry.notice)) {
                 entry.notice.withdrawn = true;
-                entry.is_sent = false;
+                entry.sent_ms = None;
             }
         }
         for notice in current {
@@ -166,7 +169,7 @@ impl Notices {
         let entry = self.entry(notice.clone());
         if entry.notice != notice {
             entry.notice = notice;
-            entry.is_sent = false;
+            entry.sent_ms = None;
         }
     }
 
@@ -174,7 +177,7 @@ impl Notices {
     fn entry(&mut self, notice: SlaveNotice) -> &mut Entry {
         let entries = &mut self.stored.entries;
         let index = entries.iter().rposition(|entry| has_same_key(&entry.notice, &notice)).unwrap_or_else(|| {
-            entries.push(Entry { notice, is_sent: false, sequence: 0 });
+            entries.push(Entry { notice, sent_ms: None, sequence: 0 });
             entries.len() - 1
         });
         &mut entries[index]
@@ -187,19 +190,22 @@ impl Notices {
         }
 
         self.repeated_ms = Some(now_ms);
-        for Entry { notice, is_sent, .. } in &mut self.stored.entries {
+        for Entry { notice, sent_ms, .. } in &mut self.stored.entries {
             if !notice.withdrawn && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName) {
-                *is_sent = false;
+                *sent_ms = None;
             }
         }
     }
 
     /// Drops old entries. Those that are still in `missing_data` stay, or they would be added and sent again.
     fn forget_old(&mut self, missing_data: &[MissingData], now_ms: u64) {
-        self.stored.entries.retain(|Entry { notice, is_sent, .. }| {
-            let max_age_ms = if *is_sent { MAX_SENT_AGE_MS } else { u64::from(MAX_DAYS) * DAY_MS };
-            now_ms.saturating_sub(notice.to.millis()) <= max_age_ms
-                || missing_data.iter().any(|data| data.from_ms == notice.from.millis())
+        self.stored.entries.retain(|Entry { notice, sent_ms, .. }| {
+            let is_needed = match sent_ms {
+                // Only the time up to the last response counts, because the cluster may have been restored since.
+                Some(sent_ms) => self.answered_ms.saturating_sub(*sent_ms) <= MAX_SENT_AGE_MS,
+                None => now_ms.saturating_sub(notice.to.millis()) <= u64::from(MAX_DAYS) * DAY_MS,
+            };
+            is_needed || missing_data.iter().any(|data| data.from_ms == notice.from.millis())
         });
     }
 
@@ -231,14 +237,20 @@ impl Meter {
         // A restored cluster has a new id, and may have lost any notice.
         if notices.stored.cluster != self.cluster.id() {
             self.cluster.id().clone_into(&mut notices.stored.cluster);
-            notices.stored.entries.iter_mut().for_each(|entry| entry.is_sent = false);
+            notices.stored.entries.iter_mut().for_each(|entry| entry.sent_ms = None);
         }
 
         notices.set_missing_data(&self.spool.state().slave, &missing_data);
         notices.repeat_if_due(now_ms);
         notices.forget_old(&missing_data, now_ms);
         notices.save();
-        notices.stored.entries.iter().filter(|entry| !entry.is_sent).map(|entry| entry.notice.clone()).collect()
+        notices
+            .stored
+            .entries
+            .iter()
+            .filter(|entry| entry.sent_ms.is_none())
+            .map(|entry| entry.notice.clone())
+            .collect()
     }
 
     /// Notes the age of the existing content that a scan has found in a state directory of this version.
@@ -257,7 +269,7 @@ impl Meter {
         if undated > 0 && state.scanned_watches.is_empty() {
             let entry = notices.entry(notice(&state.slave, NoticeKind::ExistingContent, &state.epoch, 0, now_ms));
             entry.notice.bytes = entry.notice.bytes.saturating_add(undated);
-            entry.is_sent = false;
+            entry.sent_ms = None;
         }
         notices.save();
     }

@@ -55,6 +55,7 @@ impl Meter {
         }
 
         self.has_answer = true;
+        self.notices.answered_ms = now_ms;
         self.kept.drop_covered(cluster.backup, now_ms);
         self.kept.retry_refused(now_ms);
         Ok(())

@@ -24,6 +24,7 @@ use crate::files::gzip::{Unpacker, unpacked_head};
 use crate::files::watched::{self, File};
 use crate::machine;
 use crate::scan::contents::Contents;
+use crate::scan::families::Member;
 use crate::scan::growth::NewBytes;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
@@ -164,6 +165,18 @@ impl ArchiveQueue {
         self.keys.insert(archive.key());
         self.pending.push(archive);
         self.is_saved = false;
+    }
+
+    /// Notes that somebody has unpacked an archive of `log` to `file`, which is counted in its place. If the archive is
+    /// in the queue, its disappearance then leaves no gap. Unpacking keeps the modification time, which identifies it.
+    pub(super) fn note_unpacked(&mut self, log: &Path, file: &Member) {
+        for archive in &mut self.pending {
+            let is_same_log = archive.source() == log || archive.source() == file.path;
+            if archive.is_missed && is_same_log && archive.to_ms == file.stamp.modified_ms() {
+                archive.is_missed = false;
+                self.is_saved = false;
+            }
+        }
     }
 
     /// Removes the archives that a scan has finished, once the spool has its result.

@@ -36,6 +36,11 @@ pub(super) struct Member {
 }
 
 impl Member {
+    /// Returns true if it was unpacked from an archive, which makes a plain file younger than its content.
+    pub(super) fn is_unpacked(&self) -> bool {
+        !self.is_archive && self.stamp.created_ms() > Some(self.stamp.modified_ms())
+    }
+
     /// Returns the beginning of its unpacked content, or `None` if that cannot be read.
     pub(super) fn head(&self) -> Option<Vec<u8>> {
         let file = watched::open(&self.path).ok()?;

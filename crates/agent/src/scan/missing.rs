@@ -130,6 +130,11 @@ impl MissingList {
         gaps.push(Gap { data, found_ms: machine::now_ms() });
     }
 
+    /// Returns the time since which a file has been unreadable, under whichever names it has had.
+    pub(super) fn unreadable_since_ms(&self, file: FileId) -> Option<u64> {
+        self.entries.unreadable.iter().find(|entry| entry.file == Some(file)).map(|entry| entry.data.from_ms)
+    }
+
     /// Replaces the unreadable paths, and returns those of the previous scan.
     pub(super) fn replace_unreadable(&mut self, mut paths: Vec<UnreadablePath>) -> Vec<UnreadablePath> {
         paths.truncate(MAX_ENTRIES);

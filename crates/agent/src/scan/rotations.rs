@@ -123,6 +123,9 @@ impl Tailer {
             unseen.iter().partition(|at| is_own(&family.members[**at]));
         for member in unseen_own.iter().map(|at| &family.members[*at]) {
             scan.rotated.entry(family.log.clone()).or_default().push(member.path.clone());
+            if member.is_unpacked() && rotation.may_be_uncounted(member) {
+                self.archives.note_unpacked(&family.log, member);
+            }
             // The insertion fails if the walk has already found the file.
             if !member.is_archive && rotation.may_be_uncounted(member) && scan.present.insert(member.id) {
                 let Member { id, stamp, .. } = *member;
@@ -357,9 +360,8 @@ impl Rotation<'_> {
     /// already, a `Later` one is new, and an `Unknown` one is judged by its content alone.
     fn role(&self, index: usize) -> Role {
         let members = &self.family.members;
-        // `is_after` is true if this archive is at least as new as `other`, which is or was an archive too. A plain
-        // file that was created after its last modification has been unpacked from one.
-        let was_archive = |file: &Member| file.is_archive || file.stamp.created_ms() > Some(file.stamp.modified_ms());
+        // `is_after` is true if this archive is at least as new as `other`, which is or was an archive too.
+        let was_archive = |file: &Member| file.is_archive || file.is_unpacked();
         let is_after = |other: &Member| was_archive(other) && !other.stamp.is_written_after(&members[index].stamp);
         match (self.fate, self.previous) {
             (Fate::Rotated(successor), Some(previous)) if successor == index => Role::Successor(previous.tracked.mark),

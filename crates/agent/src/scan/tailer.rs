@@ -199,10 +199,10 @@ impl Tailer {
 
     /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.
     pub(super) fn last_seen_ms(&self, scan: &ScanResult<'_>, id: FileId, path: &Path, mark: &Mark) -> u64 {
-        // The file may have been unreadable under its previous name.
+        // The file may have been unreadable under its previous name, or under one that it only had in between.
         let previous_path = scan.state.files.get(&id).or_else(|| scan.file(id)).map_or(path, FileEntry::path);
-        let read_ms = [path, previous_path].into_iter().filter_map(|path| self.history.last_read_ms(path)).min();
-        let read_ms = read_ms.unwrap_or(self.history.scanned_ms());
+        let by_name = [path, previous_path].into_iter().filter_map(|path| self.history.last_read_ms(path));
+        let read_ms = by_name.chain(self.missing.unreadable_since_ms(id)).min().unwrap_or(self.history.scanned_ms());
         // If the same file is back after it was missing, the scans in between have not read it.
         match scan.state.files.get(&id) {
             Some(FileEntry { gone_ms: Some(gone_ms), mark: old, .. })

@@ -139,3 +139,56 @@ fn a_private_log_that_is_truncated_unread_leaves_a_gap() {
     site.settle();
     assert_eq!(site.missing_data("web-1"), ["gap"]);
 }
+
+#[test]
+fn a_private_log_that_is_renamed_twice_is_billed_on_its_day() {
+    let mut site = counted(Style::PLAIN);
+    site.hosts[0].logs[0].set_private(true);
+    write_daily(&mut site, 1);
+    site.pass(5 * DAY_MS);
+    site.settle();
+
+    site.hosts[0].rotate();
+    site.hosts[0].logs[0].set_private(false);
+    site.settle();
+    assert_eq!(daily(&site), [1_100, 0, 0, 0, 0, 0, 0]);
+}
+
+#[test]
+fn a_private_archive_that_is_unpacked_before_it_is_read_leaves_no_gap() {
+    let mut site = counted(Style { kept: 1, ..Style::PLAIN });
+    site.hosts[0].logs[0].set_private(true);
+    write_daily(&mut site, 2);
+    site.settle();
+
+    site.hosts[0].logs[0].set_private(false);
+    site.hosts[0].logs[0].unpack_file(2);
+    site.settle();
+    assert_eq!(site.missing_data("web-1"), [""; 0]);
+    assert_eq!(daily(&site), [1_100, 1_000, 0]);
+}
+
+#[test]
+fn a_restored_cluster_learns_again_that_a_log_has_become_readable() {
+    // The log is unreadable for longer than a notice is kept, or the agent is away for that long after the restore.
+    for (unreadable_days, absent_days) in [(40, 0), (0, 40)] {
+        let mut site = counted(Style::PLAIN);
+        site.hosts[0].logs[0].set_private(true);
+        site.hosts[0].write(1_000);
+        site.pass(unreadable_days * DAY_MS);
+        site.settle();
+        let backup = site.cluster.replica.save();
+
+        site.hosts[0].logs[0].set_private(false);
+        site.settle();
+        site.settle();
+        site.cluster.restore(backup);
+        assert_eq!(site.missing_data("web-1"), ["unreadable"]);
+
+        site.pass(absent_days * DAY_MS);
+        site.hosts[0].setup.is_service = true;
+        site.hosts[0].write(100);
+        site.settle();
+        assert_eq!(site.missing_data("web-1"), [""; 0], "{unreadable_days}, {absent_days}");
+    }
+}

@@ -223,7 +223,11 @@ impl Log {
         if self.style.compression != Compression::Gzip || self.last_look.is_none() || self.is_private() {
             return;
         }
+        self.unpack_file(index);
+    }
 
+    /// Runs `gunzip` on the archive that has been rotated `index` times.
+    pub(crate) fn unpack_file(&mut self, index: usize) {
         let archive = self.files[index].path.clone();
         let mut text = Vec::new();
         GzDecoder::new(fs::File::open(&archive).expect("the archive exists")).read_to_end(&mut text).expect("gzip");

@@ -151,6 +151,20 @@ fn existing_content_never_changes_a_final_day() {
 }
 
 #[test]
+fn content_from_the_millisecond_of_the_first_scan_is_existing_content() {
+    for style in [Style::PLAIN, Style::SPLUNK] {
+        let mut site = site(NEWEST_RULES, host("web-1", style));
+        site.hosts[0].path.set_lasting_faults([Some(Fault::ConnectionRefused); 3]);
+        site.hosts[0].write(700);
+        site.hosts[0].run(6);
+        site.pass(5 * DAY_MS);
+
+        site.settle();
+        assert_eq!((daily(&site), site.hosts[0].status("left_out_bytes")), (vec![0; 6], 700), "{style:?}");
+    }
+}
+
+#[test]
 fn under_older_rules_logs_of_final_days_count_today_and_counters_are_set_aside() {
     for style in [Style::PLAIN, Style::SPLUNK] {
         let mut site = site(RULES_9, Setup { has_counter: true, ..host("web-1", style) });

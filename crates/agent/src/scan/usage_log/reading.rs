@@ -41,7 +41,7 @@ pub(super) struct CountingRules {
     pub(super) skips_existing: bool,
     /// Lines before this time do not count.
     pub(super) cutoff_ms: u64,
-    /// Lines before this time predate the watch.
+    /// Lines up to this time predate the watch.
     pub(super) started_ms: u64,
     /// The origin of those lines.
     pub(super) existing: Origin,
@@ -265,7 +265,7 @@ impl<'a> Reading<'a> {
         let final_ms = self.now_ms.saturating_sub(FINAL_AGE_MS);
         if at_ms < cutoff_ms {
             self.left_out.add(bytes);
-        } else if at_ms >= rules.started_ms {
+        } else if at_ms > rules.started_ms {
             self.sums.add(series, Origin::Watched, Some(at_ms), bytes);
         } else if at_ms < final_ms && rules.existing == Origin::Requested {
             self.redated.add(bytes);
