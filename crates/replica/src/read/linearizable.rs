@@ -74,6 +74,7 @@ pub(crate) async fn run(shared: Arc<Shared>, log: LogHandle, ReadQueue(mut reade
             let is_confirmed = barrier(&shared, &log, leadership).await;
             if is_confirmed {
                 shared.published.mark_fresh(started);
+                shared.succession.note_confirmation(leadership.term);
             }
 
             if is_confirmed && clock_sync::allows_reads(&shared) {

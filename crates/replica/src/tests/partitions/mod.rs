@@ -93,6 +93,16 @@ fn two_nodes_behind_a_firewall_do_not_keep_the_lead_between_them() {
 }
 
 #[test]
+fn a_node_that_hears_a_new_leader_but_cannot_reach_it_is_not_ready() {
+    // The old leader still reaches a visitor, which leads for a moment and then gives way to a node behind the firewall.
+    let steps = vec![
+        step(Brief, 1_835, [DropConnections(vec![0], 5)]),
+        step(Busy, 1_203, [Firewall(vec![0], vec![1, 2, 3, 4]), FullDisk(vec![3])]),
+    ];
+    check_plan(Plan { seed: 357, nodes: 5, purges: false, has_visitors: true, steps });
+}
+
+#[test]
 fn a_node_that_was_away_catches_up_by_snapshot() {
     let steps = vec![step(Busy, 1_000, [Crash(vec![1])]), step(Busy, 1_000, [Cut(vec![0], vec![1, 2])])];
     check_plan(Plan { seed: 0, nodes: 3, purges: true, has_visitors: false, steps });
