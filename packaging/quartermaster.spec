@@ -8,7 +8,7 @@
 Name: quartermaster
 Version: %{version}
 Release: 1
-Summary: High-availability license master
+Summary: High-availability license server
 License: Apache-2.0
 Recommends: ca-certificates, tzdata
 Requires: glibc >= 2.28

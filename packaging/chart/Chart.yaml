@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quartermaster
-description: A high-availability license master
+description: A high-availability license server
 type: application
 version: 0.7.0
 appVersion: 0.7.0

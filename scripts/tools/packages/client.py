@@ -61,7 +61,7 @@ def wheel(stem: str, platforms: list[str], binary: bytes, licenses: Files) -> by
         "Metadata-Version: 2.1",
         f"Name: {NAME}",
         f"Version: {VERSION}",
-        "Summary: The command line and agent of the Quartermaster license master",
+        "Summary: The command line and agent of the Quartermaster license server",
         "License: Apache-2.0",
     )
     tags = [f"Tag: py3-none-{platform}" for platform in platforms]

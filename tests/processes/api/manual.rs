@@ -83,6 +83,18 @@ fn every_listed_page_is_served_with_its_title_and_working_links() {
 }
 
 #[test]
+fn the_files_for_monitoring_can_be_downloaded() {
+    let mut reader = Reader::new();
+    let page = reader.get("/ui/manual/operate/monitoring.md").text();
+    assert!(!page.contains("(in prometheus/") && !page.contains("(in grafana/"), "a file is not served: {page}");
+
+    let address = "/ui/manual/prometheus/alerts.rules.yml";
+    assert_contains(&page, &format!("href=\"{address}\""));
+    assert_eq!(reader.get(address).text(), include_str!("../../../prometheus/alerts.rules.yml"));
+    assert_eq!(reader.get("/ui/manual/prometheus/alerts.test.yml").status, 404);
+}
+
+#[test]
 fn the_addresses_of_every_release_lead_to_their_text() {
     let mut reader = Reader::new();
     for release in fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")).unwrap() {

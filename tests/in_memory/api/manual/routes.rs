@@ -58,7 +58,7 @@ fn the_page_of_routes_is_current() {
         let is_about_seats = ["/api/v1/seats", "/api/v1/sessions"].iter().any(|path| route.path.starts_with(path));
         let right = match route.needs {
             Needs::Public => "none",
-            // These handlers accept either right, which the table cannot express.
+            // These handlers accept either permission, which the table cannot express.
             Needs::Authenticated if route.method == "GET" && is_about_seats => "view or take_seats",
             Needs::Authenticated | Needs::Job => "login",
             Needs::Right(_) if route.is_for_owners => "view or owner",
