@@ -1,1 +1,1 @@
-"""What released versions stored, answered and offered, and whether this build still does."""
+"""Records the data, responses and interfaces of each release, and checks that later builds stay compatible."""

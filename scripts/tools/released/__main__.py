@@ -1,7 +1,7 @@
-"""What a released build left and promised: made once by that build, checked against every later one.
+"""Records a release's data and interfaces as a fixture, or checks a later build against the fixtures.
 
-released.py make --binary OLD --out tests/released/REVISION
-released.py check --binary NEW [--fixtures tests/released/REVISION …]
+scripts/tool released make --binary OLD --out tests/released/REVISION
+scripts/tool released check --binary NEW [--fixtures tests/released/REVISION …]
 """
 
 import argparse
@@ -17,22 +17,23 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="scripts/tool released", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    commands = parser.add_subparsers(dest="what", required=True)
+    commands = parser.add_subparsers(dest="action", required=True)
     make = commands.add_parser("make", help="make the fixture of a released build")
     make.add_argument("--binary", type=Path, required=True, help="the released build")
-    make.add_argument("--out", type=Path, required=True, help="where the fixture goes")
+    make.add_argument("--out", type=Path, required=True, help="the directory for the fixture")
     check = commands.add_parser("check", help="open the fixture with another build and compare")
     check.add_argument("--binary", type=Path, required=True, help="the build to check")
     fixtures = sorted((ROOT / "tests" / "released").iterdir())
-    check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: of every release)")
+    check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: all releases)")
     return parser.parse_args()
 
 
 def main() -> None:
     options = arguments()
     clean_own_environment()
-    if options.what == "make":
-        record.record(options.binary.resolve(), options.out, fixture.make(options.binary.resolve(), options.out))
+    if options.action == "make":
+        requests = fixture.make(options.binary.resolve(), options.out)
+        record.record(options.binary.resolve(), options.out, requests)
     else:
         check.main(options.binary.resolve(), options.fixtures)
 

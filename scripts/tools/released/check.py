@@ -1,4 +1,4 @@
-"""Opens a released build's fixture with another build: whatever was promised must hold, more is welcome."""
+"""Opens a release's fixture with a later build, and checks that its data and interfaces still work."""
 
 import json
 from collections.abc import Iterable, Iterator
@@ -30,122 +30,141 @@ from released.corrections import (
     corrected,
     without_missing_data,
 )
-from released.opened import Opened, opened, unpack
-from released.record import scraped_metrics, seen, shown
+from released.opened import RunningFixture, open_fixture, unpack
+from released.record import parse_body, read_surface, scraped_metrics
 
 MAX_DIFFERENCES_SHOWN = 5
 SETTLE_SECONDS = 20
 FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
-FIRST = "f014c14"
-BEFORE_RULES_8 = (FIRST, "35f2d7e", "7a7d9ae")
+FIRST_RELEASE = "f014c14"
+BEFORE_RULES_8 = (FIRST_RELEASE, "35f2d7e", "7a7d9ae")
 BEFORE_RULES_9 = (*BEFORE_RULES_8, "1158ab4")
 BEFORE_RULES_10 = (*BEFORE_RULES_9, "4e5e9b6")
-RECORDED = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
-"""Cluster time in the first release's recorded answers."""
+RECORDED_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
+"""The cluster time in the first release's recorded responses."""
 LATE_SECONDS = 120
-"""How much later it may be in a new answer: the node steps to its wall clock, which is a minute ahead."""
+"""How much later the time in a new response can be. The node steps to its system clock, which is a minute ahead."""
 
 
 class Verdict:
-    """Counts what holds, and keeps what does not."""
+    """Counts the checks that pass, and collects those that fail."""
 
     def __init__(self) -> None:
         self.subject = ""
         self.passed = 0
         self.failures: list[str] = []
 
-    def judge(self, what: str, found: Iterable[object]) -> None:
-        """Nothing found is well."""
-        told = list(islice(found, MAX_DIFFERENCES_SHOWN))
-        if told:
-            self.failures.append("\n".join([self.subject + what, *(f"    {one}" for one in told)]))
+    def judge(self, description: str, problems: Iterable[object]) -> None:
+        """Records a check, which passes if there are no problems."""
+        first_problems = list(islice(problems, MAX_DIFFERENCES_SHOWN))
+        if first_problems:
+            self.failures.append("\n".join([self.subject + description, *(f"    {problem}" for problem in first_problems)]))
         else:
             self.passed += 1
 
-    def expect(self, what: str, wanted: object, found: object) -> None:
-        self.judge(what, [] if wanted == found else [f"{found!r}, not {wanted!r}"])
+    def expect(self, description: str, expected: object, found: object) -> None:
+        self.judge(description, [] if expected == found else [f"{found!r}, not {expected!r}"])
 
 
-def check(verdict: Verdict, binary: Path, fixtures: Path) -> None:
-    asked = json.loads((fixtures / "answers.json").read_text(encoding="utf-8"))
-    promised = json.loads((fixtures / "surface.json").read_text(encoding="utf-8"))
-    if fixtures.name in BEFORE_RULES_10:
+def expected_responses(directory: Path) -> list[questions.Question]:
+    """Returns a release's recorded requests and responses, with the corrections that later builds have made."""
+    release = directory.name
+    requests = []
+    for recorded in json.loads((directory / "answers.json").read_text(encoding="utf-8")):
+        if release in BEFORE_RULES_10:
+            correct_demand(recorded)
+        add_signing_advice(recorded)
+        if release in (*CORRECTED_RELEASES, "1158ab4"):
+            correct_accounting(recorded)
+        if release in EARLY_DAYS:
+            correct_attention(recorded, release)
+            correct_idle_days(recorded, release)
+        if release == "1158ab4":
+            add_old_agents(recorded)
+        requests.append(corrected(recorded) if release in CORRECTED_RELEASES else recorded)
+    return requests
+
+
+def expected_surface(directory: Path) -> dict[str, Any]:
+    """Returns a release's recorded surface, with the corrections that later builds have made."""
+    promised: dict[str, Any] = json.loads((directory / "surface.json").read_text(encoding="utf-8"))
+    if directory.name in BEFORE_RULES_10:
         correct_defaults(promised["commands"])
-        for one in asked:
-            correct_demand(one)
-    for one in asked:
-        add_signing_advice(one)
-    if fixtures.name in (*CORRECTED_RELEASES, "1158ab4"):
-        for one in asked:
-            correct_accounting(one)
-    if fixtures.name in EARLY_DAYS:
-        for one in asked:
-            correct_attention(one, fixtures.name)
-            correct_idle_days(one, fixtures.name)
-    if fixtures.name == "1158ab4":
-        for one in asked:
-            add_old_agents(one)
-    if fixtures.name in CORRECTED_RELEASES:
-        asked = [corrected(one) for one in asked]
+    if directory.name in CORRECTED_RELEASES:
         correct_metrics(promised["metrics"])
-    with opened(binary, fixtures) as at:
-        if fixtures.name == FIRST:
-            responses = [as_recorded(response) for response in at.responses(asked)]
+    return promised
+
+
+def check(verdict: Verdict, binary: Path, directory: Path) -> None:
+    """Runs all checks for one release."""
+    requests = expected_responses(directory)
+    promised = expected_surface(directory)
+
+    with open_fixture(binary, directory) as fixture:
+        if directory.name == FIRST_RELEASE:
+            responses = [as_recorded(response) for response in fixture.responses(requests)]
         else:
-            Client(at.node, at.home).wait_for_clock()
-            responses = at.responses(asked)
-        for one, response in zip(asked, responses, strict=True):
-            verdict.judge(f"{one['method']} {one['path']} as {one['as']}", changes(one, response))
-        endings(verdict, promised["exit_codes"], at)
+            Client(fixture.node, fixture.home).wait_for_clock()
+            responses = fixture.responses(requests)
+        for recorded, response in zip(requests, responses, strict=True):
+            verdict.judge(
+                f"{recorded['method']} {recorded['path']} as {recorded['as']}", response_differences(recorded, response)
+            )
+
+        check_exit_codes(verdict, promised["exit_codes"], fixture)
         if FLUSH_METRIC in promised["metrics"]:
             # An optimized build gets here before its first flush, which creates the metric.
-            wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(at))
-        surfaces(verdict, promised, seen(at))
-        goes_on(verdict, at)
-        finalized(verdict, at)
-        if fixtures.name != FIRST:
-            restored(verdict, at)
-    if (fixtures / "user.tar.gz").exists():
-        with opened(binary, fixtures, archives=("node", "user")) as at:
-            client = Client(at.node, at.home)
+            wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
+        check_surface(verdict, promised, read_surface(fixture))
+
+        check_writes(verdict, fixture)
+        check_finalizing(verdict, fixture)
+        if directory.name != FIRST_RELEASE:
+            check_restore(verdict, fixture)
+
+    if (directory / "user.tar.gz").exists():
+        with open_fixture(binary, directory, archives=("node", "user")) as fixture:
+            client = Client(fixture.node, fixture.home)
             client.wait_for_clock()
-            user_files.check(verdict.expect, client, fixtures)
-    with opened(binary, fixtures, archives=("killed",)) as at:
-        killed(verdict, at)
-        unpack(fixtures / "node.tar.gz", at.home, "operator")
-        rescued(verdict, at)
-    if fixtures.name not in BEFORE_RULES_8:
-        check_additions(verdict, binary, fixtures)
+            user_files.check(verdict.expect, client, directory)
+
+    with open_fixture(binary, directory, archives=("killed",)) as fixture:
+        check_killed_node(verdict, fixture)
+        unpack(directory / "node.tar.gz", fixture.home, "operator")
+        check_rescue(verdict, fixture)
+
+    if directory.name not in BEFORE_RULES_8:
+        check_additions(verdict, binary, directory)
 
 
-def check_additions(verdict: Verdict, binary: Path, fixtures: Path) -> None:
+def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
     """Uses what version 0.4 and later ones added, under both the release's rules and the newest ones."""
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
-        unpack(fixtures / "pair.tar.gz", Path(folder))
+        unpack(directory / "pair.tar.gz", Path(folder))
         pair.check(verdict.expect, binary, Path(folder))
 
     for finalize in (False, True):
-        with opened(binary, fixtures, archives=("node", "user")) as at:
-            client = Client(at.node, at.home)
-            client.credentials.update(at.who())
+        with open_fixture(binary, directory, archives=("node", "user")) as fixture:
+            client = Client(fixture.node, fixture.home)
+            client.credentials.update(fixture.credentials())
             client.wait_for_clock()
             if finalize:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
             rules_8.check(verdict.expect, client)
-            if fixtures.name not in BEFORE_RULES_9:
+            if directory.name not in BEFORE_RULES_9:
                 rules_9.check(verdict.expect, client)
-            if fixtures.name not in BEFORE_RULES_10:
+            if directory.name not in BEFORE_RULES_10:
                 rules_10.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:
-    """The answer as it would be at the recorded cluster time."""
+    """Replaces the current cluster time in a response with the recorded one."""
     text = response.text
     for late in range(1, LATE_SECONDS):
-        moment = RECORDED + timedelta(seconds=late)
-        text = text.replace(moment.isoformat(), RECORDED.isoformat())
-        text = text.replace(f"{moment.timestamp():.0f}", f"{RECORDED.timestamp():.0f}")
+        moment = RECORDED_TIME + timedelta(seconds=late)
+        text = text.replace(moment.isoformat(), RECORDED_TIME.isoformat())
+        text = text.replace(f"{moment.timestamp():.0f}", f"{RECORDED_TIME.timestamp():.0f}")
     return response._replace(text=text)
 
 
@@ -153,53 +172,57 @@ def attention_key(item: dict[str, Any]) -> tuple[str, str, str]:
     return item["kind"], item.get("name") or "", item.get("text", "")
 
 
-def changes(one: questions.Question, response: Response) -> Iterator[Difference]:
-    """How an answer differs from the recorded one."""
-    yield from differences(one["status"], response.status, "status")
-    yield from differences(one["kind"], response.content_type, "content type")
-    old, new = one["answer"], without_missing_data(shown(response))
-    if one["path"] == "/api/v1/attention" and response.status == 200:
+def response_differences(recorded: questions.Question, response: Response) -> Iterator[Difference]:
+    """Yields the differences between a response and the recorded one."""
+    yield from differences(recorded["status"], response.status, "status")
+    yield from differences(recorded["kind"], response.content_type, "content type")
+
+    old, new = recorded["answer"], without_missing_data(parse_body(response))
+    if recorded["path"] == "/api/v1/attention" and response.status == 200:
         # Most items about the cluster describe the machine and the unfinished upgrade, not the release's data.
         new["items"] = [item for item in new["items"] if item["topic"] != "cluster" or item["kind"] == "broad_trust_rule"]
         # The ranking is advice, and has tests of its own. Programs rely on the items.
         old = {**old, "items": sorted(old["items"], key=attention_key)}
         new["items"].sort(key=attention_key)
-    is_native = one["path"].startswith("/api/v1/") or one["path"] == "/nothing"
-    if is_native and "json" in one["kind"]:
+
+    is_native = recorded["path"].startswith("/api/v1/") or recorded["path"] == "/nothing"
+    if is_native and "json" in recorded["kind"]:
         old, new = without_wording(old), without_wording(new)
-    if "text/csv" in one["kind"]:
+    if "text/csv" in recorded["kind"]:
         # New columns go at the end.
         new = [next((row for row in old if line.startswith(f"{row},")), line) for line in new]
-    texts = "json" not in one["kind"] and isinstance(old, list) and isinstance(new, list)
-    yield from lost_lines(old, new) if texts else differences(old, new)
+
+    is_text = "json" not in recorded["kind"] and isinstance(old, list) and isinstance(new, list)
+    yield from lost_lines(old, new) if is_text else differences(old, new)
 
 
-def surfaces(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
+def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
     common = new["commands"]["quartermaster"][surface.CLIENT]
-    for about in new["commands"].values():
-        # a flag that all commands take is one of each command
-        about["Options"] = {**common, **about.get("Options", {})}
+    for details in new["commands"].values():
+        # Every command also accepts the client options.
+        details["Options"] = {**common, **details.get("Options", {})}
     for part in ("commands", "settings", "metrics"):
-        for name, about in old[part].items():
-            verdict.judge(f"{part}: {name}", surface.lost({name: about}, new[part]))
+        for name, details in old[part].items():
+            verdict.judge(f"{part}: {name}", surface.lost({name: details}, new[part]))
+
     before, after = surface.loosened(old["openapi"]), surface.loosened(new["openapi"])
     surface.correct_parameter_types(before)
     after = surface.inlined(after, before)
-    verdict.judge("openapi: requests need no more than before", surface.demands(before, after))
+    verdict.judge("openapi: requests need no more than before", surface.new_requirements(before, after))
     verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
     for path, methods in before["paths"].items():
         verdict.judge(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
 
 
-def endings(verdict: Verdict, codes: dict[str, int], at: Opened) -> None:
-    found = exits.ended(at.binary, at.node.api, at.home, at.clock, list(codes))
+def check_exit_codes(verdict: Verdict, codes: dict[str, int], fixture: RunningFixture) -> None:
+    found = exits.exit_codes(fixture.binary, fixture.node.api, fixture.home, fixture.clock, list(codes))
     for (command, code), now in zip(codes.items(), found, strict=True):
         verdict.expect(f"exit code of quartermaster {command}", code, now)
 
 
-def goes_on(verdict: Verdict, at: Opened) -> None:
-    """The cluster takes writes, an agent's spool counts once, and all of it is there after a restart."""
-    client = Client(at.node, at.home)
+def check_writes(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that the cluster accepts writes, counts an agent's spool once, and keeps both after a restart."""
+    client = Client(fixture.node, fixture.home)
     report = {"slave": "after the upgrade", "sequence": 1, "rows": [{"bytes": 4711, "sourcetype": "syslog"}]}
     client.call(200, "POST", "/api/v1/usage", report)
     client.call(200, "PATCH", "/api/v1/pools/databases", {"description": "edited after the upgrade"})
@@ -207,10 +230,12 @@ def goes_on(verdict: Verdict, at: Opened) -> None:
         "token"
     )
     client.add_token("bob", str(token))
-    verdict.judge("the cluster goes on writing", client.failures)
-    size = spool(verdict, at, client)
-    verdict.expect("exit code of a node that is told to stop", 0, at.node.stop())
-    at.node.start()
+    verdict.judge("the cluster accepts writes", client.failures)
+
+    size = check_agent(verdict, fixture, client)
+
+    verdict.expect("exit code of a stopped node", 0, fixture.node.stop())
+    fixture.node.start()
     verdict.expect(
         "a report after a restart", 4711, client.call(200, "GET", "/api/v1/slaves/after%20the%20upgrade").get("used_bytes")
     )
@@ -220,89 +245,95 @@ def goes_on(verdict: Verdict, at: Opened) -> None:
     verdict.expect("an agent's bytes after a restart", size, client.call(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
 
 
-def has_newest_rules(verdict: Verdict, when: str, client: Client) -> None:
-    """The newest rules are in force, the directory keeps older builds out, and what rules 6 brought works."""
+def check_newest_rules(verdict: Verdict, when: str, client: Client) -> None:
+    """Checks that the newest rules are active, that node.toml locks out older builds, and that reasons are recorded."""
     cluster = client.call(200, "GET", "/api/v1/cluster")
     newest = cluster["members"][0]["newest_rules"]
     verdict.expect(f"rules {when}", newest, cluster["rules"])
-    noted = parse_toml((client.node.data / "node.toml").read_text(encoding="utf-8"))
-    verdict.expect(f"rules in node.toml {when}", newest, noted.get("needs_a_quartermaster_that_knows_rules"))
+    node_file = parse_toml((client.node.data / "node.toml").read_text(encoding="utf-8"))
+    verdict.expect(f"rules in node.toml {when}", newest, node_file.get("needs_a_quartermaster_that_knows_rules"))
+
     client.call(200, "PATCH", "/api/v1/pools/web", {"description": when}, quartermaster_reason=when)
     records = client.call(200, "GET", f"/api/v1/journal?after={cluster['applied_seq']}&object=web")["records"]
     verdict.expect(f"a reason {when}", [when], [record["origin"]["reason"] for record in records])
     verdict.judge(f"requests and commands {when}", client.failures)
 
 
-def finalized(verdict: Verdict, at: Opened) -> None:
-    """The cluster goes straight to the newest rules, and what it signed before still holds."""
-    client = Client(at.node, at.home)
+def check_finalizing(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that the cluster adopts the newest rules in one step, and that its earlier signed position stays valid."""
+    client = Client(fixture.node, fixture.home)
     client.command(0, "cluster", "upgrade", "--finalize", "--yes")
-    at.node.kill()
-    at.node.start()
-    has_newest_rules(verdict, "after finalizing", client)
-    at.node.stop()
-    with open(at.node.data / "promise", "rb") as log:
-        verdict.judge("the write-ahead log", ["has no mark of its own"] if log.read(8) == b"qmprom01" else [])
-    position = at.home / "signed" / "position.txt"
-    signed = ["--ca", at.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
-    result = run(at.binary, "journal", "verify", "--data-dir", at.node.data, *signed, clock=at.clock, check=False)
+    fixture.node.kill()
+    fixture.node.start()
+    check_newest_rules(verdict, "after finalizing", client)
+    fixture.node.stop()
+    with open(fixture.node.data / "promise", "rb") as log:
+        verdict.judge("the write-ahead log", ["still has the first release's marker"] if log.read(8) == b"qmprom01" else [])
+
+    position = fixture.home / "signed" / "position.txt"
+    signed = ["--ca", fixture.home / "operator" / "ca.pem", "--checkpoint", position] if position.exists() else []
+    result = run(fixture.binary, "journal", "verify", "--data-dir", fixture.node.data, *signed, clock=fixture.clock, check=False)
     verdict.judge("journal verify", [result.stderr] if result.returncode else [])
 
 
-def restored(verdict: Verdict, at: Opened) -> None:
-    """The released build's backup begins a cluster that has its records."""
-    client = Client(at.node, at.home)
-    signed, operator = at.home / "signed", at.home / "operator"
-    at.node.data = at.home / "restored"
-    where = ["--data-dir", at.node.data, "--operator-dir", operator, "--peer", at.node.peer, "--api", at.node.api]
-    client.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *where)
-    at.node.start()
+def check_restore(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that a cluster restored from the release's backup has all of its records."""
+    client = Client(fixture.node, fixture.home)
+    signed, operator = fixture.home / "signed", fixture.home / "operator"
+    fixture.node.data = fixture.home / "restored"
+    flags = ["--data-dir", fixture.node.data, "--operator-dir", operator, "--peer", fixture.node.peer, "--api", fixture.node.api]
+    client.offline(0, "cluster", "restore", signed / "cluster.backup", "--node-name", "n1", *flags)
+    fixture.node.start()
     client.command(0, "journal", "verify", "--ca", operator / "ca.pem", "--checkpoint", signed / "position.txt")
-    has_newest_rules(verdict, "after a restore", client)
+    check_newest_rules(verdict, "after a restore", client)
 
 
-def rescued(verdict: Verdict, at: Opened) -> None:
-    """So does the disk of a node whose upgrade was not finalized."""
-    client = Client(at.node, at.home)
-    at.node.kill()
-    client.offline(0, "cluster", "rescue", "--data-dir", at.node.data, "--operator-dir", at.home / "operator", "--yes")
-    at.node.start()
+def check_rescue(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that a cluster can be rescued from a node whose upgrade was not finalized."""
+    client = Client(fixture.node, fixture.home)
+    fixture.node.kill()
+    client.offline(0, "cluster", "rescue", "--data-dir", fixture.node.data, "--operator-dir", fixture.home / "operator", "--yes")
+    fixture.node.start()
     verdict.expect("reports after a rescue", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
-    has_newest_rules(verdict, "after a rescue", client)
+    check_newest_rules(verdict, "after a rescue", client)
 
 
-def killed(verdict: Verdict, at: Opened) -> None:
-    """A node that the released build left by being killed has all that it had acknowledged."""
-    client = Client(at.node, at.home)
-    wanted = json.loads((at.home / "killed.json").read_text(encoding="utf-8"))
-    verdict.expect("the journal of a killed node", wanted, client.call(200, "GET", f"/api/v1/journal/digest?seq={wanted['seq']}"))
+def check_killed_node(verdict: Verdict, fixture: RunningFixture) -> None:
+    """Checks that a node that was killed while it ran the release still has every acknowledged write."""
+    client = Client(fixture.node, fixture.home)
+    expected = json.loads((fixture.home / "killed.json").read_text(encoding="utf-8"))
+    verdict.expect(
+        "the journal of a killed node", expected, client.call(200, "GET", f"/api/v1/journal/digest?seq={expected['seq']}")
+    )
     verdict.expect("reports of a killed node", 20_100, client.call(200, "GET", "/api/v1/slaves/killed").get("used_bytes"))
 
 
-def spool(verdict: Verdict, at: Opened, client: Client) -> int:
-    """An agent goes on where the released one stopped; the bytes of its files."""
-    folder = at.home / "agent"
+def check_agent(verdict: Verdict, fixture: RunningFixture, client: Client) -> int:
+    """Checks that an agent continues from the release's spool. Returns the total size of its files."""
+    folder = fixture.home / "agent"
     size = sum(path.stat().st_size for path in (folder / "logs").iterdir())
-    verdict.judge("the agent's spool", [] if at.agent_status().get("pending_bytes") else ["nothing waits in it"])
-    command = [at.binary, "agent", "--config", "agent.toml", "--addr", at.node.api]
-    agent = Daemon(*command, log=at.home / "agent.log", clock=at.clock, cwd=folder)
+    verdict.judge("the agent's spool", [] if fixture.agent_status().get("pending_bytes") else ["has no pending bytes"])
+
+    command = [fixture.binary, "agent", "--config", "agent.toml", "--addr", fixture.node.api]
+    agent = Daemon(*command, log=fixture.home / "agent.log", clock=fixture.clock, cwd=folder)
     try:
         wait_until(
             f"the agent has counted {size} bytes or exited",
-            lambda: at.agent_status().get("counted_bytes") == size or agent.process.poll() is not None,
+            lambda: fixture.agent_status().get("counted_bytes") == size or agent.process.poll() is not None,
             SETTLE_SECONDS,
         )
     finally:
         code = agent.stop()
-    verdict.judge("an agent ends well", [agent.log_tail()] if code else [])
-    again = run(at.binary, *command[1:], "--once", clock=at.clock, cwd=folder, check=False)
-    verdict.judge("an agent that looks once more", [again.stderr] if again.returncode else [])
+    verdict.judge("the agent exits cleanly", [agent.log_tail()] if code else [])
+
+    again = run(fixture.binary, *command[1:], "--once", clock=fixture.clock, cwd=folder, check=False)
+    verdict.judge("another run of the agent with --once", [again.stderr] if again.returncode else [])
     verdict.expect("an agent's bytes", size, client.call(200, "GET", "/api/v1/slaves/AGENT-1").get("used_bytes"))
     return size
 
 
-def tell(verdict: Verdict) -> None:
-    """Ends with what failed, or with how much holds."""
+def print_verdict(verdict: Verdict) -> None:
+    """Prints the failures and the totals, and exits with code 1 if a check has failed."""
     for failure in verdict.failures:
         print(failure)
     print(f"{verdict.passed} passed, {len(verdict.failures)} failed")
@@ -312,9 +343,9 @@ def tell(verdict: Verdict) -> None:
 
 def main(binary: Path, releases: list[Path]) -> None:
     verdict = Verdict()
-    for fixtures in releases:
-        if not (fixtures / "answers.json").is_file():
-            raise Problem(f"{fixtures} holds no fixture")
-        verdict.subject = f"{fixtures.name}: "
-        check(verdict, binary, fixtures)
-    tell(verdict)
+    for directory in releases:
+        if not (directory / "answers.json").is_file():
+            raise Problem(f"{directory} is not a fixture")
+        verdict.subject = f"{directory.name}: "
+        check(verdict, binary, directory)
+    print_verdict(verdict)

@@ -1,11 +1,11 @@
-"""Compares what was answered with what is answered: more is welcome, less or something else is not."""
+"""Compares a recorded response with a current one. Fields may be added, but not removed or changed."""
 
 import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 VARIES = "<varies>"
-"""Stands in a recorded answer for what changes from run to run: it must be there, with any value."""
+"""Marks a recorded value that changes from run to run. The field must exist, but can have any value."""
 ABSENT = "<absent>"
 ERROR_TEXTS = (".error.message", ".error.hint", ".refusal.message", ".explanation.rule")
 """Programs rely on the `code` and `numbers` beside these texts."""
@@ -21,7 +21,7 @@ SENTENCES = (
 
 
 class Difference(NamedTuple):
-    """A place within a document where something is gone or has changed."""
+    """A value in a document that has been removed or changed."""
 
     path: str
     old: Any
@@ -36,22 +36,22 @@ def shorten(value: Any) -> str:
     return text if len(text) <= 200 else f"{text[:200]}…"
 
 
-def merged(one: Any, other: Any) -> Any:
-    """A recorded answer from two runs: what differs between them is marked."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        return {key: merged(value, other[key]) for key, value in one.items() if key in other}
-    if isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        return [merged(*pair) for pair in zip(one, other, strict=True)]
-    return one if same(one, other) else VARIES
+def merged(left: Any, right: Any) -> Any:
+    """Merges the responses of two runs, and marks the values that differ with `VARIES`."""
+    if isinstance(left, dict) and isinstance(right, dict):
+        return {key: merged(value, right[key]) for key, value in left.items() if key in right}
+    if isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
+        return [merged(*pair) for pair in zip(left, right, strict=True)]
+    return left if is_same(left, right) else VARIES
 
 
-def same(one: Any, other: Any) -> bool:
-    """Equal, and of one type: 1, 1.0 and true are three things to whoever reads JSON."""
-    return type(one) is type(other) and bool(one == other)
+def is_same(left: Any, right: Any) -> bool:
+    """Compares values and their types. Python considers 1, 1.0 and True equal, but a JSON client may not."""
+    return type(left) is type(right) and bool(left == right)
 
 
 def differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
-    """Whatever was there and is not there now, field by field. Lists keep their elements and their order."""
+    """Yields each field of `old` that `new` lacks or has changed. Lists must keep their length and order."""
     if old == VARIES and new != ABSENT:
         return
     if isinstance(old, dict) and isinstance(new, dict):
@@ -60,7 +60,7 @@ def differences(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for number, pair in enumerate(zip(old, new, strict=True)):
             yield from differences(*pair, f"{path}[{number}]")
-    elif not same(old, new):
+    elif not is_same(old, new):
         yield Difference(path, old, new)
 
 
@@ -78,7 +78,7 @@ def without_wording(response: Any, path: str = "") -> Any:
 
 
 def lost_lines(old: list[str], new: list[str]) -> Iterator[Difference]:
-    """The first line of a text that is not there any more, or not in its place. More lines may stand between."""
+    """Yields the first line of `old` that is missing or out of order in `new`, which may have additional lines."""
     rest = iter(new)
     for number, line in enumerate(old):
         if line == VARIES:

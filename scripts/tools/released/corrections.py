@@ -1,4 +1,4 @@
-"""Recorded answers that were wrong or said too little, as they are now."""
+"""Updates the recorded responses that later builds have deliberately corrected or extended."""
 
 import json
 import re
@@ -11,9 +11,9 @@ CORRECTED_RELEASES = ("f014c14", "35f2d7e", "7a7d9ae")
 """Later releases already include the corrections of responses and metrics."""
 
 NO_LOSS = ("license This year (", "license Ends on the third day (", "License Splunk Enterprise Download Trial (")
-"""Expiries that take nothing away: another license has taken over, or the license's group is not active."""
+"""The licenses whose expiry reduces nothing, because another license has taken over or their group is not active."""
 VAGUE = ": what it gave counts no more"
-"""The end of messages that now say what dropped."""
+"""The former ending of the messages that now say which amount has dropped."""
 
 SKIPPED_DAYS = 6
 """The days of the recorded statements on which the cluster never ran, according to their own notes."""
@@ -67,47 +67,47 @@ REWORDED_ERRORS = {
 """Our own sentences in the vendors' error formats. All other text in those formats must stay as it was recorded."""
 
 
-def corrected(one: Question) -> Question:
+def corrected(recorded: Question) -> Question:
     """Returns a recorded request with the response that is expected today."""
     # The first release was built without a revision, but a package reports one.
-    one = json.loads(re.sub(r'("(?:build_)?hash": )"unknown"', rf'\1"{VARIES}"', json.dumps(one)))
+    recorded = json.loads(re.sub(r'("(?:build_)?hash": )"unknown"', rf'\1"{VARIES}"', json.dumps(recorded)))
 
-    if one["status"] >= 400:
-        text = json.dumps(one["answer"])
+    if recorded["status"] >= 400:
+        text = json.dumps(recorded["answer"])
         for old, new in REWORDED_ERRORS.items():
             text = re.sub(old, new, text)
-        one = {**one, "answer": json.loads(text)}
-    if one["path"] in ("/api/v1/sources", "/api/v1/sources/splunk-1"):
+        recorded = {**recorded, "answer": json.loads(text)}
+    if recorded["path"] in ("/api/v1/sources", "/api/v1/sources/splunk-1"):
         # The license "This year" was renewed early, so its expiry lowered no limit.
         old, new = '"next_expiry": "2026-03-18T22:59:59.000Z"', '"next_expiry": "2026-03-20T11:00:00.000Z"'
-        return {**one, "answer": json.loads(json.dumps(one["answer"]).replace(old, new))}
-    if one["path"] == "/api/v1/source-licenses" and one["status"] == 200:
-        return {**one, "answer": unshared(one["answer"])}
-    if not re.search("/(messages|forecast)", one["path"]):
-        return one
-    response = one["answer"]
+        return {**recorded, "answer": json.loads(json.dumps(recorded["answer"]).replace(old, new))}
+    if recorded["path"] == "/api/v1/source-licenses" and recorded["status"] == 200:
+        return {**recorded, "answer": unshared(recorded["answer"])}
+    if not re.search("/(messages|forecast)", recorded["path"]):
+        return recorded
+    response = recorded["answer"]
     if isinstance(response, list):
-        response = feed(response)
+        response = corrected_feed(response)
     elif "entry" in response:
-        entries = kept(response["entry"])
+        entries = without_harmless_expiries(response["entry"])
         response = {**response, "entry": entries, "paging": {**response["paging"], "total": len(entries)}}
     elif "items" in response:
-        response = {**response, "items": kept(response["items"])}
-    elif not kept([response]):
-        return {**one, "status": 404, "answer": {}}
-    return {**one, "answer": reworded(response)}
+        response = {**response, "items": without_harmless_expiries(response["items"])}
+    elif not without_harmless_expiries([response]):
+        return {**recorded, "status": 404, "answer": {}}
+    return {**recorded, "answer": mask_reworded_messages(response)}
 
 
-def add_signing_advice(one: Question) -> None:
+def add_signing_advice(recorded: Question) -> None:
     """Adds the command that signs a request body to our own hint in the vendors' error formats."""
     formats = {"/v1/license": "redis", "/admin/license": "immuta"}
-    if one["path"] not in formats:
+    if recorded["path"] not in formats:
         return
 
     hint = "`quartermaster license sign` wrote it"
-    command = f"quartermaster license sign --format {formats[one['path']]} --key KEY --claims FILE --request-body"
+    command = f"quartermaster license sign --format {formats[recorded['path']]} --key KEY --claims FILE --request-body"
     advice = f"to sign a request body yourself, run `{command}`"
-    one["answer"] = json.loads(json.dumps(one["answer"]).replace(hint, f"{hint}; {advice}"))
+    recorded["answer"] = json.loads(json.dumps(recorded["answer"]).replace(hint, f"{hint}; {advice}"))
 
 
 def correct_metrics(metrics: dict[str, Any]) -> None:
@@ -128,45 +128,45 @@ def correct_defaults(commands: dict[str, Any]) -> None:
         commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
-def correct_accounting(one: Question) -> None:
+def correct_accounting(recorded: Question) -> None:
     """Corrects the views that took the days on which a fixture's cluster never ran for idle ones."""
-    view = one["answer"]
-    if one["status"] != 200:
+    view = recorded["answer"]
+    if recorded["status"] != 200:
         return
 
-    if one["path"].startswith("/api/v1/usage/top?"):
+    if recorded["path"].startswith("/api/v1/usage/top?"):
         for row in view["rows"]:
             row.update(average_bytes=VARIES, before_bytes=None)
-    elif one["path"] == "/api/v1/attention":
+    elif recorded["path"] == "/api/v1/attention":
         # Usage above a quota is now rounded up.
         for item in view["items"]:
             item["text"] = item["text"].replace("20.1 KB of", "20.2 KB of").replace("60 MB of", "60.1 MB of")
-    elif one["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")):
+    elif recorded["path"].startswith(("/api/v1/statement?", "/api/v1/renewals?")):
         if isinstance(view, list):
-            one["answer"] = [corrected_row(row) for row in view]
+            recorded["answer"] = [corrected_row(row) for row in view]
         else:
             correct_period(view)
 
 
-def correct_demand(one: Question) -> None:
+def correct_demand(recorded: Question) -> None:
     """Corrects the peak demand of version 0.5, which added unused quotas to the 67,135,721 bytes of the busiest day."""
     old = "152.1 MB, including the unused quota of fixed-size pools"
-    if one["path"].startswith("/api/v1/renewals?"):
-        one["answer"] = json.loads(json.dumps(one["answer"]).replace(old, "64.1 MB"))
+    if recorded["path"].startswith("/api/v1/renewals?"):
+        recorded["answer"] = json.loads(json.dumps(recorded["answer"]).replace(old, "64.1 MB"))
 
 
-def add_old_agents(one: Question) -> None:
+def add_old_agents(recorded: Question) -> None:
     """Adds the item about the agent of version 0.4 that reported for the teams of that release's fixture."""
-    if one["path"] == "/api/v1/attention" and one["status"] == 200:
-        one["answer"]["items"].append({"kind": "old_agents"})
+    if recorded["path"] == "/api/v1/attention" and recorded["status"] == 200:
+        recorded["answer"]["items"].append({"kind": "old_agents"})
 
 
-def correct_attention(one: Question, release: str) -> None:
+def correct_attention(recorded: Question, release: str) -> None:
     """Updates the amounts in items and the summary that did not count its seat types, and adds the silent slaves."""
-    if one["path"] != "/api/v1/attention" or one["status"] != 200:
+    if recorded["path"] != "/api/v1/attention" or recorded["status"] != 200:
         return
 
-    items = one["answer"]["items"]
+    items = recorded["answer"]["items"]
     omitted = 1
     if release == "2e28e24":
         # The bound type `burst`, which has a queue, now takes one of the three places of its kind.
@@ -192,17 +192,17 @@ def without_missing_data(response: Any) -> Any:
     return MISSING_DATA.sub("", response) if isinstance(response, str) else response
 
 
-def correct_idle_days(one: Question, release: str) -> None:
+def correct_idle_days(recorded: Question, release: str) -> None:
     """Leaves out the days before a stack existed, which were counted as idle and observed."""
-    if not one["path"].startswith("/api/v1/renewals?") or one["status"] != 200:
+    if not recorded["path"].startswith("/api/v1/renewals?") or recorded["status"] != 200:
         return
 
     early = EARLY_DAYS[release]
-    if isinstance(one["answer"], list):
-        one["answer"] = [without_early_days(row, early) for row in one["answer"]]
+    if isinstance(recorded["answer"], list):
+        recorded["answer"] = [without_early_days(row, early) for row in recorded["answer"]]
         return
 
-    for stack in one["answer"]["stacks"]:
+    for stack in recorded["answer"]["stacks"]:
         if stack["stack"] == FIRST_STACK:
             continue
         stack["idle_days"] -= early.idle
@@ -261,19 +261,19 @@ def unshared(page: Any) -> Any:
     return {**page, "items": items, "total": len(items)}
 
 
-def kept(items: list[Any]) -> list[Any]:
+def without_harmless_expiries(items: list[Any]) -> list[Any]:
     return [item for item in items if not any(words in str(item) for words in NO_LOSS)]
 
 
-def feed(lines: list[str]) -> list[str]:
-    """The lines of an Atom feed."""
-    text = "".join(kept(re.split(r"(  <entry>.*?</entry>\n)", "\n".join(lines), flags=re.DOTALL)))
+def corrected_feed(lines: list[str]) -> list[str]:
+    """Removes the messages about harmless expiries from an Atom feed, and corrects its total."""
+    text = "".join(without_harmless_expiries(re.split(r"(  <entry>.*?</entry>\n)", "\n".join(lines), flags=re.DOTALL)))
     return re.sub(r"(?<=<opensearch:totalResults>)\d+", str(text.count("<entry>")), text).splitlines()
 
 
-def reworded(value: Any) -> Any:
+def mask_reworded_messages(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: reworded(one) for key, one in value.items()}
+        return {key: mask_reworded_messages(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [reworded(one) for one in value]
+        return [mask_reworded_messages(item) for item in value]
     return VARIES if isinstance(value, str) and VAGUE in value else value

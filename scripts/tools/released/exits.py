@@ -1,4 +1,4 @@
-"""How commands end: each exit code, brought about as a user would."""
+"""Commands that cause each of the exit codes."""
 
 import json
 import os
@@ -31,8 +31,8 @@ CASES = [
     (7, "user delete nothing {client}"),
     (130, "journal tail --follow {client}"),
 ]
-"""Exit codes and the commands that end with them."""
-SIGNED = [
+"""Each expected exit code, with a command that causes it."""
+SIGNED_FILE_CASES = [
     (0, "backup verify {home}/signed/cluster.backup --ca {ca}"),
     (0, "report verify {home}/signed/report.tar --ca {ca} --checkpoint {home}/signed/position.txt"),
     (0, "journal verify --ca {ca} --checkpoint {home}/signed/position.txt {client}"),
@@ -40,22 +40,22 @@ SIGNED = [
     (6, "report verify {home}/signed/cluster.backup --ca {ca}"),
     (6, "backup verify {home}/signed/report.tar --ca {ca}"),
 ]
-"""The same for the files that a cluster signed, since version 0.2."""
+"""Further cases for the files that a cluster signs (since 0.2)."""
 
 
 NO_QUORUM = {"error": {"code": "unavailable", "message": "no quorum", "numbers": {}, "hint": "", "done": "no"}}
 
 
-def interrupted(binary: Path, arguments: list[str], clock: Clock) -> int:
-    """The exit code of a command that is interrupted while it waits."""
+def interrupt(binary: Path, arguments: list[str], clock: Clock) -> int:
+    """Interrupts a waiting command, and returns its exit code."""
     with Daemon(binary, *arguments, log=Path(os.devnull), clock=clock) as command:
         time.sleep(0.5)
         command.process.send_signal(signal.SIGINT)
         return command.process.wait(10)
 
 
-def ended(binary: Path, api: str, home: Path, clock: Clock, commands: list[str]) -> list[int]:
-    """The exit code of each of these commands."""
+def exit_codes(binary: Path, api: str, home: Path, clock: Clock, commands: list[str]) -> list[int]:
+    """Fills in the placeholders of each command, runs it, and returns the exit codes."""
     [closed] = local.free_ports(1)
     places = {"api": api, "home": str(home), "ca": f"{home}/operator/ca.pem", "closed": f"http://127.0.0.1:{closed}"}
     places["client"] = f"--addr {api} --user admin --password-file {home}/admin.password"
@@ -64,7 +64,7 @@ def ended(binary: Path, api: str, home: Path, clock: Clock, commands: list[str])
         for command in commands:
             arguments = command.format(**places, ailing=server.url).split()
             if "--follow" in arguments:
-                codes.append(interrupted(binary, arguments, clock))
+                codes.append(interrupt(binary, arguments, clock))
             else:
                 codes.append(run(binary, *arguments, clock=clock, check=False).returncode)
     return codes

@@ -1,4 +1,4 @@
-"""A cluster and an agent as a released build left them: made once, opened by every later build."""
+"""Runs a released build, and archives the data of its node and agent as a fixture for later builds."""
 
 import json
 import time
@@ -16,7 +16,7 @@ from testkit.process import Daemon, run
 from released import backlog_agent, history, identities, pair, prelude, questions, rules_8, rules_9, rules_10, user_files
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
-"""With this the license days of Europe/Berlin hold the one that has 23 hours."""
+"""The start of the history. It is chosen to include the day that has only 23 hours in Europe/Berlin."""
 NODE_FILES = ("node", "operator", "issuer", "licenses", "admin.password", "credentials.json")
 SERVE = """\
 # Every setting that can stand beside the others; {home} is where the fixture was unpacked.
@@ -39,7 +39,7 @@ drain_timeout_ms = 10000
 log = "info,openraft=error"
 log_format = "json"
 """
-SERVE_LATER = """\
+SERVE_RULES_6 = """\
 backup_folder = "{home}/backups"
 trusted_proxy = ["192.0.2.0/24"]
 peer_address = []
@@ -78,8 +78,8 @@ existing = "count"
 
 
 def pack(archive: Path, folder: Path, names: tuple[str, ...]) -> None:
-    """Sparse files stay small, and the same files give the same archive."""
-    same = [
+    """Writes a reproducible archive, in which sparse files stay small."""
+    options = [
         "--exclude=LOG",
         "--exclude=LOG.old.*",
         "--sort=name",
@@ -89,28 +89,30 @@ def pack(archive: Path, folder: Path, names: tuple[str, ...]) -> None:
         "--numeric-owner",
         "--sparse",
     ]
-    command = ["tar", *same, "--use-compress-program=gzip -n9", "-cf", str(archive), "-C", str(folder), *names]
+    command = ["tar", *options, "--use-compress-program=gzip -n9", "-cf", str(archive), "-C", str(folder), *names]
     run(*command)
 
 
 def make(binary: Path, out: Path) -> list[questions.Question]:
-    """The archives and the moment at which they are to be opened; what can be asked then."""
+    """Writes the archives and the time at which to open them. Returns the requests to record."""
     out.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
-        first, has_user_files = is_first_release(binary), is_at_least(binary, (0, 3))
-        clock = Clock(home / "clock", BEGIN if first else prelude.BEGIN)
+        is_first, has_user_files = is_first_release(binary), is_at_least(binary, (0, 3))
+        clock = Clock(home / "clock", BEGIN if is_first else prelude.BEGIN)
         (home / "backups").mkdir()
-        flags = ["--plain-peers"] if first else ["--plain-peers", f"--backup-folder={home}/backups"]
+        flags = ["--plain-peers"] if is_first else ["--plain-peers", f"--backup-folder={home}/backups"]
         has_rules_8 = is_at_least(binary, (0, 4))
         if has_rules_8:
             flags.append(f"--config={identities.configure(home)}")
             pair.make(binary, home)
             pack(out / "pair.tar.gz", home, (pair.FOLDER,))
+
         node = Node(binary, home / "node", home / "node.log", clock, flags)
         client = Client(node, home)
-        asked = live(client, first, has_user_files, has_rules_8)
-        settings = SERVE + ("" if first else SERVE_LATER) + (SERVE_PREPARED if has_user_files else "")
+        requests = run_history(client, is_first, has_user_files, has_rules_8)
+
+        settings = SERVE + ("" if is_first else SERVE_RULES_6) + (SERVE_PREPARED if has_user_files else "")
         if is_at_least(binary, (0, 5)):
             settings += SERVE_RULES_9
         provider_files = []
@@ -118,39 +120,43 @@ def make(binary: Path, out: Path) -> list[questions.Question]:
             settings += SERVE_RULES_8
             provider_files.append(identities.FOLDER)
         (out / "serve.toml").write_text(settings, encoding="utf-8")
-        pack(out / "node.tar.gz", home, NODE_FILES if first else (*NODE_FILES, "signed", *provider_files))
+
+        pack(out / "node.tar.gz", home, NODE_FILES if is_first else (*NODE_FILES, "signed", *provider_files))
         pack(out / "agent.tar.gz", home, ("agent",))
         if has_user_files:
             pack(out / "user.tar.gz", home, (user_files.FOLDER,))
+
         kill(client)
         pack(out / "killed.tar.gz", home, ("node", "credentials.json", "killed.json", *provider_files))
         (out / "clock").write_text(f"{clock.now() + timedelta(minutes=1):{CLOCK_FORMAT}}\n", encoding="utf-8")
         if client.failures:
             raise Problem("\n".join(["not as expected:", *client.failures]))
-    return asked
+    return requests
 
 
-def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
-    """Lets a cluster live through its days and stops it; what can be asked about it."""
+def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_8: bool) -> list[questions.Question]:
+    """Creates a cluster, runs it through the history, and stops it. Returns the requests to record."""
     node, home, clock = client.node, client.home, client.clock
     client.password_file.write_text(f"{PASSWORD}\n", encoding="utf-8")
     begin = ["cluster", "init", "--data-dir", node.data, "--operator-dir", home / "operator", "--name", "released"]
     begin += ["--zone", "Europe/Berlin", "--peer", node.peer, "--api", node.api, "--host", "127.0.0.1"]
     client.offline(0, *begin, "--admin-password-file", client.password_file)
+
     has_rules_9 = is_at_least(node.binary, (0, 5))
     has_rules_10 = is_at_least(node.binary, (0, 6))
     agent = None
     try:
         node.start()
-        if not first:
+        if not is_first:
             prelude.live(client)
         if has_rules_9:
             rules_9.begin(client)
+
         for number, day in enumerate(history.DAYS):
             say(f"license day {number + 1} of {len(history.DAYS)}")
-            begun = BEGIN + timedelta(days=number)
-            clock.set(begun)
-            client.wait_for_field("/api/v1/cluster", "day", f"{begun:%Y-%m-%d}")
+            day_start = BEGIN + timedelta(days=number)
+            clock.set(day_start)
+            client.wait_for_field("/api/v1/cluster", "day", f"{day_start:%Y-%m-%d}")
             day(client)
             if has_user_files:
                 user_files.watch(client, number)
@@ -161,20 +167,23 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
             if has_rules_10:
                 rules_10.live(client, number)
             if number in (2, len(history.DAYS) - 1):
-                an_hour(node, clock, client)
+                pass_an_hour(node, clock, client)
+
         history.last_hour(client)
-        agent = measure(node.binary, home / "agent", clock, node.api)
-        client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", written(home / "agent"))
+        agent = start_agent(node.binary, home / "agent", clock, node.api)
+        client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", watched_bytes(home / "agent"))
+
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
-        asked = rules_10.finish(client) if has_rules_10 else []
-        asked += rules_9.finish(client) if has_rules_9 else []
-        asked += rules_8.finish(client) if has_rules_8 else []
-        if not first:
+        requests = rules_10.finish(client) if has_rules_10 else []
+        requests += rules_9.finish(client) if has_rules_9 else []
+        requests += rules_8.finish(client) if has_rules_8 else []
+        if not is_first:
             prelude.sign(client)
-        asked += user_files.make(client) if has_user_files else []
-        asked += ([] if first else prelude.questions()) + questions.everything(client)
+        requests += user_files.make(client) if has_user_files else []
+        requests += ([] if is_first else prelude.questions()) + questions.all_requests(client)
         (home / "credentials.json").write_text(json.dumps(client.credentials, indent=1) + "\n", encoding="utf-8")
-        tell(client)
+        print_coverage(client)
+
         node.stop()
         outage(agent, home / "agent")
         if has_user_files:
@@ -185,11 +194,11 @@ def live(client: Client, first: bool, has_user_files: bool, has_rules_8: bool) -
         node.stop()
         if agent:
             agent.stop()
-    return asked
+    return requests
 
 
 def kill(client: Client) -> None:
-    """Kills the node while it has records that its database has not: what it had acknowledged goes to a file."""
+    """Kills the node while some records are only in its log, and saves the digest of the acknowledged records."""
     client.node.start()
     try:
         for sequence in range(1, 201):
@@ -202,13 +211,15 @@ def kill(client: Client) -> None:
     (client.home / "killed.json").write_text(json.dumps(digest) + "\n", encoding="utf-8")
 
 
-def an_hour(node: Node, clock: Clock, client: Client) -> None:
-    """An hour passes for the node alone: it has its state's digest recorded."""
+def pass_an_hour(node: Node, clock: Clock, client: Client) -> None:
+    """Advances the node's clocks by an hour, so that it records the digest of its state."""
     last = client.call(200, "GET", "/api/v1/cluster")["applied_seq"]
     node.stop()
+
     steady = clock.environment.pop("FAKETIME_DONT_FAKE_MONOTONIC")
     node.start()
     clock.set(clock.now() + timedelta(minutes=61))
+
     marks = f"/api/v1/journal?after={last}&limit=1&kind=mark"
     # A request that is in progress when the clock jumps can fail.
     wait_until("the hourly digest is recorded", lambda: client.request("GET", marks).json().get("records"), 20, interval=0.2)
@@ -218,13 +229,13 @@ def an_hour(node: Node, clock: Clock, client: Client) -> None:
     node.start()
 
 
-def written(agent: Path) -> int:
-    """Bytes of the files that an agent measures."""
+def watched_bytes(agent: Path) -> int:
+    """Returns the total size of the files that the agent watches."""
     return sum(path.stat().st_size for path in (agent / "logs").iterdir())
 
 
-def measure(binary: Path, agent: Path, clock: Clock, api: str) -> Daemon:
-    """An agent that measures a few files."""
+def start_agent(binary: Path, agent: Path, clock: Clock, api: str) -> Daemon:
+    """Writes a few log files, and starts an agent that watches them."""
     (agent / "logs").mkdir(parents=True)
     (agent / "agent.toml").write_text(AGENT, encoding="utf-8")
     (agent / "password").write_text(f"{PASSWORD}\n", encoding="utf-8")
@@ -236,7 +247,7 @@ def measure(binary: Path, agent: Path, clock: Clock, api: str) -> Daemon:
 
 
 def outage(daemon: Daemon, agent: Path) -> None:
-    """Files grow and turn over while no node answers; then the agent stops with all of it in its spool."""
+    """Grows and rotates files while the node is down, and stops the agent with that usage in its spool."""
     logs = agent / "logs"
     with open(logs / "app.log", "a", encoding="utf-8") as file:
         file.write("written while no node answered\n" * 200)
@@ -244,12 +255,12 @@ def outage(daemon: Daemon, agent: Path) -> None:
     (logs / "worker.log").write_text("the next file\n" * 100, encoding="utf-8")
     time.sleep(1)
     if daemon.stop() != 0:
-        raise Problem(f"the agent did not stop well:\n{daemon.log_tail()}")
+        raise Problem(f"the agent did not exit cleanly:\n{daemon.log_tail()}")
 
 
-def tell(client: Client) -> None:
-    """Says which kinds of records and refusals the journal has, for whoever changes the history."""
-    records = [one for after in range(0, 10_000, 1_000) for one in journal(client, after)]
+def print_coverage(client: Client) -> None:
+    """Prints the kinds of records and refusals in the journal, which shows what the history covers."""
+    records = [record for after in range(0, 10_000, 1_000) for record in journal(client, after)]
     kinds = {record["command"] for record in records}
     codes = {record["refusal"]["code"] for record in records if "refusal" in record} | client.error_codes
     say(f"{len(records)} records of {len(kinds)} kinds: {' '.join(sorted(kinds))}")

@@ -1,4 +1,4 @@
-"""The fixture of a released build, opened: a node and an agent run on copies of what it left."""
+"""Runs a node on a temporary copy of a release's fixture."""
 
 import json
 from collections.abc import Iterator
@@ -16,24 +16,24 @@ from testkit.web import Response
 from released import questions
 
 
-class Opened(NamedTuple):
-    """A node that serves, and the directory in which everything lies."""
+class RunningFixture(NamedTuple):
+    """A running node, and the directory into which its fixture was unpacked."""
 
     binary: Path
     node: Node
     home: Path
     clock: Clock
 
-    def who(self) -> dict[str, dict[str, str]]:
-        """Headers by who asks."""
+    def credentials(self) -> dict[str, dict[str, str]]:
+        """Returns the HTTP headers of each named credential."""
         return dict(json.loads((self.home / "credentials.json").read_text(encoding="utf-8")))
 
-    def responses(self, asked: list[questions.Question]) -> list[Response]:
-        who = self.who()
-        return [questions.put(one, self.node.api, self.node.metrics, who) for one in asked]
+    def responses(self, requests: list[questions.Question]) -> list[Response]:
+        credentials = self.credentials()
+        return [questions.send(question, self.node.api, self.node.metrics, credentials) for question in requests]
 
     def agent_status(self) -> dict[str, Any]:
-        """What the agent's state directory holds."""
+        """Returns the output of `agent status` for the fixture's agent."""
         state = self.home / "agent" / "state"
         return dict(json.loads(run(self.binary, "agent", "status", "--state-dir", state, "-o", "json", clock=self.clock).stdout))
 
@@ -43,9 +43,11 @@ def unpack(archive: Path, folder: Path, *names: str) -> None:
 
 
 @contextmanager
-def opened(binary: Path, fixtures: Path, late: float = 0, archives: tuple[str, ...] = ("node", "agent")) -> Iterator[Opened]:
-    """Starts the binary on a copy, at the fixture's clock or so many seconds later. Nothing of it stays."""
-    begin = parse_clock((fixtures / "clock").read_text(encoding="utf-8")) + timedelta(seconds=late)
+def open_fixture(
+    binary: Path, fixtures: Path, delay: float = 0, archives: tuple[str, ...] = ("node", "agent")
+) -> Iterator[RunningFixture]:
+    """Starts a node on a temporary copy of the archives, `delay` seconds after the fixture's clock."""
+    begin = parse_clock((fixtures / "clock").read_text(encoding="utf-8")) + timedelta(seconds=delay)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         home = Path(folder)
         for name in archives:
@@ -54,10 +56,11 @@ def opened(binary: Path, fixtures: Path, late: float = 0, archives: tuple[str, .
             (home / name).mkdir(exist_ok=True)
         settings = (fixtures / "serve.toml").read_text(encoding="utf-8")
         (home / "serve.toml").write_text(settings.replace("{home}", folder), encoding="utf-8")
+
         clock = Clock(home / "clock", begin)
         node = Node(binary, home / "node", home / "node.log", clock, ["--config", home / "serve.toml"])
         try:
             node.start()
-            yield Opened(binary, node, home, clock)
+            yield RunningFixture(binary, node, home, clock)
         finally:
             node.stop()

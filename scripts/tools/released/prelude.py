@@ -1,4 +1,4 @@
-"""The days before the history, since version 0.2: what that version added, and what rules 7 decide differently."""
+"""The days before the main history (since 0.2). They cover that version's features, and cases that rules 7 changed."""
 
 from testkit import ROOT
 from testkit.checks import Pending, wait_until
@@ -17,7 +17,7 @@ YEARLY = {"stack": "renewed", "quota": "100MB", "seats": [{"type": "yearly", "co
 
 
 def live(client: Client) -> None:
-    estate(client)
+    populate(client)
     wrong_clock(client)
     renewal(client)
     outage(client)
@@ -56,8 +56,8 @@ def write_checkpoint(client: Client) -> None:
     client.node.start()
 
 
-def estate(client: Client) -> None:
-    """A license that ends at 23:59:59 in Berlin, a reason, an unlocked user, a GUID in two spellings."""
+def populate(client: Client) -> None:
+    """Adds a license that ends at 23:59:59 in Berlin, a write with a reason, an unlocked user, and a GUID in two cases."""
     client.call(201, "POST", "/api/v1/keys", {"public_key": client.new_issuer("early"), "label": "early issuer"})
     client.install(201, "this-year", {**YEARLY, "label": "This year", "expires": "2026-03-18T22:59:59Z"}, key="early")
     pool = {"name": "brief", "stack": "renewed", "quota": "10MB", "slaves": ["brief"]}
@@ -72,7 +72,7 @@ def estate(client: Client) -> None:
 
 
 def wrong_clock(client: Client) -> None:
-    """The clock jumps past the license's end, a backup is made, and time is set back."""
+    """Moves the clock past the license's end, waits for a backup, and sets the time back."""
     go_to(client, "2026-03-24 10:00:00")
     client.report(SLAVE, 3, MB)
     client.command(0, "settings", "set", "--backup-every", "6h")
@@ -84,7 +84,7 @@ def wrong_clock(client: Client) -> None:
 
 
 def renewal(client: Client) -> None:
-    """A license's last day: its renewal, usage, a seat that is held over midnight, a borrow beyond the end, a deleted pool."""
+    """Renews a license on its last day, deletes a pool with usage, and holds and borrows seats beyond the expiry."""
     go_to(client, "2026-03-18 10:00:00")
     client.install(201, "renewal", {**YEARLY, "label": "Renewal", "starts": "2026-03-18T23:00:00Z"}, key="early")
     extra = {"label": "Extra", "stack": "renewed", "quota": "900MB", "starts": "2026-03-19T08:00:00Z"}
@@ -100,34 +100,34 @@ def renewal(client: Client) -> None:
 
 
 def outage(client: Client) -> None:
-    """A lease and a license end while the node is down; then a day is reported wholly late."""
+    """Lets a lease and a license end while the node is down, and then reports all usage of a day late."""
     go_to(client, "2026-03-19 10:00:00")
     client.call(201, "POST", "/api/v1/sessions", {"type": "yearly"})
     client.node.stop()
     client.clock.set(parse_clock("2026-03-21 11:00:00"))
     client.node.start()
     client.wait_for_clock()
-    if (said := client.report(SLAVE, 5, 500 * MB, time="2026-03-19T12:00:00Z")) != "late":
-        client.failures.append(f"a report for a closed day is {said}")
+    if (status := client.report(SLAVE, 5, 500 * MB, time="2026-03-19T12:00:00Z")) != "late":
+        client.failures.append(f"a report for a closed day is {status}")
 
 
 def zone(client: Client) -> None:
-    """A zone in which it is tomorrow, and back."""
+    """Switches to a time zone in which it is already tomorrow, and back."""
     client.report(SLAVE, 6, 150 * MB)
     client.call(200, "PATCH", "/api/v1/settings", {"zone": "Pacific/Kiritimati"})
     if is_at_least(client.node.binary, (0, 3)):
-        # since rules 7 the open day keeps its end
+        # Since rules 7, a change of the zone does not move the end of the open day.
         go_to(client, "2026-03-21 23:30:00")
     client.wait_for_field("/api/v1/cluster", "day", "2026-03-22")
     client.report(SLAVE, 7, MB)
     client.call(200, "PATCH", "/api/v1/settings", {"zone": "Europe/Berlin"})
-    # the history's slaves are to go to the stack that comes next
+    # Without a catch-all pool in this stack, the slaves of the main history go to the next one.
     pool = client.call(200, "GET", "/api/v1/stacks/renewed")["pools"][0]
     client.call(200, "PATCH", f"/api/v1/pools/{pool}", {"slaves": [SLAVE]})
 
 
 def sign(client: Client) -> None:
-    """What users keep outside of the cluster: a borrow proof, a signed position, a true-up report and a backup."""
+    """Saves the signed files that users keep: a borrow proof, a signed position, a true-up report and a backup."""
     folder, ca = client.home / "signed", client.home / "operator" / "ca.pem"
     folder.mkdir()
     seat = client.call(201, "POST", "/api/v1/sessions", {"type": "yearly"})["seat"]
@@ -138,7 +138,7 @@ def sign(client: Client) -> None:
 
 
 def questions() -> list[Question]:
-    """About these days, and with the routes and parameters that version 0.2 added."""
+    """Returns requests about these days, and for the routes and parameters that version 0.2 added."""
     paths = ["usage/days?from=2026-03-14&to=2026-03-25&by=stack", "usage/days?from=2026-03-28&by=slave&limit=3"]
     paths += ["usage/changes", "usage/hours", "forecast", "pools?sort=fullest&limit=2", "slaves?search=first"]
     paths += ["pools/web?at=2026-03-27", "seats/review?at=2026-03-28T12:00", "journal/9?explain=true"]

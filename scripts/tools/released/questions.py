@@ -1,4 +1,4 @@
-"""Every GET route of every dialect, asked about what a cluster holds, and requests that must be refused."""
+"""The requests whose responses are recorded: every GET route of every dialect, and some that must be refused."""
 
 from typing import Any
 from urllib.parse import quote
@@ -7,22 +7,23 @@ from testkit.client import Client
 from testkit.web import Response, request
 
 Question = dict[str, Any]
+"""A request with its `method`, `path` and credential (`as`). Recording adds the response's `status`, `kind` and `answer`."""
 SPLUNK = ["groups", "licenses", "localslave", "localpeer", "messages", "pools", "slaves", "peers", "stacks", "usage"]
 
 
 def question(path: str, who: str = "admin", **more: Any) -> Question:
-    """A question as the recorded answers write it; only what is not usual is said."""
+    """Returns a request in the format of answers.json. `who` names a credential in credentials.json."""
     return {"method": "GET", "path": path, "as": who, **more}
 
 
-def put(asked: Question, api: str, metrics: str, who: dict[str, dict[str, str]]) -> Response:
-    """Asks it."""
-    headers = {**who[asked["as"]], **asked.get("headers", {})}
-    return request(metrics if asked.get("port") == "metrics" else api, asked["method"], asked["path"], asked.get("body"), headers)
+def send(entry: Question, api: str, metrics: str, credentials: dict[str, dict[str, str]]) -> Response:
+    """Sends a request to the API or the metrics port, with the credential that it names."""
+    headers = {**credentials[entry["as"]], **entry.get("headers", {})}
+    return request(metrics if entry.get("port") == "metrics" else api, entry["method"], entry["path"], entry.get("body"), headers)
 
 
-def everything(client: Client) -> list[Question]:
-    """All questions; those that keep a session alive come last."""
+def all_requests(client: Client) -> list[Question]:
+    """Returns all requests. Those that keep a session alive come last."""
     return [
         *native(client),
         *splunk(client),
@@ -54,10 +55,11 @@ def native(client: Client) -> list[Question]:
         "messages?category=license_window",
     ]
     paths += [
-        f"usage/days?from=2026-03-25&to=2026-03-31&by={client}"
-        for client in ("pool", "stack", "sourcetype", "host", "source", "index")
+        f"usage/days?from=2026-03-25&to=2026-03-31&by={dimension}"
+        for dimension in ("pool", "stack", "sourcetype", "host", "source", "index")
     ]
     paths += ["usage/days?from=2026-03-27&to=2026-03-28&by=source&limit=3", "usage/days"]
+
     collections = {"users": "name", "user-groups": "name", "roles": "name", "keys": "id", "licenses": "id", "groups": "name"}
     collections |= {"stacks": "id", "pools": "name", "slaves": "slave", "messages": "id", "seats": "type", "sessions": "seat"}
     for collection, field in collections.items():
@@ -65,15 +67,15 @@ def native(client: Client) -> list[Question]:
         paths += [f"{collection}/{name}" for name in names(client, f"{collection}?limit=100", field)]
     paths += [f"users/{name}/rights" for name in ("admin", "ann", "kim", "idx1")]
     signed = client.call(200, "GET", "/api/v1/licenses?limit=100")["items"]
-    paths += [f"licenses/{one['id']}/text" for one in signed if one["key"]]
+    paths += [f"licenses/{item['id']}/text" for item in signed if item["key"]]
     for kind in names(client, "seats", "type"):
         paths += [f"seats/{kind}/queue", f"seats/{kind}/history?from=2026-03-25&to=2026-03-31"]
     paths += ["sessions?state=held", "sessions?state=waiting", "sessions?type=review", "sessions?user=ann"]
-    return [question(f"/api/v1/{path}") for path in paths] + journal(client) + others()
+    return [question(f"/api/v1/{path}") for path in paths] + journal(client) + unprivileged()
 
 
 def journal(client: Client) -> list[Question]:
-    """Every record that there is now, and no later one."""
+    """Returns requests for all current records, limited so that later records do not change the responses."""
     last = int(client.call(200, "GET", "/api/v1/cluster")["applied_seq"])
     pages = [f"?after={after}&limit={min(50, last - after)}" for after in range(0, last, 50)]
     pages += ["?after=0&limit=5&outcome=refused", "?after=0&limit=5&kind=report_usage", "?after=0&limit=5&actor=ann", "/1"]
@@ -81,13 +83,13 @@ def journal(client: Client) -> list[Question]:
     return [question(f"/api/v1/journal{page}") for page in pages]
 
 
-def others() -> list[Question]:
-    """What people with fewer rights see."""
-    asked = [
+def unprivileged() -> list[Question]:
+    """Returns requests by users who have fewer permissions."""
+    requests = [
         question(f"/api/v1/{path}", who) for path in ("whoami", "sessions", "tokens") for who in ("ann", "idx1", "monitoring")
     ]
     return [
-        *asked,
+        *requests,
         question("/api/v1/seats", "max"),
         question("/api/v1/users/ann", "ann"),
         question("/api/v1/users/ann/rights", "ann"),
@@ -103,6 +105,7 @@ def splunk(client: Client) -> list[Question]:
     }
     entries["licenses"] = names(client, "licenses?stack=enterprise&limit=1", "id")[0].upper()
     entries |= {"localslave": "license", "localpeer": "license", "usage": "license_usage", "peers": entries["slaves"]}
+
     paths = ["server/info", "server/info/server-info"]
     for name in SPLUNK:
         paths += [f"licenser/{name}", f"licenser/{name}/_new", f"licenser/{name}/_reload"]
@@ -113,11 +116,12 @@ def splunk(client: Client) -> list[Question]:
         "licenser/pools?search=web&f=quota&f=used_bytes",
     ]
     paths += ["licenser/slaves?count=2&summarize=1", "licenser/slaves?search=label%3D6A4D*&count=3"]
-    asked = []
+
+    requests = []
     for path in paths:
-        asked.append(question(f"/services/{path}"))
-        asked.append(question(f"/services/{path}{'&' if '?' in path else '?'}output_mode=json"))
-    return [*asked, question("/servicesNS/nobody/system/licenser/pools/web?output_mode=json")]
+        requests.append(question(f"/services/{path}"))
+        requests.append(question(f"/services/{path}{'&' if '?' in path else '?'}output_mode=json"))
+    return [*requests, question("/servicesNS/nobody/system/licenser/pools/web?output_mode=json")]
 
 
 def elastic() -> list[Question]:
@@ -133,7 +137,7 @@ def redis() -> list[Question]:
 
 
 def immuta(client: Client) -> list[Question]:
-    ids = [str(one["id"]) for one in client.call(200, "GET", "/admin/license")]
+    ids = [str(item["id"]) for item in client.call(200, "GET", "/admin/license")]
     paths = ["/admin/license", "/admin/license/licenseStatus", "/admin/license/usage", "/bim/rpc/user/current"]
     return [question(path) for path in [*paths, *(f"/admin/license/{number}" for number in ids)]]
 
@@ -142,37 +146,37 @@ def nuix(client: Client) -> list[Question]:
     public = [question(path, "nobody") for path in ("/svc/licenses", "/svc/about", "/svc/v1/about", "/svc/system/health")]
     base = "/nuix-restful-service/svc"
     public.append(question(f"{base}/licenses", "nobody", headers={"accept": "application/vnd.nuix.v1+json"}))
-    asked = [
+    requests = [
         question(f"/svc/{path}", "ned at work") for path in ("licenses", "v2/about", "asyncFunctions", "asyncFunctionsQueue")
     ]
     for who in ("ned at work", "ned once more"):
-        works = client.call(200, "GET", "/svc/asyncFunctions", who=who)
-        asked += [question(f"/svc/asyncFunctions/{work['functionKey']}", who) for work in works]
-    return [*public, *asked, question("/svc/asyncFunctions", "ned leaves")]
+        functions = client.call(200, "GET", "/svc/asyncFunctions", who=who)
+        requests += [question(f"/svc/asyncFunctions/{function['functionKey']}", who) for function in functions]
+    return [*public, *requests, question("/svc/asyncFunctions", "ned leaves")]
 
 
 def seats() -> list[Question]:
-    """With tokens that are good as long as their sessions."""
+    """Returns requests with seat tokens, which are valid for as long as their sessions."""
     return [question("/api/v1/whoami", "ann's seat"), question("/api/v1/sessions", "ned's seat")]
 
 
 def health() -> list[Question]:
     paths = ["/livez", "/readyz", "/livez?verbose", "/readyz?verbose", "/readyz?verbose&local=true", "/nothing"]
-    asked = [question(path, "nobody", port="metrics") for path in paths]
-    asked += [question(path, "nobody", port="metrics", headers={"accept": "application/json"}) for path in paths[:4]]
-    return [*asked, question("/livez", "nobody"), question("/readyz", "nobody")]
+    requests = [question(path, "nobody", port="metrics") for path in paths]
+    requests += [question(path, "nobody", port="metrics", headers={"accept": "application/json"}) for path in paths[:4]]
+    return [*requests, question("/livez", "nobody"), question("/readyz", "nobody")]
 
 
 def refused() -> list[Question]:
-    """Requests that change nothing: broken, not allowed, by nobody, about nothing."""
+    """Returns requests that change nothing, because they are invalid, unauthorized, or about a missing object."""
 
     def bad(method: str, path: str, body: str | None = None, who: str = "admin", kind: str = "application/json") -> Question:
         sent = {} if body is None else {"body": body, "headers": {"content-type": kind}}
         return {**question(path, who), "method": method, **sent}
 
     form = "application/x-www-form-urlencoded"
-    asked = [bad("POST", "/api/v1/pools", text) for text in ("{", "[]", '{"name": "x"}', '{"colour": "red"}')]
-    asked += [
+    requests = [bad("POST", "/api/v1/pools", text) for text in ("{", "[]", '{"name": "x"}', '{"colour": "red"}')]
+    requests += [
         bad("POST", "/api/v1/pools", '{"name": "web", "stack": "enterprise", "quota": 1}'),
         bad("POST", "/api/v1/pools", '{"name": "x", "stack": "enterprise", "quota": 1}', "ann"),
         bad("POST", "/api/v1/pools", '{"name": "x", "stack": "enterprise", "quota": 1}', "nobody"),
@@ -209,7 +213,8 @@ def refused() -> list[Question]:
         "nothing",
     ]
     paths += ["usage/days?by=colour", "journal?wait_ms=60000", "slaves?limit=0", "cluster?consistency=sometimes"]
-    asked += [question(f"/api/v1/{path}") for path in paths]
+    requests += [question(f"/api/v1/{path}") for path in paths]
+
     places = [
         "/api/v1/users",
         "/services/licenser/pools?output_mode=json",
@@ -218,5 +223,5 @@ def refused() -> list[Question]:
         "/v1/license",
     ]
     places += ["/admin/license", "/svc/asyncFunctions"]
-    asked += [question(path, who) for path in places for who in ("nobody", "idx1", "stranger")]
-    return [*asked, question("/services/licenser/pools/nothing"), question("/admin/license/999"), question("/_nothing")]
+    requests += [question(path, who) for path in places for who in ("nobody", "idx1", "stranger")]
+    return [*requests, question("/services/licenser/pools/nothing"), question("/admin/license/999"), question("/_nothing")]

@@ -1,4 +1,9 @@
-"""What a released build itself answers on its own fixture, and what programs see of it."""
+"""Records a release's responses to its own fixture in answers.json, and its interfaces in surface.json.
+
+Some values change from run to run, or with the time. To find them, every request is sent in three runs, each on a fresh copy
+of the fixture, and one of them with a later clock. For example, {"used": 5, "age": 1} and {"used": 5, "age": 46} are recorded
+as {"used": 5, "age": "<varies>"}.
+"""
 
 import json
 import re
@@ -13,105 +18,113 @@ from testkit.web import Response, request
 
 from released import exits, history, questions, surface
 from released.compare import VARIES, merged
-from released.opened import Opened, opened
+from released.opened import RunningFixture, open_fixture
 
-LATER = 45
-"""Seconds after which everything is asked once more: what time alone changes is marked, too."""
-LOCAL = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
-"""Fields that depend on the machine or the build."""
+RUN_DELAYS = (0, 45, 0)
+"""For each run, the number of seconds after the fixture's clock at which it starts."""
+LOCAL_FIELDS = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
+"""The fields that depend on the machine or the build."""
 REVISION = re.compile(r"[0-9a-f]{40}")
+LIST_OF_CHOICES = re.compile(r", expected one of |this path (knows|supports)")
+"""Matches the errors that list all valid choices, to which a later build may add."""
 
 
-def shown(response: Response) -> Any:
-    """A body as it is compared: JSON, or lines."""
+def parse_body(response: Response) -> Any:
+    """Returns a body as a JSON value, or else as a list of lines."""
     value = response.json() if "json" in response.content_type else None
     return response.text.splitlines() if value is None else value
 
 
-def without(value: Any, version: str) -> Any:
-    """Marks what a newer build says differently on purpose: its version and revision, and lists of all that it knows."""
+def mask_build_details(value: Any, release: str) -> Any:
+    """Replaces the values that depend on the build or the machine with `VARIES`. `release` is the build's version."""
     if isinstance(value, dict):
-        return {key: VARIES if LOCAL.fullmatch(key) else without(one, version) for key, one in value.items()}
+        return {key: VARIES if LOCAL_FIELDS.fullmatch(key) else mask_build_details(item, release) for key, item in value.items()}
     if isinstance(value, list):
-        return [without(one, version) for one in value]
-    if not isinstance(value, str):
-        return value
-    told = (
-        value == version
-        or REVISION.fullmatch(value)
-        or ", expected one of " in value
-        or re.search("this path (knows|supports)", value)
-    )
-    return VARIES if told else value
+        return [mask_build_details(item, release) for item in value]
+    if isinstance(value, str) and (value == release or REVISION.fullmatch(value) or LIST_OF_CHOICES.search(value)):
+        return VARIES
+    return value
 
 
-def settled(path: str, body: Any) -> Any:
-    """Leaves out what the released build says differently before and after a restart.
-
-    Of a report with more rows than the threshold it counts sources under no name, and after a restart under their own.
-    """
+def mask_squashed_sources(path: str, body: Any) -> None:
+    """Masks the sources of the report that exceeds the squash threshold, which 0.1 only names after a restart."""
     if "by=source&" in f"{path}&":
         for day in body["days"]:
-            if day["day"] == history.SQUASHED:
+            if day["day"] == history.SQUASHED_DAY:
                 day["rows"] = VARIES
-    return body
 
 
-def scraped_metrics(at: Opened) -> dict[str, Any]:
+def scraped_metrics(fixture: RunningFixture) -> dict[str, Any]:
     """Returns the type and labels of each metric that the node exports."""
-    return surface.metrics(request(at.node.metrics, "GET", "/metrics").text)
+    return surface.metrics(request(fixture.node.metrics, "GET", "/metrics").text)
 
 
-def seen(at: Opened) -> dict[str, Any]:
-    """The surface of a build, after the questions were asked."""
-    commands = surface.commands(at.binary)
-    document = questions.put(questions.question("/api/v1/openapi.json"), at.node.api, "", at.who()).json()
-    found = {"openapi": document, "commands": commands, "settings": surface.settings(commands)}
-    return {**found, "metrics": scraped_metrics(at)}
+def read_surface(fixture: RunningFixture) -> dict[str, Any]:
+    """Returns a build's interfaces. Send the requests first, because some metrics only exist once they have been used."""
+    commands = surface.commands(fixture.binary)
+    document = questions.send(questions.question("/api/v1/openapi.json"), fixture.node.api, "", fixture.credentials()).json()
+    return {
+        "openapi": document,
+        "commands": commands,
+        "settings": surface.settings(commands),
+        "metrics": scraped_metrics(fixture),
+    }
 
 
-def record(binary: Path, out: Path, asked: list[questions.Question]) -> None:
-    """Asks three times, at two moments: what differs is marked. Then notes the surface."""
-    own, is_first = version(binary), is_first_release(binary)
-    cases = exits.CASES if is_first else exits.CASES + exits.SIGNED
+def record(binary: Path, out: Path, requests: list[questions.Question]) -> None:
+    """Adds answers.json and surface.json to the fixture in `out`."""
+    is_first = is_first_release(binary)
     runs: list[list[Response]] = []
-    for late in (0, LATER, 0):
-        say(f"asking {len(asked)} questions, {late} seconds after the fixture's clock")
-        with opened(binary, out, late) as at:
+    for delay in RUN_DELAYS:
+        say(f"sending {len(requests)} requests, {delay} seconds after the fixture's clock")
+        with open_fixture(binary, out, delay) as fixture:
             if not is_first:
-                Client(at.node, at.home).wait_for_clock()
-            # while leases are alive, records are added twice a second: a slow machine sees more of them
-            time.sleep(2 if late else 0)
-            runs.append(at.responses(asked))
-            if len(runs) == 3:
-                commands = [command for _, command in cases]
-                codes = exits.ended(binary, at.node.api, at.home, at.clock, commands)
-                found = {**seen(at), "exit_codes": dict(zip(commands, codes, strict=True))}
-    for (wanted, command), code in zip(cases, codes, strict=True):
-        if code != wanted:
-            say(f"quartermaster {command}: ended with {code}, not {wanted}")
-    (out / "surface.json").write_text(lines(found, 3) + "\n", encoding="utf-8")
-    told = []
-    for one, first, *others in zip(asked, *runs, strict=True):
-        body = shown(first)
-        for other in others:
-            body = merged(body, shown(other))
-        body = without(body, own)
-        told.append(
-            {
-                **one,
-                "status": first.status,
-                "kind": first.content_type,
-                "answer": settled(one["path"], body) if is_first else body,
-            }
-        )
-    (out / "answers.json").write_text(lines(told, 1) + "\n", encoding="utf-8")
+                Client(fixture.node, fixture.home).wait_for_clock()
+            if delay:
+                # While there are leases, the node adds two records a second. Imitate a slow machine, which sees more of them.
+                time.sleep(2)
+
+            runs.append(fixture.responses(requests))
+            if len(runs) == len(RUN_DELAYS):
+                write_surface(fixture, out)
+
+    write_responses(binary, out, requests, runs)
 
 
-def lines(value: Any, depth: int) -> str:
-    """Compact JSON, with a line for each value down to this depth."""
+def write_surface(fixture: RunningFixture, out: Path) -> None:
+    cases = exits.CASES if is_first_release(fixture.binary) else exits.CASES + exits.SIGNED_FILE_CASES
+    commands = [command for _, command in cases]
+    codes = exits.exit_codes(fixture.binary, fixture.node.api, fixture.home, fixture.clock, commands)
+    for (expected, command), code in zip(cases, codes, strict=True):
+        if code != expected:
+            say(f"quartermaster {command}: exited with {code}, not {expected}")
+
+    interfaces = {**read_surface(fixture), "exit_codes": dict(zip(commands, codes, strict=True))}
+    (out / "surface.json").write_text(format_json(interfaces, 3) + "\n", encoding="utf-8")
+
+
+def write_responses(binary: Path, out: Path, requests: list[questions.Question], runs: list[list[Response]]) -> None:
+    release = version(binary)
+    is_first = is_first_release(binary)
+
+    entries = []
+    for question, response, *repetitions in zip(requests, *runs, strict=True):
+        body = parse_body(response)
+        for repetition in repetitions:
+            body = merged(body, parse_body(repetition))
+
+        body = mask_build_details(body, release)
+        if is_first:
+            mask_squashed_sources(question["path"], body)
+        entries.append({**question, "status": response.status, "kind": response.content_type, "answer": body})
+
+    (out / "answers.json").write_text(format_json(entries, 1) + "\n", encoding="utf-8")
+
+
+def format_json(value: Any, depth: int) -> str:
+    """Returns compact JSON in which each value down to `depth` has its own line, so that diffs are readable."""
     if depth and isinstance(value, dict):
-        return "{\n" + ",\n".join(f"{json.dumps(key)}:{lines(one, depth - 1)}" for key, one in value.items()) + "}"
+        return "{\n" + ",\n".join(f"{json.dumps(key)}:{format_json(item, depth - 1)}" for key, item in value.items()) + "}"
     if depth and isinstance(value, list):
-        return "[\n" + ",\n".join(lines(one, depth - 1) for one in value) + "]"
+        return "[\n" + ",\n".join(format_json(item, depth - 1) for item in value) + "]"
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

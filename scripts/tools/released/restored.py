@@ -1,9 +1,9 @@
-"""A restored cluster answers as the one that was saved: on the first release's data, in every dialect.
+"""Checks that a restored cluster responds like the original in every dialect, using the first release's data.
 
-restored.py check --binary NEW
-restored.py make --binary NEW --out tests/golden/rules-5.backup
+scripts/tool released.restored check --binary NEW
+scripts/tool released.restored make --binary NEW --out tests/golden/rules-5.backup
 
-`make` saves what `check` restores besides a new backup: one from before the cluster had rules 6.
+`check` restores both a new backup and a stored one from before rules 6. `make` writes the stored one.
 """
 
 import argparse
@@ -25,31 +25,31 @@ from testkit.tool import run_main
 from testkit.web import Response
 
 from released import questions
-from released.check import Verdict, as_recorded, tell
+from released.check import Verdict, as_recorded, print_verdict
 from released.compare import Difference, differences
-from released.opened import Opened, opened
-from released.record import shown
+from released.opened import RunningFixture, open_fixture
+from released.record import parse_body
 
 FIXTURES = ROOT / "tests" / "released" / "f014c14"
-STORED = ROOT / "tests" / "golden" / "rules-5.backup"
-LATER = 10
-"""Seconds after the fixture's clock at which a restored node starts: cluster time is not ahead of it then."""
+STORED_BACKUP = ROOT / "tests" / "golden" / "rules-5.backup"
+DELAY_SECONDS = 10
+"""A restored node starts this long after the fixture's clock, so that cluster time is not ahead of its own clock."""
 
 NODE = r"\.members\[0\]\.(id|applied_seq|certificates_end|clock_ahead_ms|disk_free_bytes|disk_total_bytes|sync_us)"
 LEASES = r"/api/v1/(sessions.*|seats/review/queue)"
-DIFFERS = [
+EXPECTED_DIFFERENCES = [
     (r"/api/v1/(usage/days|seats/.*/history).*", r".*\.states?", "the rest of the backup's day is unknown"),
     (r"/api/v1/pools.*", r".*\.gate", "the restored cluster has the newest rules, under which pools have gates"),
     (r"/api/v1/seats/[^/]+", r"\.(rules\.order|limits)", "it has the newest rules, under which queues have an order and limits"),
     (LEASES, r".*\.keeps_places", "it has the newest rules, under which a job that returns an unused seat keeps its place"),
     (r"/api/v1/cluster", r"\.(node|leader)|" + NODE, "it has one new node: ids are not used twice"),
-    (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has gone on"),
+    (r"/api/v1/cluster", r"\.(term|time|clocks_ahead_ms)", "a new leader, and time has passed"),
     (r"/api/v1/cluster", r"\.(applied_seq|digest|rules)", "records were added: newer rules, and the restore"),
-    (r"/api/v1/.*", r"(\.items\[\d+\])?\.etag", "it has the newest rules, under which what can be edited has a tag"),
-    (r"/api/v1/cluster", r"\.restored_from", "it says of which cluster it is"),
+    (r"/api/v1/.*", r"(\.items\[\d+\])?\.etag", "it has the newest rules, under which editable objects have an ETag"),
+    (r"/api/v1/cluster", r"\.restored_from", "it names the original cluster"),
     (r"/api/v1/cluster", r"\.former_members.*", "the nodes of the old cluster are no longer members"),
     (r"/api/v1/cluster", r"\.tickets", "tickets let nodes into the old cluster"),
-    (r"/api/v1/journal.*", r"\.cluster_id", "it says of which cluster it is"),
+    (r"/api/v1/journal.*", r"\.cluster_id", "the restored cluster has a new id"),
     (r"/_nodes/(_all/)?http", r"\.nodes\.[15]", "named by the node's id"),
     (r"/(livez|readyz).*", r"(\.checks)?\[[02]\](\.detail)?", "the last record, and the leader's id"),
     (LEASES, r".*\.(ends|last_beat)", "clients could not send heartbeats: they get one more lease"),
@@ -58,63 +58,63 @@ DIFFERS = [
     (r"/api/v1/tokens.*", r"\.items\[\d\]\.last_used", "it has the newest rules, under which a token's use is recorded"),
     (r"/api/v1/whoami", r"\.seat", "it has the newest rules, under which a seat's token is limited to that seat"),
     (r"/api/v1/seats/review/history.*", r"\.(items|total)", "the day's first lease begins its row"),
-    (r"/svc/asyncFunctions.*", r".*\.(progress|updatedOn)", "they go on with time"),
-    (r"/services/licenser/slaves\?count=2.*", r".*", "the node itself is listed by the cluster's id: on this page or not"),
+    (r"/svc/asyncFunctions.*", r".*\.(progress|updatedOn)", "functions make progress over time"),
+    (r"/services/licenser/slaves\?count=2.*", r".*", "the cluster's id decides which page lists the node itself"),
 ]
-"""Questions, fields of their answers, and why these are others after a restore. All else must be the same."""
+"""Patterns for the paths and response fields that a restore changes, with the reason. All others must stay the same."""
 
 
-def command(at: Opened, *arguments: object) -> str:
+def command(fixture: RunningFixture, *arguments: object) -> str:
     """Runs a command that must succeed."""
-    client = Client(at.node, at.home)
-    said = client.offline(0, *arguments)
+    client = Client(fixture.node, fixture.home)
+    output = client.offline(0, *arguments)
     if client.failures:
         raise Problem("\n".join(client.failures))
-    return said
+    return output
 
 
-def save(at: Opened, file: Path) -> None:
-    reach = ["--addr", at.node.api, "--user", "admin", "--password-file", at.home / "admin.password"]
-    command(at, "backup", "save", file, "--ca", at.home / "operator" / "ca.pem", *reach)
+def save(fixture: RunningFixture, file: Path) -> None:
+    login_flags = ["--addr", fixture.node.api, "--user", "admin", "--password-file", fixture.home / "admin.password"]
+    command(fixture, "backup", "save", file, "--ca", fixture.home / "operator" / "ca.pem", *login_flags)
 
 
-def head(at: Opened, file: Path) -> dict[str, Any]:
-    """Of what the backup is, after every byte and its signature were checked."""
-    said = command(at, "backup", "verify", file, "--ca", at.home / "operator" / "ca.pem", "-o", "json")
-    return dict(json.loads(said))
+def verify_backup(fixture: RunningFixture, file: Path) -> dict[str, Any]:
+    """Verifies a backup's content and signature, and returns its description."""
+    output = command(fixture, "backup", "verify", file, "--ca", fixture.home / "operator" / "ca.pem", "-o", "json")
+    return dict(json.loads(output))
 
 
 @contextmanager
-def restored(at: Opened, file: Path) -> Iterator[Opened]:
-    """A node of a new cluster that goes on from the backup, on other ports."""
-    at.clock.set(parse_clock((FIXTURES / "clock").read_text(encoding="utf-8")) + timedelta(seconds=LATER))
-    data = at.home / f"from {file.name}"
-    node = Node(at.binary, data, data.with_suffix(".log"), at.clock, ["--config", at.home / "serve.toml"])
-    where = ["--data-dir", data, "--operator-dir", at.home / "operator", "--node-name", "n1"]
-    command(at, "cluster", "restore", file, *where, "--peer", node.peer, "--api", node.api)
+def restored(fixture: RunningFixture, file: Path) -> Iterator[RunningFixture]:
+    """Restores a backup, and runs the new cluster's node on other ports."""
+    fixture.clock.set(parse_clock((FIXTURES / "clock").read_text(encoding="utf-8")) + timedelta(seconds=DELAY_SECONDS))
+    data = fixture.home / f"from {file.name}"
+    node = Node(fixture.binary, data, data.with_suffix(".log"), fixture.clock, ["--config", fixture.home / "serve.toml"])
+    flags = ["--data-dir", data, "--operator-dir", fixture.home / "operator", "--node-name", "n1"]
+    command(fixture, "cluster", "restore", file, *flags, "--peer", node.peer, "--api", node.api)
     try:
         node.start()
-        yield Opened(at.binary, node, at.home, at.clock)
+        yield RunningFixture(fixture.binary, node, fixture.home, fixture.clock)
     finally:
         node.stop()
 
 
-def own(at: Opened) -> dict[str, str]:
-    """The names of a cluster and its node, and what stands for them when answers are compared."""
-    cluster = Client(at.node, at.home).call(200, "GET", "/api/v1/cluster")
+def placeholders(fixture: RunningFixture) -> dict[str, str]:
+    """Maps the cluster's id and the node's addresses to the placeholders that replace them in comparisons."""
+    cluster = Client(fixture.node, fixture.home).call(200, "GET", "/api/v1/cluster")
     [node] = cluster["members"]
     names = {cluster["cluster_id"]: "<cluster>", cluster["cluster_id"].upper(): "<CLUSTER>"}
     return {**names, node["peer"]: "<peer>", node["api"].removeprefix("http://"): "<api>"}
 
 
 def comparable(path: str, response: Response, names: dict[str, str]) -> dict[str, Any]:
-    """An answer without the names of its node. Lists in which the node itself stands by its id get another order."""
+    """Replaces ids and addresses with placeholders, and sorts the lists whose order depends on the cluster's id."""
     text = as_recorded(response).text
     if not path.startswith("/api/v1/journal"):
-        # records keep the names that they were written with
-        for name, general in names.items():
-            text = text.replace(name, general)
-    body = shown(response._replace(text=text))
+        # Journal records keep their original ids and addresses, so only other responses need placeholders.
+        for name, placeholder in names.items():
+            text = text.replace(name, placeholder)
+    body = parse_body(response._replace(text=text))
     if re.fullmatch(r"/services/licenser/(slaves|peers)", path):
         body = sorted(body)
     elif re.fullmatch(r"/services/licenser/(slaves|peers)\?output_mode=json", path):
@@ -123,59 +123,71 @@ def comparable(path: str, response: Response, names: dict[str, str]) -> dict[str
 
 
 def changes(path: str, old: Any, new: Any) -> Iterator[Difference]:
-    """What is gone, other or new, except for what must differ."""
-    expected = [fields for asked, fields, _ in DIFFERS if re.fullmatch(asked, path)]
-    added = (Difference(one.path, one.new, one.old) for one in differences(new, old))
-    for one in {one.path: one for found in (differences(old, new), added) for one in found}.values():
-        if not any(re.fullmatch(rf"\.answer({fields})", one.path) for fields in expected):
-            yield one
+    """Yields the fields that were removed, changed or added, except for those that a restore must change."""
+    expected = [fields for pattern, fields, _ in EXPECTED_DIFFERENCES if re.fullmatch(pattern, path)]
+
+    # `differences` ignores added fields, so compare in both directions.
+    by_field = {difference.path: difference for difference in differences(old, new)}
+    for reverse in differences(new, old):
+        by_field[reverse.path] = Difference(reverse.path, reverse.new, reverse.old)
+
+    for field, difference in by_field.items():
+        if not any(re.fullmatch(rf"\.answer({fields})", field) for fields in expected):
+            yield difference
 
 
 def check(binary: Path) -> Verdict:
-    """Asks before the node is stopped, and after it was restored: from a new backup, and from the stored one."""
+    """Compares the original node's responses with those after restoring a new backup, and the stored one."""
     verdict = Verdict()
-    with opened(binary, FIXTURES, archives=("node",)) as at:
-        client = Client(at.node, at.home)
-        client.credentials = at.who()
-        asked = questions.everything(client)
-        verdict.judge("what can be asked", client.failures)
-        # saved first: questions leave traces, too, such as failed logins
-        fresh = at.home / "fresh.backup"
-        save(at, fresh)
-        names = own(at)
-        before = [comparable(one["path"], response, names) for one, response in zip(asked, at.responses(asked), strict=True)]
-        at.node.stop()
-        for file in (fresh, STORED):
-            about = head(at, file)
-            verdict.expect(f"{file.name}: rules", 5, about["rules"])
-            with restored(at, file) as again:
-                digest = Client(again.node, at.home).call(200, "GET", f"/api/v1/journal/digest?seq={about['seq']}")
-                verdict.expect(f"{file.name}: the journal's digest", about["digest"], digest["digest"])
-                names = own(again)
-                for one, old, response in zip(asked, before, again.responses(asked), strict=True):
-                    found = changes(one["path"], old, comparable(one["path"], response, names))
-                    verdict.judge(f"{file.name}: {one['method']} {one['path']} as {one['as']}", found)
+    with open_fixture(binary, FIXTURES, archives=("node",)) as fixture:
+        client = Client(fixture.node, fixture.home)
+        client.credentials = fixture.credentials()
+        requests = questions.all_requests(client)
+        verdict.judge("listing the requests", client.failures)
+
+        # Save the backup first, because some requests change the state, such as those with a wrong password.
+        fresh = fixture.home / "fresh.backup"
+        save(fixture, fresh)
+        names = placeholders(fixture)
+        before = [
+            comparable(question["path"], response, names)
+            for question, response in zip(requests, fixture.responses(requests), strict=True)
+        ]
+        fixture.node.stop()
+
+        for file in (fresh, STORED_BACKUP):
+            backup = verify_backup(fixture, file)
+            verdict.expect(f"{file.name}: rules", 5, backup["rules"])
+            with restored(fixture, file) as restored_fixture:
+                digest = Client(restored_fixture.node, fixture.home).call(
+                    200, "GET", f"/api/v1/journal/digest?seq={backup['seq']}"
+                )
+                verdict.expect(f"{file.name}: the journal's digest", backup["digest"], digest["digest"])
+                names = placeholders(restored_fixture)
+                for question, old, response in zip(requests, before, restored_fixture.responses(requests), strict=True):
+                    found = changes(question["path"], old, comparable(question["path"], response, names))
+                    verdict.judge(f"{file.name}: {question['method']} {question['path']} as {question['as']}", found)
     return verdict
 
 
 def make(binary: Path, out: Path) -> None:
-    with opened(binary, FIXTURES, archives=("node",)) as at:
-        save(at, at.home / "made.backup")
-        shutil.copyfile(at.home / "made.backup", out)
+    with open_fixture(binary, FIXTURES, archives=("node",)) as fixture:
+        save(fixture, fixture.home / "made.backup")
+        shutil.copyfile(fixture.home / "made.backup", out)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(
         prog="scripts/tool released.restored", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("what", choices=("check", "make"))
+    parser.add_argument("action", choices=("check", "make"))
     parser.add_argument("--binary", type=Path, required=True, help="the build to check, or to make the stored backup with")
-    parser.add_argument("--out", type=Path, default=STORED, help="where the stored backup goes (default: %(default)s)")
+    parser.add_argument("--out", type=Path, default=STORED_BACKUP, help="the path of the stored backup (default: %(default)s)")
     options = parser.parse_args()
-    if options.what == "make":
+    if options.action == "make":
         make(options.binary.resolve(), options.out)
     else:
-        tell(check(options.binary.resolve()))
+        print_verdict(check(options.binary.resolve()))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What programs written against a build rely on: commands, settings, metrics, the API's document."""
+"""Extracts and compares a build's *surface*: the commands, settings, metrics and OpenAPI document that programs use."""
 
 import json
 import re
@@ -10,7 +10,7 @@ from typing import Any
 from testkit.checks import Problem
 from testkit.process import run
 
-from released.compare import ABSENT, Difference, same
+from released.compare import ABSENT, Difference, is_same
 
 ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
@@ -19,15 +19,15 @@ SEE_CLIENT = "`quartermaster --help` for client options"
 HIDDEN = {"": ["bench", "message"], "cluster": ["status", "rollout"], "user": ["whoami"]}
 """The commands that the help does not list, by their parent."""
 OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster", "cluster_id"}
-"""Labels whose values are names of things; the others have a fixed set."""
+"""The labels whose values are names of objects. All other labels have a fixed set of values."""
 PROSE = {"description", "summary", "title", "example", "examples", "version"}
-"""Keys of the API's document that people read."""
+"""The keys of the OpenAPI document whose values are only meant for people, and may change."""
 PROSE |= {"Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags"}
 """Parts of released help texts with lines that only look like flags."""
 
 
 def sections(text: str) -> dict[str, list[list[str]]]:
-    """The entries of each part of a help text: a flag or argument, and the lines about it."""
+    """Returns the entries under each heading of a help text. An entry is a flag or argument, followed by its description."""
     found: dict[str, list[list[str]]] = {}
     part: list[list[str]] = []
     for line in text.splitlines():
@@ -40,23 +40,24 @@ def sections(text: str) -> dict[str, list[list[str]]]:
     return found
 
 
-def entry(lines: list[str]) -> tuple[str, dict[str, Any]]:
-    """A flag by its long name, or an argument, and what it may be."""
+def parse_entry(lines: list[str]) -> tuple[str, dict[str, Any]]:
+    """Returns the name of a flag or argument, and its properties, such as the possible values and the default."""
     rest = " ".join(lines[1:])
     values = re.findall(r"- ([\w-]+)(?=:| - |$)", rest.partition("Possible values:")[2])
     if listed := re.search(r"\[possible values: ([^]]+)]", rest):
         values = listed[1].split(", ")
-    about: dict[str, Any] = {"values": values} if values else {}
+    properties: dict[str, Any] = {"values": values} if values else {}
     for key in ("env", "default", "aliases"):
-        told = re.search(rf"\[{key}: ([^]\s]+)]", rest)
-        if told:
-            about[key] = told[1].removesuffix("=")
+        annotation = re.search(rf"\[{key}: ([^]\s]+)]", rest)
+        if annotation:
+            properties[key] = annotation[1].removesuffix("=")
+
     name = re.search(r"--[\w-]+", lines[0])
     if not name:
-        return lines[0], about
+        return lines[0], properties
     if short := re.match(r"-\w", lines[0]):
-        about["short"] = short[0]
-    return name[0], {**about, "takes_a_value": "<" in lines[0]}
+        properties["short"] = short[0]
+    return name[0], {**properties, "takes_a_value": "<" in lines[0]}
 
 
 def help_of(binary: Path, words: tuple[str, ...]) -> str:
@@ -67,7 +68,7 @@ def help_of(binary: Path, words: tuple[str, ...]) -> str:
 
 
 def commands(binary: Path) -> dict[str, Any]:
-    """Every command with its flags and arguments; what all commands take stands at the program itself."""
+    """Returns every command with its flags and arguments. The client options are only listed for `quartermaster` itself."""
     found: dict[str, Any] = {}
     with ThreadPoolExecutor(4) as threads:
         level: list[tuple[str, ...]] = [()]
@@ -75,9 +76,10 @@ def commands(binary: Path) -> dict[str, Any]:
             texts = list(threads.map(lambda words: help_of(binary, words), level))
             following = []
             for words, text in zip(level, texts, strict=True):
-                about = found[" ".join(("quartermaster", *words))] = command(text)
-                if words and (SEE_CLIENT in text or about.get(CLIENT) == found["quartermaster"][CLIENT]):
-                    about[CLIENT] = "as at quartermaster"
+                properties = found[" ".join(("quartermaster", *words))] = parse_command(text)
+                if words and (SEE_CLIENT in text or properties.get(CLIENT) == found["quartermaster"][CLIENT]):
+                    properties[CLIENT] = "as at quartermaster"
+
                 listed = "".join(re.findall(r"^(?:\w+ c|C)ommands:\n((?:  .*\n)+)", text, re.MULTILINE))
                 names = re.findall(r"^  (\w[\w-]*)", listed, re.MULTILINE)
                 hidden = [name for name in HIDDEN.get(" ".join(words), []) if name not in names]
@@ -88,28 +90,28 @@ def commands(binary: Path) -> dict[str, Any]:
     return found
 
 
-def command(text: str) -> dict[str, Any]:
-    parts = {heading: dict(map(entry, entries)) for heading, entries in sections(text).items() if entries}
+def parse_command(text: str) -> dict[str, Any]:
+    parts = {heading: dict(map(parse_entry, entries)) for heading, entries in sections(text).items() if entries}
     arguments = parts.get("Arguments", {})
     # A repeatable argument may still be given once, and an optional one may still be given.
-    arguments.update({name.removesuffix("..."): about for name, about in arguments.items()})
-    arguments.update({f"<{name[1:-1]}>": about for name, about in arguments.items() if name.startswith("[")})
+    arguments.update({name.removesuffix("..."): properties for name, properties in arguments.items()})
+    arguments.update({f"<{name[1:-1]}>": properties for name, properties in arguments.items() if name.startswith("[")})
     return parts
 
 
 def settings(found: dict[str, Any]) -> dict[str, Any]:
-    """Keys of the configuration files, each with its variable: they are named like the flags."""
+    """Returns the keys of the configuration files, which are named after the flags, and their environment variables."""
     places = {"serve": ("quartermaster serve", "Node settings"), "agent": ("quartermaster agent", "Agent settings")}
     places["client"] = ("quartermaster", CLIENT)
 
     def keys(flags: dict[str, Any]) -> dict[str, str | None]:
-        return {flag.removeprefix("--").replace("-", "_"): about.get("env") for flag, about in flags.items()}
+        return {flag.removeprefix("--").replace("-", "_"): properties.get("env") for flag, properties in flags.items()}
 
     return {name: keys(found[path][heading]) for name, (path, heading) in places.items()}
 
 
 def metrics(text: str) -> dict[str, Any]:
-    """Each metric's type and labels, with the values of those that have a fixed set."""
+    """Returns each metric's type and labels, with the values of the labels that have a fixed set."""
     kinds = dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE))
     found: dict[str, Any] = {name: {"type": kind, "labels": {}} for name, kind in kinds.items()}
     for sample in re.finditer(r"^([a-zA-Z_:]\w*)(?:\{(.*)\})? \S+$", text, re.MULTILINE):
@@ -119,17 +121,18 @@ def metrics(text: str) -> dict[str, Any]:
             values = labels.setdefault(label, [])
             if label not in OPEN_LABELS and not name.endswith("_info") and label != "le" and value not in values:
                 values.append(value)
+
     for metric in found.values():
         metric["labels"] = {label: sorted(values) for label, values in sorted(metric["labels"].items())}
     return dict(sorted(found.items()))
 
 
-UNTRUE = {"UsageRequest"}
-"""Schemas that the released build published and itself refused."""
+INCORRECT_SCHEMAS = {"UsageRequest"}
+"""The schemas that a release published, although it rejected requests that followed them."""
 
 
 def loosened(document: dict[str, Any]) -> dict[str, Any]:
-    """The document with `anyOf` for `oneOf`: both say that a value has one of several forms."""
+    """Replaces `oneOf` with `anyOf`, because both tell a client that a value has one of several forms."""
     return dict(json.loads(json.dumps(document).replace('"oneOf":', '"anyOf":')))
 
 
@@ -141,7 +144,9 @@ def inlined(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
         name = variant.get("$ref", "").rpartition("/")[2]
         return schemas[name] if name and name not in old["components"]["schemas"] else variant
 
-    enums = {name: {**one, "anyOf": list(map(resolve, one["anyOf"]))} for name, one in schemas.items() if "anyOf" in one}
+    enums = {
+        name: {**schema, "anyOf": list(map(resolve, schema["anyOf"]))} for name, schema in schemas.items() if "anyOf" in schema
+    }
     return {**new, "components": {**new["components"], "schemas": schemas | enums}}
 
 
@@ -155,39 +160,39 @@ MISTYPED = {
 
 def correct_parameter_types(document: dict[str, Any]) -> None:
     for path, methods in document["paths"].items():
-        for parameter in (one for route in methods.values() for one in route.get("parameters", [])):
+        for parameter in (item for route in methods.values() for item in route.get("parameters", [])):
             for pattern, kind in MISTYPED.items():
                 if re.fullmatch(pattern, f"{path.removeprefix('/api/v1')} {parameter['name']}"):
                     parameter["schema"]["type"] = kind
 
 
 def lost(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
-    """What the old surface has and the new one has not. Lists are sets here: their order means nothing."""
+    """Yields everything that the old surface has and the new one lacks. The order of lists is ignored."""
     if isinstance(old, dict) and isinstance(new, dict):
         for key, value in old.items():
             if key not in PROSE:
                 yield from lost(value, new.get(key, ABSENT), f"{path}.{key}")
     elif isinstance(old, list) and isinstance(new, list):
         for number, value in enumerate(old):
-            others = named(value, new)
+            others = counterparts(value, new)
             if not any(next(lost(value, other), None) is None for other in others):
                 closest = others[0] if len(others) == 1 else ABSENT
                 yield from lost(value, closest, f"{path}[{number}]")
-    elif not same(old, new):
+    elif not is_same(old, new):
         yield Difference(path, old, new)
 
 
-def named(value: Any, among: list[Any]) -> list[Any]:
-    """Those that stand for the same thing: parameters by their name, else all."""
+def counterparts(value: Any, items: list[Any]) -> list[Any]:
+    """Returns the items that may correspond to a value: those with the same name, or all if it has no name."""
     if isinstance(value, dict) and "name" in value:
-        return [other for other in among if isinstance(other, dict) and other.get("name") == value["name"]]
-    return among
+        return [other for other in items if isinstance(other, dict) and other.get("name") == value["name"]]
+    return items
 
 
-def demands(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
-    """What a new API wants from requests that the old one did not ask for."""
+def new_requirements(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
+    """Yields the request fields and parameters that only the new API requires."""
     schemas = old["components"]["schemas"], new["components"]["schemas"]
-    for name in sorted(taken(old)):
+    for name in sorted(request_schemas(old)):
         now = schemas[1].get(name, {})
         for field in sorted(set(now.get("required", [])) - set(schemas[0][name].get("required", []))):
             yield Difference(f"components.schemas.{name}.required", ABSENT, field)
@@ -200,8 +205,8 @@ def demands(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
                     yield Difference(f"paths.{path}.{method}.parameters", ABSENT, parameter["name"])
 
 
-def taken(document: dict[str, Any]) -> set[str]:
-    """Names of the schemas that requests are written in, with all that they refer to."""
+def request_schemas(document: dict[str, Any]) -> set[str]:
+    """Returns the names of the schemas that request bodies use, directly or indirectly."""
     bodies = [route.get("requestBody") for methods in document["paths"].values() for route in methods.values()]
     found: set[str] = set()
     todo = set(re.findall(r"#/components/schemas/(\w+)", repr(bodies)))
@@ -213,10 +218,10 @@ def taken(document: dict[str, Any]) -> set[str]:
 
 
 def lost_schemas(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
-    """What schemas have lost. Requests may need less than before; what answers always had, they always have."""
-    requests = taken(old)
+    """Yields what the schemas have lost. A required field may become optional in a request, but not in a response."""
+    requests = request_schemas(old)
     for name, schema in old["components"]["schemas"].items():
-        if name in UNTRUE:
+        if name in INCORRECT_SCHEMAS:
             continue
         kept = {key: value for key, value in schema.items() if key != "required" or name not in requests}
         yield from lost({name: kept}, new["components"]["schemas"])

@@ -1,12 +1,11 @@
-"""scripts/soak upgrade: a cluster of a released build becomes one of this build, node by node, under load.
+"""Upgrades a cluster from a released build to this one, node by node and under load.
 
-Three voters, and clients that report all the time through all of them and try again until each report is counted. After each
-step every node must have counted exactly what was acknowledged, and all must agree on the journal. Nodes go back to the released
-build while they can. While both builds run, each hands leadership to the other and is elected with the other's vote. Then the
-upgrade is finalized while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must
-still keep a backup.
+Clients report continuously through all three voters, and retry until each report is counted. After each step, every node must
+have counted exactly what was acknowledged, and all must agree on the journal. Nodes are also rolled back while that is possible.
+While both builds run, each transfers leadership to the other and is elected with the other's vote. Then the upgrade is finalized
+while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must still keep a backup.
 
-Each release is upgraded directly; since 0.3 also a cluster that has formed from prepared files. As soon as the cluster has
+Each release is upgraded directly. Since 0.3, so is a cluster that has formed from prepared files. As soon as the cluster has
 rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules, and under rules 10 also
 backlogs and short leases. Since 0.5, each build also catches up from an incremental snapshot of the other.
 
@@ -41,15 +40,15 @@ demo, usage = script("demo"), script("usage")
 
 CLIENTS = 4
 LOAD_SECONDS = 1.0
-"""Load before and after whatever happens in a step."""
+"""How long the clients report before and after the action of each step."""
 AIM_SECONDS = 1.0
-"""What a client that tries again should wait at most."""
+"""A step is marked as long if a retrying client has to wait longer than this."""
 HAND_OVER_TRIES = 3
-"""On a busy machine, an election may get in between."""
+"""On a busy machine, an election can interrupt a transfer of leadership."""
 FINALIZE_SECONDS = 90.0
 REFUSE_SECONDS = 30.0
 REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
-"""What version 0.1 and later ones say about a directory with newer rules."""
+"""The errors with which version 0.1 and later versions reject a directory that has newer rules."""
 VICTIMS = ("follower", "leader")
 FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
 """For each choice of --formed-by, whether its clusters form from prepared files."""
@@ -93,8 +92,8 @@ class Clients:
         self.waits: list[tuple[float, str]] = []
         self.workload = Workload(cluster) if is_at_least(cluster.binary, (0, 5)) else None
 
-    def during(self, what: str, act: Callable[[], None]) -> None:
-        """Reports while something happens; afterwards every node must have counted what was acknowledged."""
+    def during(self, description: str, action: Callable[[], None]) -> None:
+        """Runs an action under load, and then checks that every node has counted exactly the acknowledged usage."""
         stop, problems = threading.Event(), list[Exception]()
         for index, reporter in enumerate(self.reporters):
             reporter.turn, reporter.apis = index, [None] * len(reporter.apis)
@@ -105,25 +104,26 @@ class Clients:
             time.sleep(LOAD_SECONDS)
             for reporter in self.reporters:
                 reporter.longest_gap = 0.0
-            act()
+            action()
             time.sleep(LOAD_SECONDS)
         finally:
             stop.set()
             for thread in threads:
                 thread.join(timeout=90)
+
         if problems:
             raise problems[0]
-        self.waits.append((max(reporter.longest_gap for reporter in self.reporters), what))
-        demo.check(self.cluster, self.fleet, f"{what}, longest wait {self.waits[-1][0]:.2f} s")
+        self.waits.append((max(reporter.longest_gap for reporter in self.reporters), description))
+        demo.check(self.cluster, self.fleet, f"{description}, longest wait {self.waits[-1][0]:.2f} s")
 
-    def told(self) -> str:
+    def summary(self) -> str:
         counted = sum(reporter.acknowledged for reporter in self.reporters)
         again = sum(reporter.duplicates for reporter in self.reporters)
         return f"reports acknowledged: {counted}, sent again and counted once: {again}, lost or doubled: 0"
 
 
 class Upgrade:
-    """One cluster on its way from the old build to the new one."""
+    """The upgrade of one cluster from the old build to the new one."""
 
     def __init__(self, cluster: Cluster[Member], new: Path) -> None:
         self.cluster = cluster
@@ -158,7 +158,7 @@ class Upgrade:
             raise Problem(f"{self.named(node)} does not take over: {result.stdout}{result.stderr}")
 
     def hand_over(self, leader: Member, successor: Member) -> None:
-        """A hand-over takes one term. It would take more if a message were lost and an election followed."""
+        """Checks that a transfer takes one term. It would take more if a message were lost and an election followed."""
         for _ in range(HAND_OVER_TRIES):
             self.transfer(leader)
             _, term = self.leadership(leader)
@@ -168,11 +168,11 @@ class Upgrade:
         raise Problem(f"each hand-over from {self.named(leader)} to {self.named(successor)} took several terms")
 
     def elect(self, winner: Member, voter: Member) -> None:
-        """The leader dies. Only `winner` has its last entries, and it needs the pre-vote and the vote of `voter`."""
+        """Kills the leader while only `winner` has its last entries, so `winner` needs the pre-vote and vote of `voter`."""
         leader = next(node for node in self.nodes if node is not winner and node is not voter)
         self.transfer(leader)
         voter.kill()
-        self.leadership(winner)  # its login is a write
+        self.leadership(winner)  # This logs in, which is a write that `voter` misses.
         leader.kill()
         voter.start()
         if (elected := self.leadership(winner)[0]) != winner.id:
@@ -180,7 +180,7 @@ class Upgrade:
         leader.start()
 
     def change_leaders(self, new: Member, old: Member) -> None:
-        """Hand-overs and elections between a node of each build, in both directions."""
+        """Checks transfers and elections between a node of each build, in both directions."""
         for one, other in ((new, old), (old, new)):
             first, second = self.named(one), self.named(other)
             self.clients.during(f"{first} hands over to {second}", partial(self.hand_over, one, other))
@@ -208,7 +208,7 @@ class Upgrade:
         self.clients.during(f"{self.named(follower)} has a snapshot from {self.named(leader)}", lambda: None)
 
     def roll(self, before_last: Callable[[], None]) -> None:
-        """Every node gets the new build; after each but the last it goes back once."""
+        """Upgrades one node at a time. Each node except the last is also rolled back once."""
         self.clients.during("all run the old build", lambda: None)
         for node in self.nodes[:-1]:
             self.step(node, self.new)
@@ -222,14 +222,15 @@ class Upgrade:
         self.step(self.nodes[-1], self.new)
 
     def too_early(self) -> None:
-        """With one node on the old build, finalizing is refused, and says which."""
+        """Checks that finalizing fails while a node runs the old build, and that the error names that node."""
         listed = self.command("cluster", "upgrade")
         missing = [node.name for node in self.nodes if node.name not in listed.stdout]
         if listed.returncode or missing:
             raise Problem(f"cluster upgrade ended with {listed.returncode} and does not list {missing}: {listed.stderr}")
         for member in self.members()[:-1]:
             if not member.get("version") or not member.get("newest_rules"):
-                raise Problem(f"a member's version or newest rules are not told: {member}")
+                raise Problem(f"a member's version or newest rules are missing: {member}")
+
         result = self.command("cluster", "upgrade", "--finalize", "--yes")
         last = self.nodes[-1].name
         if result.returncode == 0 or last not in result.stdout + result.stderr:
@@ -239,7 +240,7 @@ class Upgrade:
         say(f"finalizing too early is refused: {result.stderr.strip()}")
 
     def members(self) -> list[dict[str, Any]]:
-        """The cluster's members as a node of the new build sees them."""
+        """Returns the members as a node of the new build sees them."""
         return sorted(cluster_view(self.nodes[0])["members"], key=lambda member: str(member["name"]))
 
     def finalize(self, victim: str) -> None:
@@ -297,7 +298,7 @@ class Upgrade:
             self.clients.during("finalized", lambda: self.finalize(victim))
             after, newest = self.rules(), self.members()[0]["newest_rules"]
             if len(before) != 1 or after != {newest} or newest <= max(before):
-                raise Problem(f"rules {before} decided before finalizing, {after} decide now")
+                raise Problem(f"the rules were {before} before finalizing, and are {after} now")
             say(f"rules {max(before)} became rules {newest}")
             self.clients.workload = self.clients.workload or Workload(self.cluster)
             self.clients.during("the old build was refused", lambda: self.refuse(self.nodes[1]))
@@ -311,7 +312,7 @@ def arguments() -> argparse.Namespace:
         prog="scripts/soak upgrade", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--old", type=Path, nargs="+", action="extend", required=True, help="the released builds")
-    parser.add_argument("--no-finalize", action="store_true", help="only replace nodes: all of it can be taken back")
+    parser.add_argument("--no-finalize", action="store_true", help="upgrade the nodes, but do not finalize")
     parser.add_argument("--formed-by", choices=FORMED_BY, default="both", help="how the released clusters form")
     parser.add_argument("--victim", choices=VICTIMS, help="the node to kill while finalizing (default: one run for each)")
     return parser.parse_args()
@@ -331,9 +332,9 @@ def campaign(options: argparse.Namespace, old: Path, victim: str, is_prepared: b
         upgrade = Upgrade(cluster, current_binary())
         upgrade.run(not options.no_finalize, victim)
 
-    print(upgrade.clients.told())
-    for wait, what in upgrade.clients.waits:
-        print(f"{wait:5.2f} s {'    ' if wait <= AIM_SECONDS else 'LONG'} {what}")
+    print(upgrade.clients.summary())
+    for wait, description in upgrade.clients.waits:
+        print(f"{wait:5.2f} s {'    ' if wait <= AIM_SECONDS else 'LONG'} {description}")
 
 
 def main() -> None:

@@ -1,4 +1,4 @@
-"""What version 0.3 added, and the files that its users keep: `make` and `watch` run the release, `check` a later build."""
+"""The features of 0.3, and the files that its users keep. `make` and `watch` run the release, and `check` a later build."""
 
 import json
 import re
@@ -21,7 +21,7 @@ from released.history import DAY, SLAVES
 from released.questions import Question, question
 
 FOLDER = "user"
-"""Where the files are, in the fixture's home."""
+"""The directory of these files within the fixture."""
 NONCE = "0123456789abcdef" * 2
 CONTRACT = "0b6f3c1e-5a52-4c0e-9d57-6f1f4c2a7e10"
 INDEXERS = [f"1D0E2A0C-5F0E-4B1B-9C3E-{number:012}" for number in (1, 2)]
@@ -81,7 +81,7 @@ def command(client: Client, *arguments: object, folder: Path | None = None) -> s
 
 
 def watcher(client: Client) -> Path:
-    """The folder of an agent that reads a license usage log, and the node itself as a source of each kind."""
+    """Configures an agent that reads a usage log, and polls the node as a source of each kind. Returns its directory."""
     folder = client.home / FOLDER / "watcher"
     folder.mkdir(parents=True, exist_ok=True)
     sources = [SOURCE.format(kind=kind, api=client.node.api) for kind in SOURCES]
@@ -104,7 +104,7 @@ def run_agent(client: Client) -> None:
 
 
 def watch(client: Client, day: int) -> None:
-    """Readings of a source on each day, so that it has a history."""
+    """Sends one day's readings, so that the sources get a history."""
     terms = {"id": "AB12", "label": "Example", "kind": "enterprise", "expires": "2026-04-20T10:00:00Z", "amount": 1000}
     meter = {"name": "stack enterprise", "unit": "bytes", "daily": True, "limit": 1000, "used": 900 + day}
     reading = {"kind": "splunk", "day": f"{client.clock.now():%Y-%m-%d}", "meters": [meter]}
@@ -120,7 +120,7 @@ def watch(client: Client, day: int) -> None:
 
 
 def make(client: Client) -> list[Question]:
-    """Uses each addition once; what can be asked about them."""
+    """Uses each feature once, and returns the requests to record."""
     folder = client.home / FOLDER
     client.call(201, "POST", "/api/v1/users", {"name": "watcher", "password": PASSWORD, "roles": ["reporter"]})
     log_usage(client, 1)
@@ -132,6 +132,7 @@ def make(client: Client) -> list[Question]:
     (folder / "exported.toml").write_text(client.command(0, "config", "export"), encoding="utf-8")
     client.command(0, "cluster", "prepare", "n1", "--operator-dir", client.home / "operator", "--out-dir", folder / "renewal")
     prepare_and_log_in(client, folder)
+
     paths = ["sources", "sources?limit=2", "source-licenses", "sources/daily/days?from=2026-03-25&to=2026-03-31"]
     paths += [f"sources/{name}" for name in ("daily", "failing", "forgotten", *(f"{kind}-1" for kind in SOURCES))]
     paths += ["usage/top?by=slave&day=2026-03-30", "usage/top?by=sourcetype&pool=web", "usage/changes?pool=web&by=slave"]
@@ -140,7 +141,7 @@ def make(client: Client) -> list[Question]:
 
 
 def conditions(client: Client) -> None:
-    """Conditional writes, and a slave that changes pools."""
+    """Makes conditional writes, and moves a slave to another pool."""
     etag = client.call(200, "GET", "/api/v1/pools/databases")["etag"]
     client.call(200, "PATCH", "/api/v1/pools/databases", {"description": "edited once"}, if_match=etag)
     client.call(412, "PATCH", "/api/v1/pools/databases", {"description": "edited twice"}, if_match=etag)
@@ -149,7 +150,7 @@ def conditions(client: Client) -> None:
 
 
 def proofs(client: Client, folder: Path) -> None:
-    """A vendor's license in two issues, and the proofs of a seat that is held and of one that is borrowed."""
+    """Installs two issues of a vendor's license, and saves the proofs of a held seat and a borrowed one."""
     claims = {"id": CONTRACT, "label": "Solver", "sites": [client.command(0, "cluster", "site").strip()], "features": ["gpu"]}
     claims |= {"grace": "4h", "borrow_for": "7d", "releases_until": "2026-12-31"}
     for issue in (1, 2):
@@ -171,7 +172,7 @@ def second_cluster(client: Client) -> Cluster[Member]:
 
 
 def prepare_and_log_in(client: Client, folder: Path) -> None:
-    """Files for a cluster whose nodes are empty; a context for it without a token, and one for the first with a token."""
+    """Prepares a second cluster. Saves a context without a token for it, and one with a token for the first cluster."""
     ports = local.free_ports(3)
     with closing(second_cluster(client)) as second:
         second.prepare(*ports[:2])
@@ -192,7 +193,7 @@ def prepare_and_log_in(client: Client, folder: Path) -> None:
 
 
 def outage(client: Client) -> None:
-    """While the node is down: lines that wait in the agent's spool, and after a rotation some that it has not seen."""
+    """Leaves some lines in the agent's spool while the node is down, and unread ones on both sides of a rotation."""
     folder = watcher(client)
     log_usage(client, 10)
     agent = Daemon(
@@ -200,7 +201,7 @@ def outage(client: Client) -> None:
     )
     time.sleep(3)
     if agent.stop() != 0:
-        raise Problem(f"the agent did not stop well:\n{agent.log_tail()}")
+        raise Problem(f"the agent did not exit cleanly:\n{agent.log_tail()}")
     log_usage(client, 100)
     (folder / "license_usage.log").rename(folder / "license_usage.log.1")
     time.sleep(0.1)
@@ -208,7 +209,7 @@ def outage(client: Client) -> None:
 
 
 def check(expect: Expect, client: Client, fixtures: Path) -> None:
-    """Every file still does its job. The node has the release's rules, and nothing was changed yet."""
+    """Checks that every file still works. The node must have the release's rules and unchanged data."""
     folder, ports = client.home / FOLDER, local.free_ports(3)
     move_ports(folder, [*ports[:2], int(client.node.api.rpartition(":")[2])])
     contexts = json.loads(command(client, "context", "list", "-o", "json"))["items"]
@@ -216,12 +217,14 @@ def check(expect: Expect, client: Client, fixtures: Path) -> None:
     for file in ("written.toml", "exported.toml"):
         command(client, "config", "apply", folder / file, "--check")
     check_proofs(expect, client, folder)
+
     status = json.loads(command(client, "agent", "status", "--state-dir", folder / "watcher" / "state", "-o", "json"))
     expect("bytes in the spool of a usage log's agent", 10 * len(INDEXERS), status["pending_bytes"])
     for _ in range(2):
         run_agent(client)
         used = [client.call(200, "GET", f"/api/v1/slaves/{indexer}").get("used_bytes") for indexer in INDEXERS]
         expect("bytes of a license usage log", [1111] * len(INDEXERS), used)
+
     stores_verdicts = client.call(200, "GET", "/api/v1/cluster")["rules"] >= 8
     for kind in SOURCES:
         source = client.call(200, "GET", f"/api/v1/sources/{kind}-1")
@@ -230,13 +233,14 @@ def check(expect: Expect, client: Client, fixtures: Path) -> None:
         # The cluster reads itself and has slaves in violation, which earlier rules versions can only store as a problem.
         expected = ("violation" if kind == "splunk" and not stores_verdicts else None, True)
         expect(f"the source {kind}-1 is read again", expected, (source.get("problem"), source["tried_at"] > before["tried_at"]))
+
     check_renewal(expect, client, folder / "renewal" / "n1.node")
     check_forming(expect, client, ports)
     expect("requests about the user's files", [], client.failures)
 
 
 def move_ports(folder: Path, ports: list[int]) -> None:
-    """Puts ports that are free now in the place of those that the files name."""
+    """Replaces the ports in the files with ones that are free now."""
     old = json.loads((folder / "ports.json").read_text(encoding="utf-8"))
     moved = {f':{before}"': f':{after}"' for before, after in zip(old, ports, strict=True)}
     for file in [folder / "config" / "quartermaster" / "contexts.toml", *(folder / "prepared" / "nodes").iterdir()]:
@@ -245,7 +249,7 @@ def move_ports(folder: Path, ports: list[int]) -> None:
 
 
 def check_proofs(expect: Expect, client: Client, folder: Path) -> None:
-    """The release's proofs are valid, and so are new ones for the seats that it gave out."""
+    """Checks that the release's proofs are valid, and so is a new proof for a seat that the release granted."""
     program = ["--issuer", client.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", "solver", "-o", "json"]
     nonce = secrets.token_hex(16)
     command(client, "seat", "proof", "live", "--nonce", nonce, "--out", folder / "new.proof")
@@ -256,7 +260,7 @@ def check_proofs(expect: Expect, client: Client, folder: Path) -> None:
 
 
 def check_renewal(expect: Expect, client: Client, file: Path) -> None:
-    """The node takes the certificates of a file that was prepared for it."""
+    """Checks that the node installs the certificates from a file that the release prepared."""
 
     def certificates() -> set[str]:
         return {path.read_text(encoding="utf-8") for path in (client.node.data / "identity").glob("*.pem")}
@@ -274,7 +278,7 @@ def check_renewal(expect: Expect, client: Client, file: Path) -> None:
 
 
 def check_forming(expect: Expect, client: Client, ports: list[int]) -> None:
-    """Empty nodes form a cluster from the release's files. Its context signs in, and its configuration applies."""
+    """Forms a cluster from the release's prepared files, signs in with its context, and applies its configuration."""
     with closing(second_cluster(client)) as second:
         second.form_prepared(ports)
         context = ["--context", "prepared"]
