@@ -1,4 +1,4 @@
-//! Any text as a claims file, for each format: refused, or signed into a document that reads as a license.
+//! Signs arbitrary text as the claims of each format. It must be rejected, or produce a readable license.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

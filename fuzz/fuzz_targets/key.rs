@@ -1,4 +1,4 @@
-//! Any text as a key's file: refused, or written again as it was read.
+//! Parses arbitrary text as a key file. It must be rejected, or survive a round trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! Any text as a license document: refused, or one of those that were signed. Nothing that was not signed verifies.
+//! Parses arbitrary text as a license. Only the licenses that were really signed may pass verification.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -16,7 +16,7 @@ fuzz_target!(
         if let Ok(verdict) = inspect(text, &TRUSTED) {
             assert_eq!(verdict.is_valid(), read_license(text, &TRUSTED).is_ok());
         }
-        // also without a valid signature
+        // Few inputs have a valid signature, so also run the parser on its own.
         if let Ok(all) = elastic::parse_all(text) {
             for envelope in all {
                 let _canonical = envelope.spec.canonical();

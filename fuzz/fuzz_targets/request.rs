@@ -1,6 +1,6 @@
-//! Any request to any of the APIs, as an administrator: never a 5xx, never a panic, and from Splunk's API always one
-//! complete document. The input is a request in the form of the tests' transcripts: method and target, headers, an empty
-//! line, the body.
+//! Sends an arbitrary request as an administrator. No API may panic or respond with a 5xx, and Splunk's must return one
+//! complete document. The input has the format of the tests' transcripts: the method and target, the headers, an empty
+//! line, and the body.
 #![no_main]
 
 use std::cell::RefCell;
@@ -23,7 +23,7 @@ const TOKEN: &str = "qm_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 const REQUESTS: usize = 200;
 
 thread_local! {
-    // time is paused, so that requests that wait for a seat or a job end at once
+    // Time is paused, so that requests that wait for a seat or a job end at once.
     static RUNTIME: tokio::runtime::Runtime =
         tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("starts");
     static CLUSTER: RefCell<(usize, Option<fixture::Cluster>)> = const { RefCell::new((0, None)) };
@@ -58,14 +58,14 @@ fuzz_target!(init: seed(requests()), |text: &str| {
     for line in lines.take(50) {
         let Some((name, value)) = line.split_once(": ") else { return };
         let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), value.parse::<HeaderValue>()) else { return };
-        // checking passwords is slow, and other tests cover it
+        // Checking passwords is slow, and other tests cover it.
         if name != AUTHORIZATION && name != "cookie" {
             headers.append(name, value);
         }
     }
     let bearer = HeaderValue::from_str(&format!("Bearer {TOKEN}")).expect("is a value");
     headers.insert(AUTHORIZATION, bearer);
-    // requests for logins and users contain passwords, too
+    // Requests for logins and users also contain passwords.
     let slow = ["login", "auth", "users", "authenticate", "password"];
     if slow.iter().any(|word| target.contains(word)) {
         return;

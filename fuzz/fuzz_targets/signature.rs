@@ -1,4 +1,4 @@
-//! Any bytes as a signature, in a document of each format: never valid, never a panic.
+//! Uses arbitrary bytes as the signature of each license format. Verification must fail without a panic.
 #![no_main]
 
 use base64::Engine as _;

@@ -1,4 +1,4 @@
-//! Shared by the fuzz targets: the issuers of the tests, documents signed by them, and the first inputs made of both.
+//! The test issuers, signed documents and seed inputs that the fuzz targets share.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

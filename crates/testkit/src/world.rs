@@ -70,7 +70,7 @@ impl World {
         }
     }
 
-    /// With administrator `admin` and one trusted key.
+    /// Returns a world with the administrator `admin` and one trusted key.
     #[expect(clippy::new_without_default, reason = "it could be taken for `empty`")]
     pub fn new() -> World {
         let mut world = World::empty();
@@ -79,7 +79,7 @@ impl World {
         world
     }
 
-    /// With a stack `enterprise` of this many bytes a day.
+    /// Returns a world whose stack `enterprise` has this daily quota.
     pub fn licensed(bytes: u64) -> World {
         let mut world = World::new();
         let outcome = world
@@ -208,7 +208,7 @@ pub fn seats(name: &str, seat_type: &str, count: u64, workers: u64) -> License {
     License { terms: vec![Term::Seats(grant)], ..license(name, 0) }
 }
 
-/// Returns a signed license of a product that has one at a time: of this type, issued at this moment, for ten days.
+/// Returns a signed ten-day license for a product that allows only one license at a time.
 pub fn signed(format: Format, name: &str, kind: &str, issued: u64) -> License {
     let level = if format == Format::Redis { "ram_shards" } else { "nodes" };
     License {
@@ -269,7 +269,7 @@ pub fn source_description(nodes: u64) -> Arc<Description> {
     })
 }
 
-/// So many of them are in use.
+/// Returns a reading in which this many nodes are in use.
 pub fn source_reading(nodes: u64) -> Reading {
     Reading { kind: "elastic".into(), day: None, values: vec![("nodes".into(), nodes)], problem: Name::default() }
 }

@@ -64,7 +64,7 @@ impl Estate {
         self.run(Command::SetTime(self.cluster.in_memory.right_time()));
     }
 
-    /// The answer to `METHOD PATH`, which must have this status.
+    /// Returns the response to `METHOD PATH`, which must have this status.
     pub(super) async fn ask(&self, status: u16, request: &str, body: Value) -> Value {
         self.ask_as("admin", status, request, body).await
     }

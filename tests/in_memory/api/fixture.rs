@@ -26,7 +26,7 @@ pub(super) const PASSWORD: &str = "correct horse battery staple";
 /// 2026-11-22T10:00:00Z.
 pub(crate) const BEGIN: u64 = 1_795_341_600_000;
 const DAY_MS: u64 = 86_400_000;
-/// How long an answer may take on a busy machine; normally it takes far less.
+/// The timeout for a response, which allows for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(300);
 
 /// That password's hash, with a salt that stays the same, so that the journal's digests do.

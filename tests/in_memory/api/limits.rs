@@ -107,7 +107,7 @@ async fn heads_that_are_too_large_or_too_many_are_431() {
     let long = format!("X-Long: {}\r\n", "x".repeat(500_000));
     let response = server.send(&[request("GET /livez", &long).as_bytes()]).await;
     assert!(response.starts_with("HTTP/1.1 431 ") || response.is_empty(), "{response}");
-    // With the three that every request here has, 100 are taken.
+    // Every request here already has three headers, and the limit is 100.
     for (count, status) in [(97, 200), (98, 431)] {
         let many: String = (0..count).map(|at| format!("X-{at}: 1\r\n")).collect();
         let response = server.send(&[request("GET /livez", &many).as_bytes()]).await;
@@ -128,7 +128,7 @@ async fn connections_without_a_complete_head_time_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stalled_body_is_408_and_a_truncated_one_ends_the_request() {
     let head = request("POST /api/v1/pools", "Content-Length: 100\r\n");
-    // also when the whole request is too late before its body is, as by default
+    // The error is the same if the request's timeout expires before the body's, as it does by default.
     let late = Limits { request: Duration::from_millis(800), ..Limits::default() };
     for limits in [late, limits()] {
         let server = Server::start(ListenerKind::Api, limits).await;
@@ -268,7 +268,7 @@ async fn slow_requests_are_offloaded_and_a_report_is_not() {
     let offload = Offload::new(runtime.handle().clone());
     context.offload = Some(offload.clone());
     let cluster = Cluster { in_memory, context: Arc::new(context) };
-    // as a client sends it: with its length, unless it streams
+    // Like a real client, this sends a `Content-Length` unless the body is streamed.
     let ask = |method: &'static str, path: &'static str, body: String, length: Option<usize>| {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a header"));

@@ -23,7 +23,7 @@ fn upgraded() -> Cluster {
     cluster
 }
 
-/// Another node of the same cluster: it counts failed logins for itself.
+/// Returns another node of the same cluster, which counts failed logins separately.
 fn other_node(cluster: &Cluster) -> Cluster {
     let in_memory = cluster.in_memory.clone();
     let context = Arc::new(Context::new(Replica::InMemory(in_memory.clone()), Limits::default()));

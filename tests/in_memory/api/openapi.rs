@@ -30,7 +30,7 @@ const UNSEEN: [&str; 16] = [
     "openapi",
 ];
 
-/// The document with closed schemas: a member that no schema names is a member that nobody documented.
+/// Returns the document with closed schemas, so that an undocumented field fails validation.
 fn closed(mut document: Value) -> Value {
     let text = document.to_string();
     let parts: BTreeSet<String> = text
@@ -50,7 +50,7 @@ fn closed(mut document: Value) -> Value {
     document
 }
 
-/// What is wrong with a value, by a schema of the document.
+/// Validates a value against one of the document's schemas, and returns the errors.
 fn wrong(document: &Value, schema: &Value, value: &Value) -> Vec<String> {
     let mut whole = schema.clone();
     whole["components"] = document["components"].clone();

@@ -1,4 +1,4 @@
-//! Tests for the owners of pools, who see their pools and slaves without the `view` right.
+//! Tests for the owners of pools, who see their pools and slaves without the `view` permission.
 
 use quartermaster_api::{DialectId, Needs};
 use quartermaster_core::domain::command::Command;

@@ -42,7 +42,7 @@ impl World {
         self.cluster.ask_as("admin", method, &format!("/api/v1/{path}"), &body.to_string()).await.0
     }
 
-    /// Status and body, and the record that the answer says it is of.
+    /// Returns a response's status and body, and the number of the record whose state it shows.
     async fn get(&self, path: &str) -> (u16, Value, Option<u64>) {
         let mut headers = HeaderMap::new();
         headers.insert("authorization", basic("admin", PASSWORD).parse().expect("is a header"));
@@ -171,7 +171,7 @@ impl World {
     }
 }
 
-/// An answer without what only a running node knows.
+/// Removes the fields that only a running node knows from a response.
 fn of_journal(question: &str, mut answer: Value) -> Value {
     if question == "cluster?" {
         ["leader", "term", "members", "clocks_ahead_ms"].iter().for_each(|live| answer[live] = Value::Null);
@@ -182,7 +182,7 @@ fn of_journal(question: &str, mut answer: Value) -> Value {
     answer
 }
 
-/// A step, whether a checkpoint follows it, and when its answers are asked for again.
+/// A step, whether a checkpoint follows it, and when its requests are repeated.
 type Step = ((u8, u64, u64), bool, u8);
 
 async fn check_history(steps: &[Step]) {

@@ -37,7 +37,7 @@ async fn a_submission_returns_its_command() {
     }
 }
 
-/// A call that a node with an older state has authenticated: the credential is good, but its version is outdated.
+/// Returns a call that a node with an older state has authenticated, so its credential's version is outdated.
 fn stale_call(cluster: &Cluster) -> Call {
     let raw = Raw { method: Method::POST, path: String::new(), query: String::new(), headers: HeaderMap::new() };
     let deadline = Instant::now() + Duration::from_secs(300);

@@ -56,13 +56,13 @@ async fn only_public_routes_work_without_credentials() {
             }
             assert_eq!(status, 401, "{what}");
             let asks = response.headers.iter().any(|(name, _)| name == "www-authenticate");
-            // some products name the ways in only to those who brought no credential
+            // Some vendors send `WWW-Authenticate` only if the request has no credential.
             assert!(asks || credential.is_some() || matches!(language, DialectId::Immuta | DialectId::Nuix), "{what}");
         }
     }
 }
 
-/// What each API says when a right is missing; a 403 can have other reasons.
+/// Each API's wording for a missing permission. A 403 alone could have other causes.
 const NO_RIGHT: [&str; 6] = [
     "not_allowed",
     "is unauthorized for",

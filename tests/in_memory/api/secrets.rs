@@ -11,7 +11,7 @@ use quartermaster_testkit::history;
 use super::fixture::{Cluster, PASSWORD};
 use super::transcripts::{license, public_key, signed};
 
-/// Every answer that a reader without the right to license texts can get.
+/// The paths that a user without the `read_license_text` permission can read.
 const PATHS: [&str; 12] = [
     "journal?limit=0",
     "users",
@@ -71,7 +71,7 @@ async fn no_secret_appears_in_any_response() {
     assert_eq!(status, 401, "ann has another password");
 }
 
-/// As the permissions that the products document: whoever may view a license there gets its text, and a list has none.
+/// As these vendors document, anyone who may view a license also gets its text, but lists omit it.
 #[tokio::test(flavor = "multi_thread")]
 async fn viewers_get_the_license_text_where_the_vendor_api_includes_it() {
     let cluster = Cluster::new();

@@ -119,8 +119,8 @@ fn shown_statuses(dialect: &str) -> BTreeSet<String> {
     statuses
 }
 
-/// Of both products' documentation, and a few more. A node without a majority (503) is shown by
-/// `processes/vendor_licenses.rs`, no license in force (404) and too long a body (413) below.
+/// Covers the status codes that both products document, and a few more. `processes/vendors/vendor_licenses.rs` tests
+/// the 503 without a majority, and a test below has the 404 without a license and the 413 for a long body.
 #[test]
 fn every_documented_status_code_is_shown() {
     let redis = ["GET 200", "GET 404", "PUT 200", "PUT 400", "PUT 406", "GET 401", "PUT 403", "DELETE 405"];
@@ -154,7 +154,7 @@ fn every_documented_status_code_is_shown() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_license_is_404_and_too_long_a_body_is_413() {
-    // a cluster that has not granted itself the basic license
+    // This cluster has not granted itself the basic license.
     let cluster = Cluster::new();
     assert_eq!(ask(&cluster, "GET", "/_license", "").await, (404, "{}".to_owned()));
     assert_eq!(ask(&cluster, "GET", "/v1/license", "").await.0, 404);
@@ -246,7 +246,7 @@ async fn every_documented_license_type_round_trips() {
     }
 }
 
-/// A license with a wrong signature is a 400, whatever its terms: they are not looked at.
+/// A license with an invalid signature gets a 400 before its terms are examined.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forged_license_is_400_before_it_is_406() {
     let cluster = Cluster::new();
@@ -257,7 +257,7 @@ async fn a_forged_license_is_400_before_it_is_406() {
     let body = |text: &str| serde_json::json!({ "license": text }).to_string();
     let (status, answer) = ask(&cluster, "PUT", "/v1/license", &body(&text)).await;
     assert_eq!(status, 406, "{answer}");
-    // a letter of the payload, after marker, layout, key and signature
+    // Change a character of the payload, which follows the marker, layout, key and signature.
     let at = text.find('\n').expect("has lines") + 1 + 150;
     let other = if &text[at..=at] == "A" { "B" } else { "A" };
     let forged = format!("{}{other}{}", &text[..at], &text[at + 1..]);

@@ -1,5 +1,5 @@
-//! Splunk's dialect against its documents: a test for every line of the vendor's method tables, docs/dialects/splunk.md
-//! against the table of routes, and hostile arguments.
+//! Tests each line of Splunk's method tables, compares docs/dialects/splunk.md with the table of routes, and sends
+//! hostile arguments.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,7 +50,7 @@ async fn shows(cluster: &Cluster, path: &str, keys: &[&str]) {
     }
 }
 
-/// Every answer in XML is one document.
+/// Every XML response must be a single document.
 fn well_formed(xml: &str) {
     let options = roxmltree::ParsingOptions::default();
     if let Err(error) = roxmltree::Document::parse_with_options(xml, options) {
@@ -134,7 +134,7 @@ async fn every_documented_write_does_what_its_line_says() {
             }
             (status, text)
         };
-        // POST licenser/pools, POST licenser/pools/{name}, DELETE licenser/pools/{name}
+        // Create, edit and delete a pool.
         assert_eq!(ask("POST", "pools", "name=p&quota=1KB&stack_id=Enterprise&slaves=B1&description=d").await.0, 201);
         assert_eq!(ask("POST", "pools/p", "quota=MAX").await.0, 400, "the automatic pool is MAX");
         assert_eq!(ask("POST", "pools/p", "append_slaves=1&slaves=B2&quota=2KB&description=e").await.0, 200);
@@ -142,10 +142,10 @@ async fn every_documented_write_does_what_its_line_says() {
         assert_eq!((pool.members.named.len(), &*pool.description), (2, "e"));
         assert_eq!(ask("DELETE", "pools/p", "").await.0, 200);
         assert_eq!(ask("GET", "pools/p", "").await.0, 404);
-        // POST licenser/groups/{name}
+        // Activate a license group.
         assert_eq!(ask("POST", "groups/Free", "is_active=1").await.0, 200);
         assert_eq!(&*cluster.in_memory.view().state.licensing.active_group, "Free");
-        // POST licenser/licenses, DELETE licenser/licenses/{name}
+        // Install and remove a license.
         let payload = format!("name=b.lic&payload={}", form_value(&license("enterprise 2MB")));
         let (status, text) = ask("POST", "licenses", &payload).await;
         assert_eq!(status, 201, "{text}");
@@ -281,7 +281,7 @@ const PAGE: &str = include_str!("../../../docs/dialects/splunk.md");
 /// The own parameters of each request, as a page's text writes them.
 type Requests = BTreeMap<String, BTreeSet<&'static str>>;
 
-/// The words of a cell that stand between backticks.
+/// Returns the code spans of a table cell.
 fn quoted(cell: &'static str) -> impl Iterator<Item = &'static str> {
     cell.split('`').skip(1).step_by(2)
 }

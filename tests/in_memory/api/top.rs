@@ -27,7 +27,7 @@ async fn top_users_of_a_pool_have_share_average_peak_and_previous_week() {
     report(&estate, "b", "debug", 75).await;
     estate.cluster.in_memory.checkpoint();
     report(&estate, "outside", "debug", 100).await;
-    // 10, 20, 30, 40, 10, 20 and 30 from 22 November on
+    // The daily amounts from 22 November on are 10, 20, 30, 40, 10, 20 and 30.
     for (by, [first, second]) in [("slave", ["b", "a"]), ("sourcetype", ["debug", "access"])] {
         let expected = [format!("{first} 75 750 0 null null 0"), format!("{second} 25 250 22 40 2026-11-25 10")];
         let last = estate.get("cluster").await["applied_seq"].clone();

@@ -1,9 +1,11 @@
 //! Golden transcripts: a request, then its reply, byte for byte. `UPDATE=1` rewrites them; the diff is the review.
 //!
-//! A file is played to one fresh cluster. Blocks end with `===`; in a block the request stands above `---`. A line
-//! `@ TIME` before a request sets the clock, `@ newest rules` upgrades the cluster, `# ` begins a comment. Requests come from the administrator unless they
-//! say `Authorization:` themselves. Placeholders stand for random values: `TOKEN` for a token, in a request for the
-//! last one that was answered, and `FUNCTION1` for the first function that was started. In a request, `LICENSE(STACK)`
+//! A file runs against one fresh cluster. Blocks end with `===`, and have their request above `---`. A line
+//! `@ TIME` before a request sets the clock, `@ newest rules` upgrades the cluster, and `# ` begins a comment.
+//! Requests come from the administrator unless they have their own `Authorization:` header.
+//!
+//! Placeholders stand for random values: `TOKEN` for a token, which in a request is the last one that the cluster
+//! has returned, and `FUNCTION1` for the first function that was started. In a request, `LICENSE(STACK)`
 //! stands for a document that the test's own issuer signed, `FORM_LICENSE(STACK)` for the same as a form's value, and
 //! `SIGNED(FORMAT CLAIM; CLAIM)` for a document of another format.
 
@@ -115,14 +117,14 @@ impl Player {
         let body = self.filled(&lines.collect::<Vec<_>>().join("\n"));
         let preview = self.preview(method, &target, &headers, &body).await;
         let (response, text) = self.cluster.ask(method, &target, headers, &body).await;
-        // a license that is installed already is shown, not refused
+        // A dry run shows a license that is already installed, whereas the real request is refused.
         let shown = target == "/api/v1/licenses" && text.contains("license_exists");
         if let Some(preview) = preview.filter(|_| !shown) {
             let created = matches!(response.status.as_u16(), 201 | 202);
             assert_eq!(preview, if created { 200 } else { response.status.as_u16() }, "{method} {target}: {text}");
         }
         let mut head = format!("{request}---\n{}\n", response.status.as_u16());
-        // the record's number is no part of a dialect; upgrade.rs tests it
+        // The record's number is not part of any dialect, and upgrade.rs tests it.
         for (name, value) in response.headers.iter().filter(|(name, _)| *name != "quartermaster-record") {
             writeln!(head, "{name}: {}", value.to_str().expect("is text")).expect("a string takes it");
         }
@@ -206,7 +208,7 @@ impl Player {
     }
 }
 
-/// A body that ends with a line break: not every API's does, and the next block begins on a line of its own.
+/// Ends a body with a newline, which some APIs omit, so that the next block starts on its own line.
 fn with_line_end(mut text: String) -> String {
     if !text.is_empty() && !text.ends_with('\n') {
         text.push('\n');

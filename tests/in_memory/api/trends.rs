@@ -88,7 +88,7 @@ async fn changes_compare_with_a_week_earlier_only_if_it_is_retained() {
     assert_eq!(estate.get("usage/days?by=slave").await["kept_from"], "2026-12-01");
     assert_eq!(estate.get("usage/days?by=host").await["kept_from"], "2026-11-22");
 
-    // those that are gone do not count
+    // Slaves that no longer report do not count.
     estate.report("new", 7).await;
     estate.at(10 * DAY);
     let day = estate.get("usage/days?by=slave&from=2026-12-01&to=2026-12-01").await;

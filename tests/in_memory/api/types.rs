@@ -32,7 +32,7 @@ fn round_trip(name: &str, is_page: bool, value: &Value) -> Option<Result<Value, 
         UsageTotals User UserGroup WatchedLicense)
 }
 
-/// Whether `again` has all that `original` has. It may have more: the fields that a release did not know.
+/// Returns true if `again` contains all of `original`. It may also have fields that a release did not know.
 fn keeps(again: &Value, original: &Value) -> bool {
     match (again, original) {
         (_, Value::Object(fields)) => fields.iter().all(|(name, field)| keeps(&again[name], field)),

@@ -49,7 +49,7 @@ impl Keys {
     }
 }
 
-/// What these tests do to a world.
+/// The operations that these tests perform on a world.
 trait Audited {
     fn must(&mut self, command: Command);
     fn upgrade(&mut self);

@@ -19,7 +19,7 @@ fn counts(world: &World, scope: Scope) -> (Vec<String>, Vec<String>, usize) {
     (rows(&files["refusal-counts.csv"], "code refusals"), denials, rows(&files["refusals.csv"], "user").len())
 }
 
-/// Somebody holds the only seat, and a client asks for it so many times.
+/// Has a client request the only seat repeatedly, while another one holds it.
 fn retry(world: &mut World, times: usize) {
     world.takes("holder", None);
     (0..times).for_each(|_| world.takes("impatient", None));

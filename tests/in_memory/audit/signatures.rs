@@ -40,7 +40,7 @@ fn a_flipped_bit_anywhere_in_a_report_is_found() {
     let (keys, world) = (Keys::new(), dispute(130));
     let report = world.true_up(world.everything(), &keys).expect("a report");
     verify(&report, &keys.ca).expect("it verifies");
-    // A bit in any eight bytes, and so in each number of each header: all of them take minutes.
+    // Flipping every bit would take minutes. One in every eight bytes still reaches each number in each header.
     for (bit, changed) in flipped(&report, 61) {
         assert!(verify(&changed, &keys.ca).is_err(), "bit {bit}");
     }
@@ -148,7 +148,7 @@ fn a_report_verifies_without_secrets_and_the_records_of_others() {
     }
 }
 
-/// A report with other text of the same length in one file, as somebody with a node's key would make it.
+/// Forges a report with a node's key, by replacing text in one file with other text of the same length.
 fn signed_again(world: &World, keys: &Keys, file: &str, (from, to): (&str, &str)) -> Vec<u8> {
     let report = world.true_up(world.everything(), keys).expect("a report");
     let files = files(&report);

@@ -64,7 +64,7 @@ fn check_volume(quota: u64, days: &[[u64; 3]]) {
     }
 }
 
-/// In each step somebody new takes a seat, and an earlier one may return theirs or lose the account.
+/// In each step, a new user takes a seat, and an earlier one may return theirs or lose their account.
 fn check_seats(steps: &[(u64, usize, bool)]) {
     let (small, extra) = (seats("small", "review", 3, 6), seats("extra", "review", 50, 200));
     let [mut real, mut other] = [(); 2].map(|()| World::new());

@@ -22,7 +22,7 @@ const MIDNIGHT: u64 = BEGIN + 14 * HOUR;
 const NOON: u64 = BEGIN + 2 * HOUR;
 const LATER: u64 = MIDNIGHT + 300 * DAY;
 
-/// With licenses of these amounts, starts and expiries: first for bytes, then the same for seats.
+/// Uses licenses with these amounts, starts and expiries, first for bytes and then for seats.
 fn licensed(rules: u32, licenses: &[(u64, u64, u64)]) -> Pair {
     let mut pair = Pair::new(rules);
     for stack in ["enterprise", SEATS] {

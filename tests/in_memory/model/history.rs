@@ -6,7 +6,7 @@ use super::true_up::STACKS;
 use crate::api::fixture::BEGIN;
 
 pub(super) const SLAVES: [&str; 3] = ["S1", "S2", "S3"];
-/// What a pool may list. `S1` matches by name, by the longest pattern and by a shorter one.
+/// The entries that a pool may list. `S1` matches by name, by the longest pattern and by a shorter one.
 const MEMBERS: [&str; 5] = ["S1", "S2", "S*", "S1*", "S3*"];
 /// East and west, 25 hours apart, off the full hour, and with daylight saving that skips or repeats midnight.
 pub(super) const ZONES: [&str; 9] = [

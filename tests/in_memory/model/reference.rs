@@ -34,7 +34,7 @@ pub(crate) struct License {
     pub removed: Option<u64>,
 }
 
-/// In place of a stack: the seats.
+/// The value that is used instead of a stack to refer to the seats.
 pub(crate) const SEATS: &str = "";
 
 impl License {
@@ -86,7 +86,7 @@ pub(crate) struct Day {
     pub date: Date,
     pub starts: u64,
     pub ends: u64,
-    /// Whether the cluster ran at some time of it.
+    /// True if the cluster ran at any time during the day.
     pub ran: bool,
     /// Slave, pool and bytes of each report.
     pub reports: Vec<(&'static str, Option<usize>, u64)>,
@@ -119,7 +119,7 @@ pub(crate) struct Session {
     pub ends: u64,
     pub waits: bool,
     pub borrowed: bool,
-    /// Whether it has had a full lease after an outage, and no request since.
+    /// True if the session has had a full lease after an outage, and no request since.
     is_silent: bool,
 }
 
@@ -260,7 +260,7 @@ impl Model {
         used > 0 && used > self.share(day, pool)
     }
 
-    /// Those of the last 30 closed days on which the pool of that day was over its quota.
+    /// Returns the days, among the last 30 closed ones, on which that day's pool was over its quota.
     pub(crate) fn warnings(&self, pool_on: impl Fn(&Day) -> Option<usize>) -> Vec<Date> {
         let window = self.today().saturating_sub(30)..self.today();
         let over = window.filter(|day| pool_on(&self.days[*day]).is_some_and(|pool| self.is_over(*day, pool)));
@@ -379,7 +379,7 @@ impl Model {
         }
     }
 
-    /// A borrow goes on after an expiry only while the licenses have a seat that nobody else has borrowed.
+    /// A borrowed seat survives an expiry only while the licenses have a seat that nobody else has borrowed.
     pub(crate) fn borrow(&mut self, session: usize, ms: u64) {
         let is_borrowed = |id: &u64| self.sessions.iter().any(|it| it.id == *id && it.borrowed);
         let borrowed = self.proofs.iter().filter(|(id, until)| **until > self.now || is_borrowed(id)).count();

@@ -69,7 +69,7 @@ fn license_rows(model: &Model) -> Vec<String> {
     rows.collect()
 }
 
-/// How a report on all days differs from the model.
+/// Returns the differences between the model and a report that covers all days.
 pub(crate) fn differences(model: &Model, files: &BTreeMap<String, String>) -> Vec<String> {
     let (all, mut stack_days, mut stacks) = (0..model.days.len(), Vec::new(), Vec::new());
     for stack in STACKS {
@@ -105,7 +105,7 @@ pub(crate) fn differences(model: &Model, files: &BTreeMap<String, String>) -> Ve
             found.dedup();
             found.retain(|row| row.starts_with('L'));
         } else if file.starts_with("stack") {
-            // The second stack comes and goes, and has idle rows only while it is there.
+            // The second stack is added and removed, and only has idle rows while it exists.
             [&mut found, &mut expected].into_iter().for_each(|rows| rows.retain(|row| !row.contains("lab 0 ")));
         }
         Some(format!("{file}: {}", difference(found, expected)?))

@@ -47,7 +47,7 @@ fn installed(model: &Model) -> impl Iterator<Item = (usize, &License)> {
     model.licenses.iter().enumerate().filter(|(_, license)| license.removed.is_none())
 }
 
-/// How the messages on expiries begin, without units and names of things.
+/// The beginnings of the messages about expiries, without units and object names.
 fn expiries(model: &Model) -> Vec<String> {
     let near = installed(model).filter(|(_, license)| license.expires <= model.now + 30 * DAY);
     let told = near.filter_map(|(index, license)| {
@@ -58,7 +58,7 @@ fn expiries(model: &Model) -> Vec<String> {
     told.collect()
 }
 
-/// Each license with one of these words: not yet valid, valid, expired.
+/// Returns each license with its state. `words` has the names for not yet valid, valid and expired.
 fn licenses(model: &Model, words: [&str; 3], with_seats: bool) -> Vec<String> {
     let shown = installed(model).filter(|(_, it)| with_seats || !it.stack.is_empty());
     let word = |from, until| words[usize::from(from <= model.now) + usize::from(until <= model.now)];
@@ -102,7 +102,7 @@ impl Pair {
         self.usage_history("as of", &at).await;
     }
 
-    /// What `status` and the lists read.
+    /// Checks the values that `status` and the lists show.
     async fn status(&mut self, view: &'static str, query: &str) {
         let (model, today) = (&self.model, &self.model.days[self.model.today()]);
         let stacks = stacks(model).into_iter().map(|(stack, used, quota)| format!("{stack} {used} {quota}"));
@@ -201,7 +201,7 @@ impl Pair {
         self.check("history", "seats", busy(found), busy(expected));
     }
 
-    /// What if a pool had half its quota?
+    /// Replays the history with half of a pool's quota.
     async fn replay(&mut self) {
         let (model, today) = (&self.model, self.model.today());
         let Some((index, pool)) = model.existing().filter(|(pool, _)| model.share(today, *pool) > 0).last() else {
@@ -261,7 +261,7 @@ impl Pair {
         String::from_utf8_lossy(&text).into_owned()
     }
 
-    /// Those that show volume or seats.
+    /// Checks the dialects that show volume or seats.
     async fn dialects(&mut self) {
         let model = &self.model;
         let (used, quota) = stacks(model).iter().fold((0, 0), |sum, (_, used, quota)| (sum.0 + used, sum.1 + quota));

@@ -28,7 +28,7 @@ fn expires(ms: u64) -> Value {
 }
 
 impl Site {
-    /// With licenses of so many seats and workers, and these claims.
+    /// Installs licenses with the given seats, workers and claims.
     fn new(rules: u32, licenses: &[(u64, u64, Value)]) -> Site {
         let site = Site { customer: Customer::new(rules), verifiers: Verifiers::start(), released: NEW };
         licenses.iter().for_each(|(seats, workers, claims)| site.add(*seats, *workers, claims));

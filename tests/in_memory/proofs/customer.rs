@@ -59,7 +59,7 @@ pub(super) struct Customer {
     cluster: Cluster,
     token: String,
     site: String,
-    /// The right time, by which programs verify.
+    /// The true time, which programs use to verify proofs.
     pub(super) now: u64,
     /// How far the cluster's clock is ahead of it.
     pub(super) ahead: i64,

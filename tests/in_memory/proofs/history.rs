@@ -34,7 +34,7 @@ struct Issue {
     newest: (u64, u64),
 }
 
-/// What a verifier accepted, from when to when.
+/// A proof that a verifier has accepted, and the period for which it is valid.
 #[derive(Debug)]
 struct Accepted {
     verified: Verified,

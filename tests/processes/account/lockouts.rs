@@ -67,7 +67,7 @@ fn request_reset(cluster: &Cluster, operator: &str, destination: &str) {
     cluster.anonymous(&line).run().succeeds();
 }
 
-/// How many resets the journal has.
+/// Returns the number of resets in the journal.
 fn resets(cluster: &Cluster, index: usize, token: &str) -> Value {
     let response = cluster.nodes[index].request("GET", "/api/v1/journal?before=1000000&kind=reset_admin", token, b"");
     let records = response.expect("a response").json()["records"].take();

@@ -31,7 +31,7 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
     cluster.report("S", 1);
     cluster.wait_until_equal();
 
-    // the signature's line: whoever has it has the license
+    // The signature is secret, because anyone who has it can reconstruct the license.
     let signature = document.lines().find_map(|line| line.strip_prefix("Signature: ")).expect("a signature").to_owned();
     let ticket = fs::read_to_string(ticket).expect("a ticket");
     let secrets = [
@@ -43,7 +43,7 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
         ("the tests' own token", cluster.token.clone()),
     ];
 
-    // what answers and logs must not hold, licenses and tickets included
+    // Responses and logs must not contain any secret, including licenses and tickets.
     let mut shown: Vec<(String, Vec<u8>)> = Vec::new();
     for (index, node) in cluster.nodes.iter().enumerate() {
         shown.push((format!("log of {}", node.name), node.log_text().into_bytes()));
@@ -70,7 +70,7 @@ fn no_secret_is_in_logs_files_journal_or_metrics() {
         }
     }
 
-    // what lies on the disks: hashes only
+    // The data directories may only contain hashes of credentials.
     for node in &mut cluster.nodes {
         node.stop();
         for file in files_under(&node.data) {

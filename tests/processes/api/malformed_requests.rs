@@ -70,7 +70,7 @@ fn malformed_bodies_get_a_4xx_api_error_on_every_write() {
             let what = format!("{method} {path} with {what}");
             match cluster.request(0, &method, &path, &body) {
                 Ok(response) => expect_4xx(&response, &what),
-                // the node may close the connection when a body is far beyond the limit
+                // The node may close the connection if a body is far beyond the limit.
                 Err(error) => assert!(body.len() > 1 << 20, "{what}: {error}"),
             }
         }
@@ -111,7 +111,7 @@ fn without_credentials_every_route_but_the_public_ones_answers_401() {
                 expect_4xx(&response, &path);
                 assert!(response.header("www-authenticate").is_some(), "{method} {path}: {}", response.head);
             } else if !(headers.contains("Basic") && response.status == 429) {
-                // 429: who guesses too often is locked out
+                // A 429 is expected, because repeated wrong passwords lock the user out.
                 open.push(format!("{method} {path}: {response:?}"));
             }
         }
@@ -229,7 +229,7 @@ fn half_request(to: SocketAddr, beginning: &'static [u8]) -> thread::JoinHandle<
         stream.write_all(beginning).expect("a few bytes");
         stream.set_read_timeout(Some(CUT_OFF)).expect("a deadline");
         let mut rest = Vec::new();
-        // an answer or a reset both end it; only silence is wrong
+        // The node may respond or reset the connection, but must not leave it open.
         match stream.read_to_end(&mut rest) {
             Ok(_) => {}
             Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{error}"),

@@ -30,7 +30,7 @@ pub(crate) fn export(cluster: &Cluster) -> String {
     cluster.run("config export").stdout()
 }
 
-/// How many commands the administrator has sent, whatever came of them.
+/// Returns the number of commands that the administrator has sent, regardless of their outcomes.
 fn writes(cluster: &Cluster) -> usize {
     cluster.get(0, "/api/v1/journal?actor=admin&limit=0&brief=true")["records"].as_array().expect("records").len()
 }
@@ -140,7 +140,7 @@ fn apply_converges_even_if_killed_at_every_step() {
         let wanted = configuration(prop::collection::vec(0..1_000_u64, 97).new_tree(&mut runner).unwrap().current());
         let text = toml::to_string(&wanted).unwrap();
         assert_eq!(apply(&cluster, &text, &format!("{PRUNE} --check")).code(), Some(8), "{text}");
-        // in every fourth round, each run is killed after one write
+        // In every fourth round, each run is killed after one write.
         let runs = std::iter::repeat_with(|| apply_watched(&cluster, move |number| round % 4 != 3 || number == 1));
         assert_eq!(runs.take(100).flatten().next(), Some(0), "{text}\n{:?}", apply(&cluster, &text, PRUNE));
         assert_eq!(exported(&cluster), wanted);

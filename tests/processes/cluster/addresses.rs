@@ -140,7 +140,7 @@ fn nodes_get_new_addresses_one_by_one_and_all_at_once() {
     let id = cluster.nodes[2].id.to_string();
     cluster.run(&format!("cluster update {id} --peer {moved}")).succeeds();
     cluster.run(&format!("cluster update 1 --peer {moved}")).prints("already uses that peer address");
-    // by its name; agents learn the new URL from the answers
+    // The command also accepts a node's name. Agents learn the new URL from the responses to their reports.
     let url = format!("http://localhost:{}", cluster.nodes[2].api.port());
     cluster.run(&format!("cluster update {} --api {url}", cluster.nodes[2].name)).succeeds();
     let headers = format!("Authorization: Bearer {}\r\nQuartermaster-Nodes: 1\r\n", cluster.token);

@@ -119,7 +119,7 @@ fn a_cluster_changes_its_ca_without_downtime() {
     (0..3).for_each(|index| restart(&mut cluster, index));
     wait_for("a healthy status", || cluster.run("status").into_result());
 
-    // Old habits: a certificate from the old CA would cut the node off.
+    // The operator uses the old CA by mistake. A certificate from it would cut the node off.
     cert(&format!("--operator-dir {old} --node 1 --out-dir {outdated} --host 127.0.0.1"));
     let (node, before) = (&cluster.nodes[0], cluster.nodes[0].log_length());
     for file in fs::read_dir(&outdated).expect("a directory").map(|entry| entry.expect("an entry").path()) {

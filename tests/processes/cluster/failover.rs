@@ -22,7 +22,7 @@ fn every_node_accepts_writes_and_returns_the_same_state() {
             let response = cluster.request(index, "POST", "/api/v1/usage", body.as_bytes()).expect("a response");
             assert_eq!(response.expect_ok("usage")["results"][0]["status"], "accepted");
             sum += bytes;
-            // this node has applied it before it answered, and a linearizable read anywhere else sees it
+            // The write has been acknowledged, so a linearizable read on any other node must see it.
             let other = (index + 1) % 3;
             assert_eq!(cluster.get(other, &format!("/api/v1/pools/{DEFAULT_POOL}"))["used_bytes"], sum);
             let again = cluster.request(other, "POST", "/api/v1/usage", body.as_bytes()).expect("a response");

@@ -12,7 +12,7 @@ use crate::harness::node::{Node, quartermaster};
 /// More than the usual soft limit of open files.
 const CLIENTS: usize = 1_100;
 
-/// A page of the metrics port: status and text. An error while the port is not open yet.
+/// Returns the status and text of a page on the metrics port, or an error if the port is not open yet.
 fn try_metrics_port(node: &Node, path: &str) -> Result<(u16, String), String> {
     let response = exchange(node.metrics, "GET", path, "", b"").map_err(|error| error.to_string())?;
     Ok((response.status, response.text()))
@@ -172,7 +172,7 @@ fn an_unreachable_node_does_not_disrupt_the_others() {
     let mut cluster = Cluster::start(3);
     let hidden = cluster.leader();
     cluster.kill_all();
-    // the others go on connecting to its old port
+    // The other nodes keep connecting to its old port.
     cluster.nodes[hidden].peer = cluster.new_node("spare").peer;
     cluster.start_all();
     for index in (0..3).filter(|&index| index != hidden) {

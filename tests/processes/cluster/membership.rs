@@ -41,7 +41,7 @@ fn a_node_joins_becomes_a_voter_leads_and_leaves() {
     assert!(text.contains("\"n1\"") && text.contains("\"n2\"") && text.contains("\"n3\""), "{text}");
 
     let gone = cluster.nodes[third].id;
-    // a new leader removes nobody until it has heard from every member
+    // A new leader removes no member until it has heard from all of them.
     wait_for("the removal", || cluster.run(&format!("cluster remove {gone} --yes")).into_result());
     cluster.report("LATE", 1);
     assert_eq!(role(&cluster, 0, gone), None);
@@ -159,7 +159,7 @@ fn an_interrupted_init_can_be_retried_and_never_removes_another_ca() {
     interrupt(4, &init(&data));
     quartermaster(&init(&data)).run().succeeds();
     quartermaster(&init(&data)).run().exits(2).prints("it is a node's data directory");
-    // As after a power cut at the very end.
+    // This imitates a power cut at the very end.
     fs::write(node.data.join("init-begun"), "").expect("written");
     node.start();
     node.wait_ready();

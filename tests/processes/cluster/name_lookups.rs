@@ -73,7 +73,7 @@ fn a_cluster_restarts_and_serves_while_lookups_are_slow_or_fail() {
         cluster.run(&format!("cluster update {id} --peer {peer}")).succeeds();
     }
 
-    // As with one dead name server out of two, and before any address is saved.
+    // This imitates one dead name server out of two, before any address has been saved.
     cluster.kill_all();
     cluster.nodes.iter().for_each(|node| drop(fs::remove_file(node.data.join("addresses.toml"))));
     set_lookups(&cluster, "slow");

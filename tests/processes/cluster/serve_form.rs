@@ -37,7 +37,7 @@ fn a_cluster_forms_once_and_a_lost_disk_returns_only_after_its_removal() {
     assert_eq!(same, cluster_id);
     assert!(!ids.contains(&new_ids[0]), "{new_ids:?}");
 
-    // With nobody to ask, it is refused, too. Without the shared directory, it waits.
+    // It is also refused if no peer is running. Without the shared directory, it waits.
     cluster.kill_all();
     fs::remove_dir_all(&cluster.nodes[0].data).expect("removed");
     assert_refused(&mut cluster.nodes[0], "if all disks are lost");

@@ -40,7 +40,7 @@ fn respond(target: &str) -> Reaction {
     Reaction::respond(status, body.to_string())
 }
 
-/// Two entries a page, whatever `count` says.
+/// Serves two entries per page, regardless of `count`.
 fn splunk(is_9: bool, path: &str) -> Value {
     let (collection, query) = path.trim_start_matches("services/licenser/").split_once('?').unwrap_or_default();
     let license = |stack: &str, quota: u64, expires: u64| {

@@ -15,7 +15,7 @@ fn only_checkpoints_from_before_the_backup_verify_after_a_restore() {
     fs::write(&early, cluster.run("journal checkpoint").stdout()).expect("written");
     cluster.run(&format!("backup save {backup}")).succeeds().prints("saved");
     cluster.report("S1", 7);
-    // as Windows PowerShell redirects it
+    // Windows PowerShell writes redirected output as UTF-16, with a byte-order mark and CRLF.
     let text = cluster.run("journal checkpoint").stdout().replace('\n', "\r\n");
     fs::write(&late, format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>())
         .expect("written");

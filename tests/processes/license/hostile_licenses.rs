@@ -18,7 +18,7 @@ struct Text {
     text: String,
 }
 
-/// As much of `item` as a document may have, between `begin` and `end`.
+/// Repeats `item` between `begin` and `end`, up to the maximum length of a document.
 fn filled(what: &'static str, begin: &str, item: &str, end: &str) -> Text {
     let room = MAX_DOCUMENT_BYTES - begin.len() - end.len();
     Text { what, text: format!("{begin}{}{end}", item.repeat(room / item.len())) }
@@ -97,7 +97,7 @@ fn hostile_licenses_use_bounded_memory() {
                 response.map_err(|error| error.to_string())
             });
             let grown = cluster.nodes[0].memory_kb("VmHWM").saturating_sub(before);
-            // what Elasticsearch answers to a license that nobody signed is a 200 that says so
+            // Elasticsearch reports an invalid signature in the body of a 200 response.
             let invalid = response.text().contains("\"license_status\":\"invalid\"");
             assert!((400..500).contains(&response.status) || invalid, "{what}: {method} {path}: {response:?}");
             assert!(grown <= MAX_GROWTH_KB, "{what}: {method} {path} took {grown} KB, at most {MAX_GROWTH_KB}");

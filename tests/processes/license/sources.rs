@@ -22,7 +22,7 @@ fn run_agent(cluster: &Cluster, sources: &str) -> Output {
     quartermaster(&format!("agent --config {config} --once")).run()
 }
 
-/// Each source in a line: its problem, its next expiry, and its meters.
+/// Returns a line for each source, with its problem, its next expiry and its meters.
 fn summary(cluster: &Cluster) -> Vec<String> {
     let word = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let line = |source: &Value| {

@@ -13,8 +13,8 @@ const LOGINS: usize = 10_000;
 const CLIENTS: usize = 64;
 const ACCOUNTS: usize = 50;
 const PASSWORD: &str = "a password of many";
-/// How much a node's memory may grow with another ten thousand logins: all that remains of them is what idempotency
-/// remembers for ten minutes, and the database's caches may still fill.
+/// How much a node's memory may grow with another ten thousand logins. They only leave their idempotency keys,
+/// which last for ten minutes, but the database's caches may still fill.
 const GROWTH_KB: u64 = 32 << 10;
 
 fn memories(cluster: &Cluster) -> Vec<u64> {
@@ -59,7 +59,7 @@ fn reads(cluster: &Cluster, stop: &AtomicBool) -> Vec<Duration> {
     took
 }
 
-/// Ten thousand logins while somebody reads; returns how long each read took, and the nodes' memory afterwards.
+/// Makes ten thousand logins beside a reader. Returns the duration of each read, and the nodes' memory afterwards.
 fn wave(cluster: &Cluster, what: &str, accounts: usize) -> (Vec<Duration>, Vec<u64>) {
     let stop = AtomicBool::new(false);
     let (refused, took) = thread::scope(|scope| {

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use crate::harness::Cluster;
 use crate::vendors::splunk::{content, request};
 
-/// How many edit at once.
+/// The number of concurrent editors.
 const EDITORS: usize = 200;
-/// How often each edits its pool, and the one that all share.
+/// The number of times that each editor changes its own pool and the shared one.
 const EDITS: usize = 5;
 
 /// Every editor writes quota, description and slaves of its own pool together, reads them at another node, and adds
@@ -61,13 +61,13 @@ fn edit(cluster: &Cluster, editor: usize) {
     }
 }
 
-/// How many slaves a long list has.
+/// The number of slaves in a long list.
 const SLAVES: usize = 100_000;
-/// How many readers stop in the middle of it.
+/// The number of readers that stop in the middle of the list.
 const STALLED: usize = 8;
-/// How many KB a node may take for all of them: each list alone is longer than this.
+/// The memory, in KB, that a node may use for all of those readers. A single list is larger than this.
 const GROWTH_KB: u64 = 96 << 10;
-/// The same in another order than the state's: eight times all slaves with their keys would be more.
+/// The same limit for lists that must be sorted. Eight copies of all slaves and their sort keys would exceed it.
 const SORTED_GROWTH_KB: u64 = 56 << 10;
 
 #[test]
@@ -89,7 +89,7 @@ fn lists_of_a_hundred_thousand_slaves_page_and_stream_in_bounded_memory() {
     }
     assert_eq!(names.len(), SLAVES + 1, "a slave is on no page, or on two");
 
-    // the same pages from the end, in an order that the state does not keep
+    // Read pages in descending order of label, for which the state has no index.
     let mut sorted = Vec::new();
     for offset in [0, 49_999, 99_991] {
         let order = "sort_key=label&sort_dir=desc&search=label=0*";
@@ -116,7 +116,7 @@ fn lists_of_a_hundred_thousand_slaves_page_and_stream_in_bounded_memory() {
     assert!(all.body.len() as u64 > GROWTH_KB << 10, "a list of {} bytes shows nothing", all.body.len());
 }
 
-/// Asks for all slaves and reads the beginning of the answer only.
+/// Requests all slaves, and reads only the beginning of the response.
 fn begin(cluster: &Cluster, query: &str) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.nodes[0].api).expect("the node listens");
     let request = format!(

@@ -104,7 +104,7 @@ fn many_logins_race_for_few_seats_while_the_leader_is_killed() {
     cluster.wait_until_equal();
 }
 
-/// A token is valid on every node from the answer on, and on none after the session's end; no seat is returned twice.
+/// A token is valid on every node once it is issued, and on none after its session. No seat is returned twice.
 fn tokens_live_with_their_sessions(cluster: &Cluster, granted: &[&Value]) {
     let mut tokens = Vec::new();
     for (number, seat) in granted.iter().enumerate() {

@@ -79,15 +79,15 @@ fn a_backup_under_load_restores_to_a_working_cluster() {
     assert_eq!(view["restored_from"], json!([{"cluster_id": backup["cluster_id"], "seq": seq}]));
     assert!(view["cluster_id"] != backup["cluster_id"] && view["members"].as_array().is_some_and(|all| all.len() == 1));
 
-    // whoever still has its reports sends them again, and each counts once
+    // A client that still has its reports resends them, and each is counted once.
     report(&cluster, 1..=last);
     assert_eq!(cluster.used(DEFAULT_POOL), last);
-    // an operator directory that was put away before the restore is as good
+    // A copy of the operator directory from before the restore still works.
     fs::remove_dir_all(cluster.path("operator")).expect("removed");
     fs::rename(cluster.path("operator-copy"), cluster.path("operator")).expect("renamed");
     for _ in 0..2 {
         let joined = cluster.join();
-        // before it has flushed anything by itself
+        // Kill the new node before its first flush.
         cluster.nodes[joined].kill();
         cluster.restart(joined);
         cluster.promote(joined);
@@ -125,7 +125,7 @@ fn each_of_three_disks_can_be_rescued_alone() {
     for (index, old) in before.iter().enumerate() {
         let mut node = cluster.new_node(&format!("copy-{index}"));
         copy(&members[index], &node.data);
-        // what a node has in its log only counts, too
+        // The rescue must include the records that are only in the node's log.
         rescue(&cluster, &node.data).run().succeeds().prints("has records up to");
         (node.api, node.peer) = (old.api, old.peer);
         continue_with(&mut cluster, node);
@@ -176,7 +176,7 @@ fn killed_backup_and_recovery_commands_are_atomic() {
     report(&cluster, 1..=30);
     assert_eq!(cluster.used(DEFAULT_POOL), 30);
 
-    // a rescue that was killed leaves the same cluster, or a new one
+    // An interrupted rescue leaves either the old cluster or a new one.
     let mut node = cluster.nodes.remove(0);
     let before = wait_for("the cluster's id", || {
         let view = node.request("GET", "/api/v1/cluster", &cluster.token, b"")?.json();
@@ -290,7 +290,7 @@ fn agents_resend_usage_that_a_restore_lost() {
     cluster.run("backup save eu.backup").succeeds();
     grow(&mut agent, &cluster, "b.log");
 
-    // the backup lacks what was counted since, and the disk of a follower that was behind lacks more
+    // The backup lacks the usage since it was saved, and the disk of a lagging follower lacks even more.
     let mut old = cluster.nodes.remove(0);
     old.kill();
     agent.append("c.log", 100);
@@ -315,7 +315,7 @@ fn agents_resend_usage_that_a_restore_lost() {
     wait_until_counted(&cluster, &agent);
     grow(&mut agent, &cluster, "e.log");
 
-    // a node of the old cluster comes back: what it says does not count
+    // When a node of the old cluster returns, the agent must ignore its responses.
     cluster.nodes[0].kill();
     old.start();
     agent.append("f.log", 50);

@@ -57,11 +57,11 @@ fn expect_refusal(cluster: &mut Cluster, victim: usize, why: &str, signs: &[&str
     assert!(signs.iter().any(|sign| log.contains(sign)), "{why}: it does not say {signs:?}: {log}");
 }
 
-/// The documented replacement: remove, join anew, promote.
+/// Replaces a node as documented, by removing it, and then joining and promoting a new one.
 fn replace(cluster: &mut Cluster, victim: usize) -> usize {
     cluster.nodes[victim].kill();
     let gone = cluster.nodes[victim].id;
-    // a new leader removes nobody until it has heard from every member
+    // A new leader removes no member until it has heard from all of them.
     wait_for("the removal", || match cluster.request_any("DELETE", &format!("/api/v1/cluster/members/{gone}"), b"") {
         response if response.status < 300 => Ok(()),
         other => Err(format!("{other:?}")),
@@ -134,7 +134,7 @@ fn a_node_with_a_damaged_log_stays_down_and_is_replaced() {
     assert_eq!(cluster.used(DEFAULT_POOL), 300 + 2 + 7);
     cluster.wait_until_equal();
 
-    // the good copy of the removed node is a node that nobody knows any more
+    // The node has been removed, so even an intact copy of its data must not rejoin.
     put_back(&good, &data);
     cluster.nodes[victim].start();
     cluster.report("AFTER", 7);
@@ -208,7 +208,7 @@ fn the_leader_rejects_a_rolled_back_disk() {
     cluster.nodes[victim].wait_for_log("disk was rolled back");
     cluster.report("SINCE", 1);
 
-    // it is no part of a quorum: with the other follower gone, the leader acknowledges nothing
+    // The node does not count toward a quorum, so the leader acknowledges nothing without the other follower.
     let other = (0..3).find(|index| *index != leader && *index != victim).expect("three nodes");
     cluster.nodes[other].kill();
     let body = json!({"slave": "PUBLIC", "sequence": 1, "rows": [{"bytes": 1}]}).to_string();

@@ -20,7 +20,7 @@ pub(crate) const ROWS: u64 = 400;
 /// A tmpfs in the mount namespace of a process that only waits. It is gone when that process and its users are.
 pub(crate) struct SmallDisk {
     _holder: Process,
-    /// Where other processes find it.
+    /// The path under which other processes can reach the file system.
     pub(crate) root: PathBuf,
     ballast: PathBuf,
 }
@@ -188,7 +188,7 @@ fn a_full_disk_warns_and_then_drops_only_the_oldest_usage_records() {
             .clone()
     };
 
-    // 25 more days of 2 MB and their checkpoints do not fit. The first node tells what the second one has found.
+    // 25 more days of 2 MB and their checkpoints do not fit. The first node reports the second one's problem.
     disk.leave(45);
     wait_for_item(&cluster, "disk_fills_up", Some("and the node will stop"));
     let forecast = cluster.view(0)["members"][1]["disk_forecast"].clone();

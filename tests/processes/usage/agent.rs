@@ -34,7 +34,7 @@ fn an_agent_killed_while_nodes_die_counts_every_byte_once() {
             cluster.nodes[node].kill();
             cluster.nodes[node].start();
         }
-        // killed at any point: during the first scan, during a report, or while idle
+        // The agent can be killed at any point: during the first scan, during a report, or while idle.
         if round % 2 == 1 {
             wait_for("something is counted", || if agent.counted()? > 0 { Ok(()) } else { Err("not yet".to_owned()) });
         }
@@ -73,7 +73,7 @@ fn agent_once_reports_whether_its_usage_was_counted() {
     agent.once().succeeds();
     assert_eq!(cluster.used(DEFAULT_POOL), agent.written);
 
-    // the user may report for its slave alone: nothing is counted, and nothing is lost
+    // The user may only report for its own slave. Another slave's usage is neither counted nor lost.
     let other =
         fs::read_to_string(&agent.config).expect("read").replace(Agent::SLAVE, "AGENT-2").replace("/agent\"", "/two\"");
     fs::write(&agent.config, other).expect("written");
@@ -89,7 +89,7 @@ fn copied_agent_state_reports_only_new_bytes() {
     agent.append("a.log", 500);
     agent.once().succeeds();
     copy(&agent.state, &snapshot);
-    // more copies than a slave has epochs: the cluster has closed the snapshot's epoch in the end
+    // There are more copies than a slave has open epochs, so the cluster eventually closes the snapshot's epoch.
     for round in 0..7 {
         let name = format!("{round}.log");
         agent.append(&name, 100 + round);
@@ -110,10 +110,10 @@ fn an_agent_with_a_wrong_password_does_not_lock_itself_out() {
     let password = cluster.path("agent.password");
     fs::write(&password, "changed").expect("written");
     for _ in 0..8 {
-        // Not signed in.
+        // Exit code 4 means that the agent could not sign in.
         agent.once().exits(4);
     }
-    // the same while it runs
+    // A running agent also recovers once its password file is corrected.
     agent.start();
     fs::write(&password, "changed again").expect("written");
     wait_for_text("the cluster rejected the login", || agent.log_text());

@@ -24,7 +24,7 @@ struct Pair {
     model: Model,
     /// The start of the model's first day.
     begin: u64,
-    /// The real time, by which the clock's offset is computed: a node's time at an instant.
+    /// A node's real time and the instant at which it was read, from which the clock's offset is computed.
     real: (u64, Instant),
     reports: u64,
 }
@@ -73,7 +73,7 @@ impl Pair {
         self.model.run_until(midnight);
     }
 
-    /// Does not wait for the nodes: the next request is the first that they get.
+    /// This does not wait for the nodes, so the next request is the first one that they receive.
     fn outage_until(&mut self, day: u64, hour: u64) {
         self.cluster.kill_all();
         self.set_clock(self.at(day, hour));

@@ -35,7 +35,7 @@ const DELETE: &str = r#"curl \
     --header "Authorization: Bearer dea464c07bd07300095caa8" \
     https://demo.immuta.com/admin/license/1"#;
 
-/// Nuix, whose hosts were lost: `HOST` stands for them.
+/// The commands from Nuix's documentation have no host names, so `HOST` takes their place.
 const LICENSES: &str =
     r#"curl -X GET "HOST/nuix-restful-service/svc/licenses" -H "accept: application/vnd.nuix.v1+json""#;
 const LOGIN: &str = r#"curl -L -X PUT 'HOST/nuix-restful-service/svc/authenticatedUsers/login' \

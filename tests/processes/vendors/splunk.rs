@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::harness::vendor_client;
 use crate::harness::{ADMIN, Cluster, PASSWORD};
 
-/// What the vendor's command-line tool and its Ansible role send: a password on every request.
+/// The vendor's command-line tool and its Ansible role send a password with every request.
 fn basic() -> String {
     use base64::Engine as _;
     let secret = base64::engine::general_purpose::STANDARD.encode(format!("{ADMIN}:{PASSWORD}"));

@@ -106,7 +106,7 @@ fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
         assert_eq!(cluster.get(0, "/_license")["license"]["uid"], format!("independent {version}"));
         fs::write(&path, &document).expect("a file");
     }
-    // it is a license like any other, and cannot be installed again once it was revoked
+    // Like any other license, it is listed, and cannot be installed again once it has been revoked.
     let all = cluster.get(0, "/api/v1/licenses");
     let shown = all["items"].as_array().and_then(|items| items.iter().find(|item| item["format"] == "elastic"));
     let id = shown.expect("it is listed like any other")["id"].as_str().expect("an id").to_owned();
@@ -119,8 +119,8 @@ fn a_license_from_an_independent_issuer_is_accepted_unless_modified() {
     cluster.run(&format!("license add {file}")).fails().prints_to_stderr("revoked");
 }
 
-/// A node without a majority answers when the timeout ends that the client gave it: not before, and not only when the
-/// client itself gives up.
+/// A node without a majority responds when the timeout in the request expires. It must not respond earlier, or wait
+/// until the client gives up.
 #[test]
 fn a_node_without_a_majority_waits_as_long_as_the_client_does() {
     require!(Program("openssl"), Program("python3"));

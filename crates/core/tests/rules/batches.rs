@@ -1,5 +1,7 @@
 //! Dictionary-encoded report batches must give the same records and counts as unencoded reports.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::slave::{Report, ReportStatus, Row};
@@ -9,61 +11,76 @@ use quartermaster_core::domain::usage::batch::{BATCH_FORMAT, CountedBatch, Repor
 use quartermaster_core::projection::usage::{Dimension, Sums, UsageHistory};
 use quartermaster_testkit::world::{World, report, stamp};
 
-/// Reports of one row each, by host and bytes, and each of its own slave.
-fn of_hosts(rows: &[(u64, u64)], sequence: u64) -> Command {
-    let reports = rows.iter().zip(0..).map(|((host, bytes), slave)| {
-        let rows = [Row { bytes: *bytes, host: format!("host-{host}").into(), ..Row::default() }].into_iter().collect();
-        Report { rows, ..report(&format!("s{slave}"), sequence, 0) }
-    });
-    Command::ReportUsage { reports: reports.collect::<Vec<_>>().into() }
+/// Returns a report with one row for each pair of a host's number and its bytes. Each report is from a different slave.
+fn reports_by_host(usage: &[(u64, u64)], sequence: u64) -> Vec<Report> {
+    let mut reports = Vec::new();
+    for (slave, &(host, bytes)) in usage.iter().enumerate() {
+        let row = Row { bytes, host: format!("host-{host}").into(), ..Row::default() };
+        reports.push(Report { rows: [row].into_iter().collect(), ..report(&format!("s{slave}"), sequence, 0) });
+    }
+    reports
 }
 
-/// Each batch numbers its names anew: the same number means another name in the next record.
+fn report_usage(reports: Vec<Report>) -> Command {
+    Command::ReportUsage { reports: reports.into() }
+}
+
+/// Each batch has its own dictionary, so the same code can stand for a different name in the next record.
 #[test]
 fn names_of_records_that_are_applied_together_are_kept_apart() {
     let mut world = World::licensed(1 << 40);
-    let mut alone = UsageHistory::default();
+    let mut replayed = UsageHistory::default();
     for stored in &world.journal {
-        alone.fold([&Record::decode(&stored.bytes).expect("the journal holds records")]);
+        replayed.fold([&Record::decode(&stored.bytes).expect("cannot decode the record")]);
     }
-    let (mut together, mut sums) = (alone.clone(), Sums::default());
-    let batches: [Vec<(u64, u64)>; 3] =
-        [(0..20).map(|host| (host, 1)).collect(), (0..20).rev().map(|host| (host, 100)).collect(), vec![(7, 10_000)]];
-    let intents: Vec<_> = (1..)
-        .zip(&batches)
-        .map(|(sequence, rows)| world.intent(world.admin(), None, of_hosts(rows, sequence)))
-        .collect();
+
+    // The first host is host-0 in the first batch, host-19 in the second, and host-7 in the third.
+    let ascending: Vec<_> = (0..20).map(|host| (host, 1)).collect();
+    let descending: Vec<_> = (0..20).rev().map(|host| (host, 100)).collect();
+    let batches = [reports_by_host(&ascending, 1), reports_by_host(&descending, 2), reports_by_host(&[(7, 10_000)], 3)];
+    let intents = batches.map(|reports| world.intent(world.admin(), None, report_usage(reports)));
+
+    // A running node sums up several records before it updates the history, whereas a replay only has each record.
+    let mut live = replayed.clone();
+    let mut sums = Sums::default();
     world.ledger.apply(&stamp(world.now), intents, |_, applied, counted| {
-        together.fold_record(&applied.record, counted, &mut sums);
-        alone.fold([&applied.record]);
+        live.fold_record(&applied.record, counted, &mut sums);
+        replayed.fold([&applied.record]);
     });
-    together.add(&mut sums);
-    assert_eq!(together, alone);
-    let by_host = together.on(world.ledger.state.calendar.today, Dimension::Host);
+    live.add(&mut sums);
+    assert_eq!(live, replayed);
+
+    let by_host = live.on(world.ledger.state.calendar.today, Dimension::Host);
     assert_eq!(by_host.len(), 20);
     for (host, bytes) in by_host {
         assert_eq!(bytes, if host == "host-7" { 10_101 } else { 101 }, "{host}");
     }
 }
 
-/// A report that closes a gap is recorded together with that event, outside of any batch. Its bytes are in the history
+/// A report that closes a gap is recorded as a list of events instead of a batch. Its bytes must still be in the history
 /// at once, and not only after a restart.
 #[test]
 fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
     for rules in FIRST_RULES..=NEWEST_RULES {
         let mut world = World::licensed(1 << 40);
         world.ledger.state.rules = rules;
-        let reports: Vec<_> = (0..40).map(|step| report("s1", 2 * step, 1)).collect();
-        let intent = world.intent(world.admin(), None, Command::ReportUsage { reports: reports.into() });
-        let (mut live, mut sums, mut alone) = (UsageHistory::default(), Sums::default(), UsageHistory::default());
+
+        // Skipping every other sequence number leaves more gaps than a slave may have, so the oldest ones are closed.
+        let reports = (0..40).map(|step| report("s1", 2 * step, 1)).collect();
+        let intent = world.intent(world.admin(), None, report_usage(reports));
+
+        let mut live = UsageHistory::default();
+        let mut sums = Sums::default();
+        let mut replayed = UsageHistory::default();
         world.ledger.apply(&stamp(world.now), [intent], |_, applied, counted| {
-            assert!(matches!(applied.record.outcome, Outcome::Done(_)), "gaps close");
+            assert!(matches!(applied.record.outcome, Outcome::Done(_)), "no gap was closed");
             live.fold_record(&applied.record, counted, &mut sums);
-            alone.fold([&applied.record]);
+            replayed.fold([&applied.record]);
         });
         live.add(&mut sums);
+
         assert_eq!(live.on(Day(0), Dimension::Sourcetype).get("syslog"), Some(&40), "rules {rules}");
-        assert_eq!(live, alone, "rules {rules}");
+        assert_eq!(live, replayed, "rules {rules}");
     }
 }
 
@@ -72,57 +89,64 @@ fn a_report_that_closes_a_gap_is_in_the_history_at_once() {
 #[test]
 fn a_record_has_the_same_bytes_whether_its_names_were_coded_or_not() {
     let mut world = World::licensed(1 << 40);
+
+    // The last case has so many names that some of them share a slot of the lookup cache.
     for (sequence, hosts) in [(1, 1), (2, 2), (3, 50), (4, 2_500)] {
-        // up to so many names that some share a slot of the lookup cache
-        let rows: Vec<_> = (0..2_500).map(|number| (number % hosts, number)).collect();
-        let Command::ReportUsage { reports } = of_hosts(&rows, sequence) else { unreachable!("it reports") };
-        let mut reports: Vec<Report> = reports.reports().iter().map(|counted| (&counted.report).into()).collect();
-        // a duplicate: the reports have different statuses then, and each is written with its own
+        let usage: Vec<_> = (0..2_500).map(|number| (number % hosts, number)).collect();
+        let mut reports = reports_by_host(&usage, sequence);
+        // With a duplicate, the statuses differ, so the record cannot simply repeat the command's batch.
         reports[2_499] = reports[0].clone();
-        let Outcome::Counted(batch) = world.run(world.admin(), Command::ReportUsage { reports: reports.into() }) else {
-            panic!("nothing but usage");
+
+        let Outcome::Counted(batch) = world.run(world.admin(), report_usage(reports)) else {
+            panic!("expected a counted batch");
         };
-        for (counted, (host, bytes)) in batch.reports().iter().zip(&rows[..2_499]) {
+        for (counted, (host, bytes)) in batch.reports().iter().zip(&usage[..2_499]) {
             assert_eq!((&*counted.report.rows[0].host, counted.bytes), (format!("host-{host}").as_str(), *bytes));
         }
-        let facts = Outcome::Done(Outcome::Counted(batch.clone()).events().into_owned());
-        for counted in [facts.reports(), batch.reports()] {
+
+        // Encode the reports again, both from the plain names of their events and from the batch's coded names.
+        let as_events = Outcome::Done(Outcome::Counted(batch.clone()).events().into_owned());
+        for counted in [as_events.reports(), batch.reports()] {
             assert_eq!(CountedBatch::new(&ReportBatch::default(), &counted), batch, "{hosts} hosts");
         }
     }
 }
 
-/// Reports that all counted in the same way are recorded as they came; otherwise each is recorded with its own status.
-/// Both read the same.
+/// If all reports have one row and were accepted for the same pool, the record repeats the command's batch
+/// (`UNIFORM_FORMAT`). Otherwise, it stores a status for each report (`BATCH_FORMAT`). Both must decode correctly.
 #[test]
 fn a_record_that_repeats_its_batch_holds_the_status_of_each_report() {
     let mut world = World::licensed(1 << 40);
-    let full = Report { time: Some(Moment(world.now)), epoch: "e".into(), report_id: "r".into(), ..report("s1", 1, 7) };
-    let several = Report {
+    let detailed =
+        Report { time: Some(Moment(world.now)), epoch: "e".into(), report_id: "r".into(), ..report("s1", 1, 7) };
+    let two_rows = Report {
         rows: [1, 2].map(|bytes| Row { bytes, ..Row::default() }).into_iter().collect(),
         ..report("s1", 9, 0)
     };
     let cases = [
-        (vec![full.clone(), report("s2", 1, 0)], UNIFORM_FORMAT),
-        (vec![full, report("s2", 2, 3)], BATCH_FORMAT),
-        (vec![several], BATCH_FORMAT),
+        (vec![detailed.clone(), report("s2", 1, 0)], UNIFORM_FORMAT),
+        // The first report is now a duplicate.
+        (vec![detailed, report("s2", 2, 3)], BATCH_FORMAT),
+        (vec![two_rows], BATCH_FORMAT),
         (vec![report("s3", 1, 5)], UNIFORM_FORMAT),
     ];
-    let mut counted = std::collections::BTreeSet::new();
+
+    let mut already_sent = BTreeSet::new();
     for (reports, format) in cases {
-        let outcome = world.run(world.admin(), Command::ReportUsage { reports: reports.clone().into() });
-        let stored = world.journal.last().expect("a record").bytes.clone();
+        let outcome = world.run(world.admin(), report_usage(reports.clone()));
+        let stored = world.journal.last().expect("the journal is empty").bytes.clone();
         assert_eq!(stored[0], format, "{reports:?}");
-        let read = Record::decode(&stored).expect("it reads");
-        assert_eq!((&read.outcome, read.encode()), (&outcome, stored));
-        for (result, asked) in read.outcome.reports().iter().zip(&reports) {
-            let new = counted.insert((asked.slave.clone(), asked.sequence));
-            let bytes = asked.rows.iter().map(|row| row.bytes).sum::<u64>();
-            let expected = if new { (ReportStatus::Accepted, bytes) } else { (ReportStatus::Duplicate, 0) };
-            assert_eq!(
-                (result.status.clone(), result.bytes, result.report.slave),
-                (expected.0, expected.1, &*asked.slave)
-            );
+
+        let decoded = Record::decode(&stored).expect("cannot decode the record");
+        assert_eq!(decoded.outcome, outcome);
+        assert_eq!(decoded.encode(), stored);
+
+        for (result, sent) in decoded.outcome.reports().iter().zip(&reports) {
+            let is_new = already_sent.insert((sent.slave.clone(), sent.sequence));
+            let bytes = sent.rows.iter().map(|row| row.bytes).sum::<u64>();
+            let expected = if is_new { (ReportStatus::Accepted, bytes) } else { (ReportStatus::Duplicate, 0) };
+            assert_eq!((result.status.clone(), result.bytes), expected);
+            assert_eq!(result.report.slave, &*sent.slave);
         }
     }
 }

@@ -14,7 +14,7 @@ use quartermaster_testkit::world::{World, issuer, seats};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
 
-/// So many seats of `sim`, as an issue of one contract.
+/// Returns one issue of a contract, with the given number of `sim` seats.
 fn issue(number: Option<u64>, count: u64) -> License {
     let license = License { issue: "contract".into(), ..seats(&format!("{number:?} {count}"), "sim", count, 0) };
     numbered(license, number)

@@ -66,7 +66,7 @@ fn a_restored_cluster_has_one_node_and_held_seats_get_one_more_lease() {
     }
     let next = world.ledger.state.nodes.next;
 
-    // a day later; until the restore is applied, time stands still
+    // The restore happens a day later. Cluster time stands still until it is applied.
     let later = world.now + DAY_MS;
     let outcome = world.run(system(), restore("another", "new-1", next, later, false));
     assert!(matches!(outcome, Outcome::Refused(Refusal::OtherCluster { .. })), "{outcome:?}");
@@ -143,7 +143,7 @@ fn backups_do_not_overlap_and_the_newest_successful_one_counts() {
     assert!(began(&world.run(system(), begin(3))), "node 2 went down");
     world.run(system(), end(3, 0, "disk full"));
     world.run(system(), end(1, 4, ""));
-    // a report may be forgotten once every backup that is kept has it
+    // An agent may discard a report once every retained backup contains it.
     assert_eq!(world.ledger.state.backups.covered(), None, "three are kept, and one is there");
     for seq in [6, 7, 8] {
         world.run(system(), end(1, seq, ""));

@@ -19,7 +19,7 @@ const LEASE: u64 = 600_000;
 const PLACE: u64 = 60_000;
 const HOUR: u64 = 3_600_000;
 
-/// With so many seats of `review`, of which one may be borrowed.
+/// Returns a world with the given number of `review` seats, of which one may be borrowed.
 pub(crate) fn with_seats(rules: u32, count: u64) -> World {
     let mut world = World::new();
     world.run(system(), Command::UpgradeRules { rules });

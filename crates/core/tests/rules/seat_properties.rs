@@ -113,7 +113,7 @@ fn histories_of_seats_reach_every_event() {
 /// The holders and waiters of seats, computed from the journal alone.
 #[derive(Default)]
 struct Holdings {
-    /// By id: type, workers.
+    /// The type and the workers of each session, by its id.
     held: BTreeMap<u64, (Name, u64)>,
     waiting: BTreeMap<u64, (Name, u8)>,
     /// Valid tokens, and the seats that they belong to.

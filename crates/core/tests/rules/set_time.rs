@@ -20,7 +20,7 @@ use quartermaster_testkit::world::{DAY_MS, START, World, decode_batch, license, 
 const YEARS: u64 = 1_800 * DAY_MS;
 const HOUR: u64 = 3_600_000;
 
-/// With a license of 30 days, seats, and 60 bytes used today.
+/// Returns a world with a 30-day license, seats, and 60 bytes used today.
 fn world() -> World {
     let mut world = World::new();
     world.run(system(), Command::UpgradeRules { rules: NEWEST_RULES });
@@ -105,7 +105,7 @@ fn setting_time_back_revives_licenses_but_nothing_else() {
     assert_eq!((status(&world), quota(&world)), (LicenseStatus::Expired, 0), "one start with a wrong clock");
     assert!(world.ledger.state.accounts.tokens.is_empty() && world.ledger.state.seats.sessions.is_empty());
 
-    // Life goes on for a day and an hour under the wrong date.
+    // The cluster keeps running for a day and an hour under the wrong date.
     use_bytes(&mut world, 2, 7);
     world.now += DAY_MS;
     use_bytes(&mut world, 3, 8);

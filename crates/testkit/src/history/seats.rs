@@ -114,7 +114,7 @@ pub fn command() -> impl Strategy<Value = Command> {
     seat.prop_map(Command::Seat)
 }
 
-/// Returns a history of seats: people who may take them, licenses that come and go, time that passes by minutes.
+/// Returns a history in which users take seats, licenses are added and removed, and time advances by minutes.
 pub fn history() -> impl Strategy<Value = Vec<Step>> {
     let begin = || {
         let users = USERS.map(|name| {

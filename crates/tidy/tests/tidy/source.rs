@@ -1,6 +1,6 @@
 //! A small lexer that tells Rust code from comments and strings.
 
-/// `text` with every comment (and, if asked, every string and character) turned into spaces; offsets and lines stay.
+/// Replaces comments, and optionally string and character literals, with spaces. Offsets and lines are preserved.
 pub(super) fn code(text: &str, keep_strings: bool) -> String {
     let bytes = text.as_bytes();
     let mut out = bytes.to_vec();

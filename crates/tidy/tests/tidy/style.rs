@@ -45,7 +45,7 @@ const VENDOR_NEUTRAL: [&str; 9] = [
     "crates/agent/src",
 ];
 
-/// Files of these modules that name a vendor all the same: a built-in grant is made by an event, so its kind must have
+/// The files in these modules that may still name a vendor. An event creates each built-in grant, so its kind must have
 /// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads,
 /// and the agent has a reader for each product that can be a source. Metrics of the dialects are named after them,
 /// and so are their log targets.
@@ -94,7 +94,7 @@ fn vendors(file: &File) -> Vec<Violation> {
     violations
 }
 
-/// Whether the letters at `at` are a word of their own, also within `snake_case` and `CamelCase`.
+/// Returns true if the letters at `at` are a whole word, or a whole part of a `snake_case` or `CamelCase` name.
 fn is_name(code: &str, at: usize, length: usize) -> bool {
     let bytes = code.as_bytes();
     let begins = at == 0 || !bytes[at - 1].is_ascii_alphabetic() || bytes[at].is_ascii_uppercase();

@@ -35,7 +35,7 @@ type Pairs<'a> = &'a [(&'a str, &'a str)];
 
 const OURS: Pairs = &[("sec-fetch-site", "same-origin")];
 
-/// A cluster with a license, a pool, a slave and a seat, and somebody at its console.
+/// A cluster with a license, a pool, a slave and a seat, and a user of its console.
 struct Desk {
     cluster: Cluster,
     console: Console,
@@ -80,7 +80,7 @@ fn between<'a>(text: &'a str, begin: &'a str, end: &'a str) -> impl Iterator<Ite
 }
 
 impl Answer {
-    /// What a browser would send of the page's form.
+    /// Returns the fields that a browser would submit for the page's form.
     fn form(&self) -> BTreeMap<String, String> {
         let form =
             between(&self.text, "class=\"edit\"", "</form>").next().unwrap_or_else(|| panic!("no form: {}", self.text));

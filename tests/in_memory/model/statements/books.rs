@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::reference::{DAY, Holding, Model, SEATS, written};
 use super::super::true_up::STACKS;
 
-/// What the model does not track itself. Days are known by their index in the model.
+/// The facts that the model does not track itself. Days are identified by their index in the model.
 #[derive(Default)]
 pub(super) struct Books {
     /// The time at which rules version 8 was adopted, its day, and whether a seat had been requested before.

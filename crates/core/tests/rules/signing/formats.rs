@@ -71,7 +71,7 @@ fn an_elastic_license_matches_its_claims() {
         assert_eq!((license.created, license.expires), (Moment(1_767_225_600_000), Moment(1_830_297_599_999)));
         let levels: Vec<_> = license.levels().map(|level| (level.level.to_string(), level.limit)).collect();
         assert_eq!(levels, [("nodes".to_owned(), Some(50))]);
-        // the stored text is a document, too
+        // The stored text can itself be read as a license.
         let again = read_license(&license.text, &trusted(&[&key])).expect("the kept text");
         assert_eq!(again, license);
     }
@@ -106,8 +106,8 @@ fn every_flipped_bit_of_an_elastic_license_is_refused_or_changes_nothing() {
     for number in 2..=5 {
         let text = signed(Format::Elastic, &key, &version(number)).expect("good claims");
         let same = mutate(&text, &trusted(&[&key]));
-        // not signed: 13 bytes of magic, the final line end, and names of members with default values; before version 4
-        // also the fingerprint and the start date
+        // The signature does not cover the 13 magic bytes, the final newline, or the names of members with default
+        // values. Before version 4, it also omits the fingerprint and the start date.
         assert!((1..=if number < 4 { 3_400 } else { 700 }).contains(&same), "version {number}: {same}");
     }
 }
@@ -117,7 +117,7 @@ fn every_flipped_bit_of_a_redis_license_is_refused_or_changes_nothing() {
     let key = key(Algorithm::Ed25519);
     let text = signed(Format::Redis, &key, REDIS).expect("good claims");
     let same = mutate(&text, &trusted(&[&key]));
-    // only white space that became other white space, and dashes at both ends
+    // The only tolerated changes are from one kind of whitespace to another, and in the dashes at both ends.
     assert!(same <= 4 * text.lines().count() + 130, "{same}");
 }
 
@@ -236,7 +236,7 @@ fn crafted_elastic_signatures_are_refused_in_time() {
     ] {
         assert!(matches!(read_license(&document(&signature), &keys), Err(LicenseError::Unreadable(_))), "{signature}");
     }
-    // self-signed by the product, version 1, and an empty signature: well-formed, but never trusted
+    // These are well-formed but never trusted: a self-signed license, version 1, and an empty signature.
     for signature in [
         blob(&[&(-3_i32).to_be_bytes(), b"whatever"]),
         blob(&[&1_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes(), &0_i32.to_be_bytes()]),

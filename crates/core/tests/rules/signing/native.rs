@@ -121,7 +121,7 @@ fn every_flipped_bit_is_refused_or_changes_nothing() {
             }
         }
     }
-    // the marks, line ends and dashes are outside the signature
+    // The signature does not cover the markers, line endings and dashes.
     assert!(changed_nothing <= 200, "{changed_nothing} bits");
 }
 

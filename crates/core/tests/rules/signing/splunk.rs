@@ -96,7 +96,7 @@ fn every_changed_byte_is_refused_or_changes_nothing() {
             }
         }
     }
-    // white space around the signed element, and the declaration, may change: they are not signed
+    // The XML declaration and the whitespace around the signed element are not signed, so they may change.
     assert!(kept < 200, "{kept} changes were taken");
     for changed in [
         text.replace('\n', "\r\n"),
@@ -118,11 +118,11 @@ fn hostile_xml_is_refused_in_bounded_time() {
     let long = format!("<license><signature key=\"{}\">AA==</signature><payload/></license>", "k".repeat(1_000));
     let attributes: String = (0..2_000).map(|at| format!(" a{at}=\"1\"")).collect();
     let many = format!("<license{attributes}/>");
-    // each child would copy the namespaces of the root, and look for each of them in its own
+    // A naive parser would copy the root's namespaces into each child, and compare them with the child's own.
     let namespaces: String = (0..8_000).map(|at| format!(" xmlns:a{at}='b'")).collect();
     let spaced = format!("<license{namespaces}>{}</license>", "<a xmlns:c='d'/>".repeat(4_000));
     let bodied = |head: &str| good.replace("<license>", &format!("{head}<license>"));
-    // what stands before the signed element is left out like text around it, and never read
+    // Anything before the signed element is discarded as surrounding text, and is never parsed.
     for head in [laughs, external, "<!DOCTYPE license>", "<!-- x -->"] {
         assert_eq!(read_license(&bodied(head), &trusted()), read_license(&good, &trusted()), "{head}");
     }

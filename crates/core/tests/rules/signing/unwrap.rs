@@ -170,7 +170,7 @@ fn unrecoverable_documents_get_a_specific_error() {
         assert!(problem.contains(why), "{problem}");
         assert!(inspect(&text, &issuer.trusted).is_err_and(|problem| problem.to_string().contains(why)), "{why}");
     }
-    // an unknown key is found behind what mail did, so that the right thing is asked for
+    // Even in a quoted email, the error must be about the unknown key and not about the format.
     let quoted = text.replace('\n', "\n> ");
     assert!(matches!(read_license(&quoted, &Map::new()), Err(LicenseError::UnknownKey { .. })));
 }
