@@ -36,7 +36,7 @@ VOLUME /data
 ARG QM_VERSION=0.7.0
 ARG QM_REVISION
 LABEL org.opencontainers.image.title="Quartermaster" \
-      org.opencontainers.image.description="A high-availability license master" \
+      org.opencontainers.image.description="A high-availability license server" \
       org.opencontainers.image.version="$QM_VERSION" \
       org.opencontainers.image.revision="$QM_REVISION" \
       org.opencontainers.image.licenses="Apache-2.0"

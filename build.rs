@@ -4,6 +4,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::{env, fs};
 
+/// The files that a node serves unchanged, beside the pages of the manual.
+const DOWNLOADS: [&str; 9] = [
+    "grafana/dashboards/cluster.json",
+    "grafana/dashboards/licenses.json",
+    "grafana/dashboards/nodes.json",
+    "grafana/dashboards/seats.json",
+    "grafana/dashboards/volume.json",
+    "prometheus/alertmanager.mail.yml",
+    "prometheus/alertmanager.slack.yml",
+    "prometheus/alertmanager.tmpl",
+    "prometheus/alerts.rules.yml",
+];
+
 fn main() {
     choose_linker();
     generate_manual();
@@ -48,13 +61,14 @@ fn generate_manual() {
     }
 
     let root = r#"env!("CARGO_MANIFEST_DIR"), "/""#;
-    let files: Vec<String> =
-        paths.iter().map(|path| format!("({path:?}, include_str!(concat!({root}, {path:?})))")).collect();
+    let embed = |path: &str| format!("({path:?}, include_str!(concat!({root}, {path:?})))");
+    let files: Vec<String> = paths.iter().map(String::as_str).map(embed).collect();
     let code = format!(
-        "Manual {{ contents: &[{}], files: &[{}], redirects: &{redirects:?}, \
+        "Manual {{ contents: &[{}], files: &[{}], downloads: &[{}], redirects: &{redirects:?}, \
          screenshot: include_bytes!(concat!({root}, \"docs/console.png\")) }}",
         contents.join(",\n"),
         files.join(",\n"),
+        DOWNLOADS.map(embed).join(",\n"),
     );
 
     let out = env::var_os("OUT_DIR").expect("cargo sets OUT_DIR");

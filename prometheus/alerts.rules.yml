@@ -182,9 +182,9 @@ groups:
           summary: Pool {{ $labels.pool }} is in violation
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#poolinviolation'
           runbook_text: |
-            The cluster tells the pool's slaves to disable searching, while indexing and metering continue. `pool show` lists the
+            The cluster tells the pool's slaves to disable searching, while indexing and metering continue. `pool show` counts the
             days with warnings. The violation ends when enough of those days have dropped out of the rolling window (30 days by
-            default), or immediately if you install a license with the `ResetWarnings` feature.
+            default), or immediately if you [install a reset license](../guides/violations.md).
       - alert: PoolGateNear
         expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="near"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
         for: 30s
@@ -305,7 +305,7 @@ groups:
           runbook_text: |
             Some slaves have not reported for 15 minutes (configurable with `settings set --silent-after`). `slave list` shows which
             ones. Check those machines and their credentials. A slave named `TEAM@HOST` only falls silent with
-            [older agents](../../CHANGELOG.md#older-agents-and-clients) or before an upgrade is finalized.
+            [older agents](versions.md#older-agents-and-clients) or before an upgrade is finalized.
 
             If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today cannot
             be removed until the license day has ended.
@@ -781,7 +781,7 @@ groups:
 
             | cause | what to do |
             |---|---|
-            | `quartermaster_http_connections` is over half of the limit in the log's `process limits` line | upgrade [older clients](../../CHANGELOG.md#older-agents-and-clients), and give each client the addresses of all nodes. Raise the limit on open files and `connections` |
+            | `quartermaster_http_connections` is over half of the limit in the log's `process limits` line | upgrade [older clients](versions.md#older-agents-and-clients), and give each client the addresses of all nodes. Raise the limit on open files and `connections` |
             | most clients share the address of a proxy or NAT gateway | raise `connections_per_address` |
             | connections arrive faster than the CPU can serve them | add cores, or raise the cluster's report interval |
             | many agents with their own passwords return after a restart | wait, because each node checks each password only once |

@@ -182,9 +182,9 @@ groups:
           summary: Pool {{ $labels.pool }} is in violation
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#poolinviolation'
           runbook_text: |
-            The cluster tells the pool's slaves to disable searching, while indexing and metering continue. `pool show` lists the
+            The cluster tells the pool's slaves to disable searching, while indexing and metering continue. `pool show` counts the
             days with warnings. The violation ends when enough of those days have dropped out of the rolling window (30 days by
-            default), or immediately if you install a license with the `ResetWarnings` feature.
+            default), or immediately if you [install a reset license](../guides/violations.md).
       - alert: PoolGateNear
         expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="near"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
         for: 30s

@@ -275,7 +275,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::MovedSlaves>())
         .response(one::<schema::Pool>()),
     async_route("PUT", "/api/v1/pools/{name}/opening", EDIT_POOLS, |call| Box::pin(gate::open(call)))
-        .operation("openGate", "Keep a pool's gate open until a given time; agents of version 0.4 ignore this")
+        .operation("openGate", "Keep a pool's gate open until a given time")
         .request(one::<schema::GateOpening>())
         .response(one::<schema::Pool>()),
     async_route("DELETE", "/api/v1/pools/{name}/opening", EDIT_POOLS, |call| Box::pin(gate::cancel_opening(call)))

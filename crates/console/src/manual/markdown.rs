@@ -2,7 +2,7 @@
 
 use pulldown_cmark::{Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 
-use super::{Manual, SCREENSHOT, address, split_anchor};
+use super::{Manual, address, split_anchor};
 
 pub(super) struct Article {
     pub(super) path: &'static str,
@@ -80,7 +80,7 @@ fn with_addresses<'a>(manual: &Manual, page: &str, events: impl Iterator<Item = 
         {
             let target = resolve(page, dest_url);
             let (path, _) = split_anchor(&target);
-            if path != SCREENSHOT && manual.files.iter().all(|(known, _)| *known != path) {
+            if !manual.serves_file(path) {
                 unserved_link = Some((output.len(), path.to_owned()));
                 continue;
             }

@@ -19,10 +19,18 @@ pub struct Manual {
     pub contents: &'static [ManualEntry],
     /// The path and the Markdown of `SUMMARY.md`, and of each page that it or a redirect leads to.
     pub files: &'static [(&'static str, &'static str)],
+    /// The path and the content of each file that is served unchanged, such as the alert rules.
+    pub downloads: &'static [(&'static str, &'static str)],
     /// The old and the new target of each page or section that has moved.
     pub redirects: &'static [(&'static str, &'static str)],
     /// The screenshot of the console, in PNG format.
     pub screenshot: &'static [u8],
+}
+
+impl Manual {
+    fn serves_file(&self, path: &str) -> bool {
+        path == SCREENSHOT || self.files.iter().chain(self.downloads).any(|(served, _)| *served == path)
+    }
 }
 
 /// A page in the table of contents.

@@ -57,6 +57,10 @@ impl Site {
         if requested == address(SCREENSHOT) {
             return Response::of(StatusCode::OK, "image/png", self.manual.screenshot);
         }
+        if let Some(&(_, content)) = self.manual.downloads.iter().find(|(path, _)| address(path) == requested) {
+            let response = Response::of(StatusCode::OK, "application/octet-stream", content);
+            return response.with("content-disposition", "attachment");
+        }
 
         let moved = self.moved_from(&requested);
         if let Some(article) = self.articles().iter().find(|article| address(article.path) == requested) {

@@ -26,6 +26,7 @@ const MANUAL: Manual = Manual {
         ManualEntry { part: "Guides", title: "Jobs", path: "docs/guides/jobs.md" },
     ],
     files: &[("README.md", "# Welcome"), ("docs/guides/jobs.md", JOBS), ("docs/inner.md", "# Unlisted queue")],
+    downloads: &[],
     redirects: &[
         ("docs/whole.md", "docs/inner.md"),
         ("docs/split.md", "README.md"),
