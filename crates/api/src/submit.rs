@@ -81,8 +81,8 @@ impl Call {
     /// Submits a command on behalf of the caller, binding the idempotency key to `body`. A refusal is returned as an
     /// [`ApiError`].
     ///
-    /// This releases the call's view, because holding it would force the state machine to copy whatever it modifies.
-    /// Afterwards, use the reply's view instead.
+    /// This drops the call's *view*, its snapshot of the state, because holding it would force the state machine to
+    /// copy whatever it modifies. Afterwards, use the reply's view instead.
     ///
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.
@@ -149,8 +149,8 @@ impl Call {
         check_outcome(reply)
     }
 
-    /// Authenticates against the latest state and resubmits the command. The first attempt may have used a stale
-    /// version of a credential that is still valid.
+    /// Authenticates against the latest state, and resubmits the command if that gives a different actor. An actor
+    /// includes the version of its credential, which the first attempt may have read from an outdated state.
     async fn submit_again(
         &self,
         credentials: &Credentials,
@@ -202,7 +202,8 @@ pub struct Preview {
 /// Decides a command against the latest state without proposing it.
 async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
     let mut before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
-    // A view may lag by a second, but a real write would accept a license that has only just become valid.
+    // The view's time may lag by a second. It is advanced, so that a dry run accepts a license that has only just
+    // become valid, as a real write would.
     if let Some(now) = cx.replica.now() {
         before = before.exactly_at(now);
     }

@@ -26,7 +26,7 @@ use crate::warnings;
 /// The default of `--addr`: a node on this machine.
 const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
 
-/// Maximum time to wait for the end of an ID token's login, which would otherwise expire by itself.
+/// Timeout for signing out of an ID token's login. If that fails, the login expires by itself.
 const MAX_SIGN_OUT_TIME: Duration = Duration::from_secs(2);
 
 /// The cluster's addresses and the user's credentials.
@@ -113,7 +113,7 @@ impl ClientOptions {
         // A context applies only if it has all of the given addresses, so that its token goes to no other cluster.
         let stored = match contexts.by_name.get(name) {
             None if !may_be_new => return Err(contexts::missing(name)),
-            Some(stored) if !stored.has_all(&nodes) && self.has_pinned_nodes() => {
+            Some(stored) if !stored.has_all(&nodes) && self.has_nodes_from_environment() => {
                 print::say(&format!("warning: {ADDR_VARIABLE}={} overrides context {name}", given.join(",")));
                 None
             }
@@ -150,7 +150,8 @@ impl ClientOptions {
         self.members.as_ref()
     }
 
-    /// Updates the context if the members have changed, so that the next command can start without its addresses.
+    /// Saves the members in the context if they have changed, so that the next command can reach the cluster even if
+    /// none of the context's own addresses responds.
     pub(super) fn save_members(&self) {
         let (Some((name, old)), Some(discovery)) = (&self.stored, &self.members) else { return };
         let members = discovery.members();
@@ -208,7 +209,7 @@ impl ClientOptions {
         let hint = match failure.cause {
             Some(Cause::Unauthenticated) => return self.explain_credentials(failure),
             Some(Cause::Unreachable) if !self.given_nodes().is_empty() => {
-                let source = if self.has_pinned_nodes() { ADDR_VARIABLE } else { "--addr" };
+                let source = if self.has_nodes_from_environment() { ADDR_VARIABLE } else { "--addr" };
                 Some(format!("check that the node is running, and that the address in {source} is correct"))
             }
             Some(Cause::Unreachable) => name.map(|name| {
@@ -309,7 +310,7 @@ impl ClientOptions {
     }
 
     /// Returns true if the addresses come from the environment.
-    fn has_pinned_nodes(&self) -> bool {
+    fn has_nodes_from_environment(&self) -> bool {
         !self.given_nodes().is_empty()
             && contexts::normalize(self.addr.iter().map(String::as_str)) == contexts::pinned_nodes()
     }
@@ -377,7 +378,8 @@ impl ClientOptions {
     /// prompted when they run on a terminal.
     pub(super) fn confirm_if_signed_in(&self, question: &str, yes: bool) -> Result<(), Failure> {
         let is_stored = self.stored.is_some() && self.user.is_none() && !self.has_secret_file();
-        self.confirm(question, yes || !is_stored || !prompt::is_terminal())
+        let skips_prompt = yes || !is_stored || !prompt::is_terminal();
+        self.confirm(question, skips_prompt)
     }
 
     /// Returns the options on the command line that select the cluster and the user, quoted for a shell. The proxy is
@@ -495,6 +497,7 @@ impl ClientOptions {
     fn client_with(&self, credential: Credential, id_token: Option<&IdToken>) -> Result<Client, Failure> {
         let config = self.config_with(credential)?;
         let proxy = self.proxy_url().map(Proxy::new).transpose()?;
+        // Times are printed in the cluster's time zone, which `times` requests with the same settings.
         super::times::set_cluster(&config, proxy.as_ref(), self.tls_server_name(), id_token, self.members());
 
         let mut client = Client::with_server_name(config, proxy, self.tls_server_name())?;
@@ -524,7 +527,8 @@ impl ClientOptions {
         Ok(token.map(|token| token.expose().to_owned()))
     }
 
-    /// Returns the credential that the same file has now. A pipe or a prompt cannot be read again.
+    /// Reads the credential again from its file or context, where it may have been replaced. Returns `None` if it came
+    /// from a pipe or a prompt.
     fn read_credential_again(&self) -> Option<Credential> {
         if self.has_secret_file() {
             let path = self.token_file.as_ref().or(self.password_file.as_ref())?;

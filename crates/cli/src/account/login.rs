@@ -100,13 +100,14 @@ impl Login {
             LABEL.clone_into(&mut self.token.label);
         }
 
-        // Read this first, so that no interrupt can come between creating the token and storing it. Errors are ignored,
-        // because a user who only takes seats may not read the cluster.
+        // The cluster is read before the token is created, so that there is no request between creating and storing it
+        // during which the user could interrupt. Errors are ignored, because a user who only takes seats lacks the
+        // permission.
         let cluster = client.cluster().await.ok();
         if let Some(discovery) = options.members() {
             complete_discovery(context, &client, discovery, cluster.as_ref());
         }
-        let cluster = cluster.map(|cluster| cluster.name);
+        let cluster_name = cluster.map(|cluster| cluster.name);
 
         let login = SavedLogin {
             addr: client.nodes(),
@@ -125,21 +126,21 @@ impl Login {
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
             let login = SavedLogin { token, expires: given.expires, ..login };
-            announce(context, &user, store(context, login, cluster)?).await;
+            announce(context, &user, store(context, login, cluster_name)?).await;
             return self.describe_given_token(context, &given);
         }
 
-        self.create_and_store_token(context, &client, login, cluster).await
+        self.create_and_store_token(context, &client, login, cluster_name).await
     }
 
-    /// Creates a token for `login`, prints it unless it is private, and stores both. If printing fails, the token is
+    /// Creates a token, prints it unless it is private, and stores `login` with it. If printing fails, the token is
     /// revoked. If only storing fails, the user gets the token and a warning.
     async fn create_and_store_token(
         &self,
         context: &Context,
         client: &Client,
         login: SavedLogin,
-        cluster: Option<String>,
+        cluster_name: Option<String>,
     ) -> Result<(), Failure> {
         let user = login.user.clone();
         let created = self.token.request(context, client).await?;
@@ -171,7 +172,7 @@ impl Login {
             return Err(new_credential::revoke_token(client, id, failure).await);
         }
 
-        match store(context, login, cluster) {
+        match store(context, login, cluster_name) {
             Ok(outcome) => {
                 announce(context, &user, outcome).await;
                 Ok(())
@@ -253,9 +254,9 @@ struct StoreOutcome {
 
 /// Stores a login in the context that the user has named, or else in the one that has its addresses. Otherwise the
 /// context is named after the cluster, with `@HOST` appended if another cluster has taken that name.
-fn store(context: &Context, mut login: SavedLogin, cluster: Option<String>) -> Result<StoreOutcome, Failure> {
+fn store(context: &Context, mut login: SavedLogin, cluster_name: Option<String>) -> Result<StoreOutcome, Failure> {
     let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
-    let cluster = cluster.unwrap_or_else(|| host.clone());
+    let cluster_name = cluster_name.unwrap_or_else(|| host.clone());
     Contexts::change(|contexts| {
         let requested_name = context.client.context_name();
         let existing_name =
@@ -263,8 +264,8 @@ fn store(context: &Context, mut login: SavedLogin, cluster: Option<String>) -> R
         let is_same_cluster = |other: &SavedLogin| login.ca.is_some() && other.ca == login.ca;
         let name = match requested_name.or(existing_name.map(String::as_str)) {
             Some(name) => name.to_owned(),
-            None if contexts.by_name.get(&cluster).is_none_or(is_same_cluster) => cluster,
-            None => format!("{cluster}@{host}"),
+            None if contexts.by_name.get(&cluster_name).is_none_or(is_same_cluster) => cluster_name,
+            None => format!("{cluster_name}@{host}"),
         };
 
         // Signing in at one of a context's nodes keeps the addresses of the others.
@@ -279,7 +280,8 @@ fn store(context: &Context, mut login: SavedLogin, cluster: Option<String>) -> R
         let token = login.token.clone();
         let replaced = contexts.by_name.insert(name.clone(), login).filter(|replaced| replaced.token != token);
 
-        // A shell that has selected its own cluster must not redirect the commands of all other shells.
+        // All shells share the current context. It stays unchanged if this shell selects its cluster with an
+        // environment variable.
         let summary = match contexts.current.as_ref().filter(|current| is_shell_pinned() && **current != name) {
             Some(current) => format!("saved as context {name}; other shells still use context {current}"),
             None => switch(contexts, &name),
@@ -332,7 +334,7 @@ async fn revoke_replaced(context: &Context, replaced: Option<SavedLogin>) {
     }
 }
 
-/// Revokes the token that a client signs in with. A token that is rejected already counts as revoked.
+/// Revokes the token that a client signs in with. If the cluster no longer accepts the token, that is a success.
 async fn revoke_own(client: &Client) -> Result<(), ClientError> {
     match client.logout().await {
         Ok(()) => Ok(()),

@@ -96,6 +96,7 @@ async fn check_nodes(context: &Context, client: &Client) -> Result<(), Failure> 
         let only = client.only(node);
         async move { only?.check_oidc(None).await }
     };
+    // If the cluster has only one member, the first response came from it.
     let answers: Vec<Result<OidcStatus, ClientError>> =
         if members.len() == 1 { Vec::new() } else { join_all(nodes.iter().map(ask)).await };
     statuses.extend(answers.into_iter().flatten().map(|status| (status.node, status)));
@@ -230,24 +231,29 @@ pub(crate) struct Link {
     group: String,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LinkChange {
+    Add,
+    Remove,
+}
+
 impl Link {
     pub(crate) async fn add(self, context: &Context, client: &Client) -> Result<(), Failure> {
-        self.run(context, client, true).await
+        self.run(context, client, LinkChange::Add).await
     }
 
     pub(crate) async fn remove(self, context: &Context, client: &Client) -> Result<(), Failure> {
-        self.run(context, client, false).await
+        self.run(context, client, LinkChange::Remove).await
     }
 
-    /// Adds the link if `add` is true, and removes it otherwise.
-    async fn run(self, context: &Context, client: &Client, add: bool) -> Result<(), Failure> {
+    async fn run(self, context: &Context, client: &Client, change: LinkChange) -> Result<(), Failure> {
         let name = self.name;
         let link = GroupLink { provider: self.provider, group: self.group };
 
         let UserGroup { mut links, etag, .. } = client.user_group(&name).await?;
         let count_before = links.len();
         links.retain(|other| *other != link);
-        if add {
+        if change == LinkChange::Add {
             warn_about(client, [], [&link]).await;
             links.push(link);
         } else if links.len() == count_before {
@@ -318,7 +324,8 @@ pub(crate) fn lines(verb: &str, items: &[impl ToString]) -> String {
     items.iter().map(|item| format!("{verb} {}\n", plain(&item.to_string()))).collect()
 }
 
-/// Warns about rules and links that can never match. A provider may still be added to the nodes later.
+/// Warns about a `*` in a claim, and about providers that the node does not have. A missing provider is not an error,
+/// because it may be added later.
 pub(crate) async fn warn_about<'a>(
     client: &Client,
     rules: impl IntoIterator<Item = &'a TrustRule>,

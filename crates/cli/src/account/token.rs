@@ -135,7 +135,8 @@ impl Create {
         }
     }
 
-    /// Prints the token, or writes it to its file.
+    /// Prints the token, or writes it to its file and prints its details. If printing the details fails, the file is
+    /// removed again.
     pub(crate) fn show(&self, context: &Context, created: Response<TokenAnswer>) -> Result<(), Failure> {
         let line = format!("{}\n", created.token);
         context.out.say(&format!("created token {}; it is shown only once", created.facts.id));

@@ -155,6 +155,7 @@ const COLUMNS: [Field; 8] = [
     ("SLAVE", pointer!(User.slave), Kind::Plain),
     ("CREATED", pointer!(User.created), Kind::Time),
     ("SOURCE", pointer!(User.source), Kind::Plain),
+    // This is when an OpenID Connect provider last confirmed the person's identity.
     ("VOUCHED", pointer!(User.vouched), Kind::Time),
 ];
 
@@ -276,6 +277,7 @@ fn warn_before_deletion(user: &User) {
 }
 
 fn show(out: Output, user: &Response<User>) -> Result<(), Failure> {
+    // A slave name such as `web-*` is matched literally if it was stored before the cluster supported patterns.
     if user.literal_slave {
         warnings::stored_literals(user.slave.iter());
     }
@@ -331,9 +333,9 @@ fn format_rights(rights: &Rights, is_shown: impl Fn(&str) -> bool) -> String {
     let native: String = rights.rights.iter().map(|right| format!("{right}\n")).collect();
 
     let mut by_vendor = String::new();
-    for (product, dialect) in rights.dialects.iter().filter(|(product, _)| is_shown(product)) {
+    for (vendor, dialect) in rights.dialects.iter().filter(|(vendor, _)| is_shown(vendor)) {
         for (label, names) in [("privileges", &dialect.privileges), ("roles", &dialect.roles)] {
-            by_vendor += &format!("{product:<8} {label:<10}  {}\n", format_cell(names, Kind::Plain));
+            by_vendor += &format!("{vendor:<8} {label:<10}  {}\n", format_cell(names, Kind::Plain));
         }
     }
     if by_vendor.is_empty() { native } else { format!("{native}\n{by_vendor}") }
@@ -341,12 +343,12 @@ fn format_rights(rights: &Rights, is_shown: impl Fn(&str) -> bool) -> String {
 
 /// Formats all permissions, with a column for each vendor's names.
 fn rights_table(rights: &[KnownRight], is_shown: impl Fn(&str) -> bool) -> String {
-    let products: BTreeSet<&String> =
-        rights.iter().flat_map(|right| right.dialects.keys()).filter(|product| is_shown(product)).collect();
-    let heads: Vec<String> = products.iter().map(|product| product.to_uppercase()).collect();
+    let shown: BTreeSet<&String> =
+        rights.iter().flat_map(|right| right.dialects.keys()).filter(|vendor| is_shown(vendor)).collect();
+    let heads: Vec<String> = shown.iter().map(|vendor| vendor.to_uppercase()).collect();
     let heads: Vec<&str> = std::iter::once("PERMISSION").chain(heads.iter().map(String::as_str)).collect();
     let row = |right: &KnownRight| -> Vec<String> {
-        let names = products.iter().map(|product| format_cell(right.dialects.get(*product), Kind::Plain));
+        let names = shown.iter().map(|vendor| format_cell(right.dialects.get(*vendor), Kind::Plain));
         std::iter::once(right.name.clone()).chain(names).collect()
     };
     grid(&heads, rights.iter().map(row).collect(), &[])

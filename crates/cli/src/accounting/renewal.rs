@@ -52,7 +52,8 @@ fn tables(renewals: &Renewals) -> Vec<String> {
     let Renewals { within_days, from, to, .. } = renewals;
 
     let heads = ["LICENSE", "EXPIRES", "LOSES", "CHANGE", "PEAK USE", "DAYS ABOVE", "WITHOUT RENEWAL"];
-    let licenses = grid(&heads, renewals.separate_licenses().iter().flat_map(license_rows).collect(), &[4, 5]);
+    let right_aligned = [4, 5];
+    let licenses = grid(&heads, renewals.separate_licenses().iter().flat_map(license_rows).collect(), &right_aligned);
     let contracts = contracts_table(&renewals.contracts);
     let none = if renewals.licenses.is_empty() { ": none" } else { "" };
 
@@ -119,7 +120,9 @@ fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
     }
 
     let rows = license.losses.iter().map(|loss| {
-        let used = loss.peak.map(|peak| loss.needed(peak)).or(loss.current.map(|now| loss.amount(now) + " now"));
+        let peak_text = loss.peak.map(|peak| loss.needed(peak));
+        let current_text = loss.current.map(|current| loss.amount(current) + " now");
+        let used = peak_text.or(current_text);
         let days = format_cell(loss.days_above, Kind::Plain);
         let result = format_cell(loss.verdict.as_ref().map(|verdict| verdict.result), Kind::Plain);
         [&license_cells[..], &[plain(&loss.what), plain(&loss.change()), format_cell(used, Kind::Plain), days, result]]

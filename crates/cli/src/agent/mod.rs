@@ -94,6 +94,7 @@ const STATUS: [Field; 11] = [
     ("Reports waiting", "/pending_reports", Kind::Plain),
     ("Bytes waiting", "/pending_bytes", Kind::Bytes),
     ("Bytes counted", "/counted_bytes", Kind::Bytes),
+    // Reports are set aside if the cluster has refused them permanently.
     ("Bytes set aside", "/set_aside_bytes", Kind::Bytes),
     ("Reports retained for resending", "/kept_reports", Kind::Plain),
     ("Bytes retained for resending", "/kept_bytes", Kind::Bytes),
@@ -157,9 +158,9 @@ fn describe(status: &Value) -> String {
         }
     }
 
-    // A table would drop its last columns in a narrow terminal, and with them the remedy.
-    for path in status["missing_data"].as_array().into_iter().flatten() {
-        text = format!("{text}\n{}", print::lines(path, &MISSING_DATA));
+    // Missing data is printed as lines, because a narrow terminal would drop a table's last column, the remedy.
+    for gap in status["missing_data"].as_array().into_iter().flatten() {
+        text = format!("{text}\n{}", print::lines(gap, &MISSING_DATA));
     }
     text
 }
@@ -216,7 +217,8 @@ impl Run {
         warnings::empty_file(self.config.as_deref());
         let file = self.config.as_deref().map(AgentSettings::read).transpose()?.unwrap_or_default();
         let options = context.client.with_defaults_from(&file);
-        let watch = self.watch.iter().map(|path| watch(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;
+        let watch =
+            self.watch.iter().map(|path| watch_settings(path, self.sourcetype.as_ref())).collect::<Result<_, _>>()?;
         // Flags take precedence over the file. `decide` then fills in the defaults and validates the result.
         let mut config = AgentSettings { watch, ..self.settings }.over(file).decide()?;
         config.credential_files = options.credential_files();
@@ -228,8 +230,8 @@ impl Run {
             quartermaster_system::durable::sync_foreign(path);
         }
 
+        let sign_out_options = options.clone();
         // Credential files are reread after a failed login, so that they can be replaced while the agent runs.
-        let signed_in = options.clone();
         let connect = move || -> Result<Client, ClientError> {
             if let Some(path) = &options.ca {
                 quartermaster_system::durable::sync_foreign(path);
@@ -261,13 +263,13 @@ impl Run {
                 Ok(agent.run(stop).await?)
             }
         });
-        runtime.block_on(signed_in.sign_out());
+        runtime.block_on(sign_out_options.sign_out());
         result
     }
 }
 
 /// Returns the settings for a `--watch` path, which may be relative to the current directory.
-fn watch(path: &Path, sourcetype: Option<&String>) -> Result<WatchSettings, Failure> {
+fn watch_settings(path: &Path, sourcetype: Option<&String>) -> Result<WatchSettings, Failure> {
     let path = std::path::absolute(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?;
     let text = path.to_str().ok_or_else(|| Failure::usage(format!("{}: path is not valid UTF-8", path.display())))?;
     Ok(WatchSettings { path: text.to_owned(), sourcetype: sourcetype.cloned(), ..WatchSettings::default() })

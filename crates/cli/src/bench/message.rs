@@ -1,4 +1,4 @@
-//! Equivalent request bodies for the native API and for etcd's JSON gateway.
+//! Equivalent request bodies for Quartermaster's API and for etcd's JSON gateway.
 //!
 //! The load generator sends these. A run has made-up slaves with the numbers 0, 1 and so on, and each numbers its usage
 //! reports with a *sequence*. For etcd, a slave is a key and its report is the value. The JSON is written by hand,
@@ -13,7 +13,7 @@ use serde::Serialize;
 
 /// Reports in one request of [`Work::Batch`].
 pub(super) const BATCH: u64 = 100;
-/// Reports in one request while slaves are written before the measurement.
+/// Reports in one of the requests that create the slaves before the measurement.
 pub(super) const FILL: u64 = 1_000;
 /// The bytes that a report counts, in its only row.
 pub(super) const REPORT_BYTES: u64 = 1_234;
@@ -115,9 +115,9 @@ pub(super) fn write_guid(text: &mut String, run: u32, slave: u64) {
     text.push_str(std::str::from_utf8(&guid).expect("digits are text"));
 }
 
-/// Writes a number's last digits to the end of a buffer, as many as fit, and returns the index of the first one.
-/// `write!` would be a third of the generator's cost for a report, and so would division by a base that is not a
-/// constant.
+/// Writes a number's last digits to the end of a buffer, as many as fit, and returns the index of the first one. This
+/// replaces `write!`, which would take a third of the generator's time for a report. `BASE` is a constant, because
+/// dividing by a variable would be just as slow.
 fn digits<const BASE: u64>(buffer: &mut [u8], mut number: u64) -> usize {
     let mut first = buffer.len();
     while number > 0 && first > 0 {

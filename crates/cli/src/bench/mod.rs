@@ -151,13 +151,13 @@ pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
 
 async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
     let mut workers = Vec::with_capacity(plan.connections);
-    let mut caller = None;
+    let mut grpc_connection = None;
     for number in 0..plan.connections {
         let worker = async {
             if plan.work.is_grpc() && number.is_multiple_of(plan.multiplex) {
-                caller = Some(native::Caller::connect(plan).await?);
+                grpc_connection = Some(native::Caller::connect(plan).await?);
             }
-            Worker::connect(Arc::clone(plan), number, caller.clone()).await
+            Worker::connect(Arc::clone(plan), number, grpc_connection.clone()).await
         };
         let worker = tokio::time::timeout(CONNECT_TIMEOUT, worker).await;
         workers.push(worker.map_err(|error| BenchError::new("connecting", error))??);
@@ -219,14 +219,14 @@ fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Res
 
 /// The CPU time of each process, all threads together, in nanoseconds; 0 for a process that does not exist.
 fn cpu_of(processes: &[u32]) -> Vec<u64> {
-    processes.iter().map(|pid| cpu_in(&format!("/proc/{pid}/task"))).collect()
+    processes.iter().map(|pid| cpu_of_threads(&format!("/proc/{pid}/task"))).collect()
 }
 
 fn own_cpu() -> u64 {
-    cpu_in("/proc/self/task")
+    cpu_of_threads("/proc/self/task")
 }
 
-fn cpu_in(tasks: &str) -> u64 {
+fn cpu_of_threads(tasks: &str) -> u64 {
     let Ok(threads) = std::fs::read_dir(tasks) else { return 0 };
     threads
         .flatten()

@@ -48,7 +48,7 @@ impl Caller {
         let request =
             Request::post(self.uri.clone()).header("content-type", "application/grpc").header("te", "trailers");
         let request = request.body(()).expect("constant headers are valid");
-        // The flag says whether the request ends: not after the headers, but after the only message.
+        // The last argument of both calls is `end_of_stream`: the request ends after its only message.
         let (response, mut stream) = self.requests.clone().ready().await?.send_request(request, false)?;
         stream.send_data(Bytes::copy_from_slice(message), true)?;
 
@@ -58,10 +58,10 @@ impl Caller {
         }
 
         // A call that fails immediately has its status in the headers instead of the trailers.
-        let end = body.trailers().await?.unwrap_or(head.headers);
-        Ok(match end.get("grpc-status") {
+        let trailers = body.trailers().await?.unwrap_or(head.headers);
+        Ok(match trailers.get("grpc-status") {
             Some(status) if status == "0" => (200, Vec::new()),
-            _ => (500, end.get("grpc-message").map(|text| text.as_bytes().to_vec()).unwrap_or_default()),
+            _ => (500, trailers.get("grpc-message").map(|text| text.as_bytes().to_vec()).unwrap_or_default()),
         })
     }
 }

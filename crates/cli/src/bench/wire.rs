@@ -154,7 +154,8 @@ fn connector(plan: &Plan, protocol: &[u8]) -> Result<tokio_rustls::TlsConnector,
     let mut roots = rustls::RootCertStore::empty();
     let pem = plan.ca_pem.as_deref().ok_or_else(|| BenchError("an https:// address requires --ca".to_owned()))?;
     for certificate in CertificateDer::pem_slice_iter(pem) {
-        let certificate = certificate.map_err(|_quotes| BenchError("the CA file is not valid PEM".to_owned()))?;
+        let certificate =
+            certificate.map_err(|_may_quote_file| BenchError("the CA file is not valid PEM".to_owned()))?;
         roots.add(certificate).map_err(|error| BenchError::new("the CA file", error))?;
     }
 

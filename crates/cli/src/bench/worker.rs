@@ -17,14 +17,14 @@ use super::{BenchError, Plan, Work, message, native};
 
 /// How many characters of an unsuccessful response are kept.
 const MAX_ERROR_CHARS: usize = 300;
-/// How often a request is sent while slaves are written before the measurement, if the node responds with 503.
+/// Maximum number of attempts for a request of `Worker::fill` to which the node responds with 503.
 const MAX_FILL_ATTEMPTS: u32 = 60;
 /// Delay between these attempts, in milliseconds.
 const FILL_PAUSE_MS: u64 = 250;
 /// What a response contains for each accepted report.
 const ACCEPTED: &[u8] = b"\"accepted\"";
 
-/// Latencies in nanoseconds, to three digits.
+/// Latencies in nanoseconds, to three significant digits.
 #[derive(Debug)]
 pub(super) struct Latencies(pub(super) hdrhistogram::Histogram<u64>);
 
@@ -237,6 +237,7 @@ impl Worker {
         }
     }
 
+    /// Returns the wall clock in microseconds, or `None` if no trace is written.
     #[expect(clippy::disallowed_methods, reason = "compared with the kernel's own wall clock, of this machine and run")]
     fn wall_micros(&self) -> Option<u128> {
         self.plan.trace.as_ref()?;
@@ -244,15 +245,15 @@ impl Worker {
     }
 
     /// A random slave of this worker, and its next sequence.
-    fn next(&mut self) -> (u64, u64) {
+    fn pick_random_slave(&mut self) -> (u64, u64) {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
-        self.take(self.random)
+        self.pick_slave(self.random)
     }
 
-    /// The slave of this worker that a number picks, and its next sequence.
-    fn take(&mut self, number: u64) -> (u64, u64) {
+    /// Returns this worker's slave at index `number`, wrapping around, and uses up its next sequence.
+    fn pick_slave(&mut self, number: u64) -> (u64, u64) {
         let index = usize::try_from(number % self.sequences.len() as u64).unwrap_or_default();
         let sequence = self.sequences[index];
         self.sequences[index] += 1;
@@ -266,7 +267,7 @@ impl Worker {
         self.requests += 1;
         self.request.clear();
 
-        // The buffers are moved out, so that `self.next()` can be called while they are written.
+        // The buffers are moved out, so that `self.pick_random_slave()` can be called while they are written.
         let mut body = std::mem::take(&mut self.body);
         body.clear();
         let mut head = std::mem::take(&mut self.head_buffer);
@@ -275,22 +276,22 @@ impl Worker {
 
         match work {
             Work::Report | Work::Connect => {
-                let (slave, sequence) = self.next();
+                let (slave, sequence) = self.pick_random_slave();
                 message::report(&mut body, run, slave, sequence);
             }
-            Work::Batch => message::reports(&mut body, run, work.writes(), || self.next()),
+            Work::Batch => message::reports(&mut body, run, work.writes(), || self.pick_random_slave()),
             Work::Edit => {
                 write!(head, "{}", self.number).expect("writing to a string cannot fail");
                 message::edit(&mut body, self.requests);
             }
             Work::Seat => body.push_str(message::CHECKOUT),
             Work::Handover => body.push_str(handover::CHECKOUT),
-            Work::Read => message::write_guid(&mut head, run, self.next().0),
+            Work::Read => message::write_guid(&mut head, run, self.pick_random_slave().0),
             Work::Put => {
-                let (slave, sequence) = self.next();
+                let (slave, sequence) = self.pick_random_slave();
                 message::put(&mut body, run, slave, sequence);
             }
-            Work::Range => message::range(&mut body, run, self.next().0),
+            Work::Range => message::range(&mut body, run, self.pick_random_slave().0),
             Work::NativeLock => {
                 self.request = self.lock.as_ref().expect("created when connecting").lock_request();
                 return;
@@ -301,7 +302,7 @@ impl Worker {
                 let mut number = self.requests * work.writes();
                 native::message(&mut request, work, run, || {
                     number += 1;
-                    if work == Work::NativeTxn { self.take(number) } else { self.next() }
+                    if work == Work::NativeTxn { self.pick_slave(number) } else { self.pick_random_slave() }
                 });
                 self.request = request;
                 self.body = body;

@@ -132,6 +132,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 impl<S: Server> ClusterCommand<S> {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         match self {
+            // `S` implements the commands that need a node's files or the key of the cluster's CA.
             ClusterCommand::Prepare(prepare) => prepare.run(context).await,
             ClusterCommand::Init(init) => init.run(context).await,
             ClusterCommand::Cert(cert) => cert.run(context).await,

@@ -97,7 +97,7 @@ fn fields() -> Vec<Field> {
 
 impl SettingsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
-        let is_set = matches!(self, SettingsCommand::Set(_));
+        let is_change = matches!(self, SettingsCommand::Set(_));
         let sets_policy = matches!(&self, SettingsCommand::Set(set) if !set.policies.is_empty());
         let requests = match self {
             SettingsCommand::Show => vec![Request::settings()],
@@ -109,7 +109,7 @@ impl SettingsCommand {
         for request in requests {
             settings = Some(client.send(request).await?.json()?);
         }
-        if is_set && settings.is_some() {
+        if is_change && settings.is_some() {
             warnings::backup_schedule(&client).await;
         }
         let nothing = || Failure::usage("nothing to change").hint("see quartermaster settings set --help");

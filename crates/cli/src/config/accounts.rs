@@ -87,6 +87,7 @@ pub(super) fn steps(goal: Goal<'_>, passwords: &Passwords) -> Result<Vec<Account
 
         // A user is always created enabled, so even a new one may need an edit.
         let before = before.cloned().unwrap_or_else(|| User { disabled: Some(false), ..user.clone() });
+        // A `web-*` that was stored before patterns existed is made to differ from the file, so that it is rewritten.
         let slave = before.slave.as_ref().map(|slave| goal.current.slave_in_plan(Kind::Users, name, slave));
         steps.extend(edit_user(name, &User { slave, ..before }, user));
     }
@@ -215,7 +216,8 @@ fn group_stages(old: &Names, wanted: &UserGroup) -> Vec<UserGroup> {
     stages
 }
 
-/// Returns the steps for one group. Their effects never decrease, so that sorting by effect keeps their order.
+/// Returns the steps for one group. Steps are later sorted by `Effect`, so each gets at least the effect of the one
+/// before it, which keeps them in order.
 fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountStep> {
     let mut before = get(&goal.current.config.user_groups, name).cloned();
     let old_members = before.as_ref().and_then(|group| group.members.clone()).unwrap_or_default();
@@ -245,7 +247,8 @@ fn group_steps(goal: Goal<'_>, name: &str, wanted: &UserGroup) -> Vec<AccountSte
     steps
 }
 
-/// Checks the limits on objects. Pruned objects count, too, because they are deleted last.
+/// Checks the maximum numbers of roles, users, groups and members. Pruned objects count too, because they are deleted
+/// last.
 fn check_counts(goal: Goal<'_>) -> Result<(), Fault> {
     fn count<T>(wanted: &Objects<T>, current: &Objects<T>) -> usize {
         all(current).count() + all(wanted).filter(|(name, _)| get(current, name).is_none()).count()

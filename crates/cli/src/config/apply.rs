@@ -115,7 +115,8 @@ impl Apply {
         }
 
         let question = format!("apply this plan and delete {}?", counted(deletions as u64, "object"));
-        prompt::confirm(&question, self.yes || deletions == 0 || !prompt::is_terminal())?;
+        let skips_prompt = self.yes || deletions == 0 || !prompt::is_terminal();
+        prompt::confirm(&question, skips_prompt)?;
 
         self.execute(&client, plan, locate).await
     }
@@ -223,13 +224,14 @@ async fn side_effects(client: &Client, current: &ClusterState, plan: &OrderedSte
     warnings
 }
 
-/// Returns true if accounts must be read, or can be read to check the names in seat rules.
+/// Returns true if the file configures accounts, or if the caller may read them. In the second case, they serve to
+/// check the names in seat rules.
 async fn should_read_accounts(client: &Client, wanted: &Config) -> Result<bool, Failure> {
     let has_accounts = wanted.roles.is_some() || wanted.users.is_some() || wanted.user_groups.is_some();
     Ok(has_accounts || client.whoami().await?.rights.iter().any(|right| right == Right::ManageUsers.name()))
 }
 
-/// Installs a license as a dry run, because the cluster may have revoked it or have a newer issue.
+/// Installs a license as a dry run, because the cluster may have revoked it or have a newer revision of it.
 async fn try_out(client: &Client, current: &ClusterState, new: &NewLicense) -> Result<(), PlanError> {
     // A dry run would fail if the license's key is only trusted by an earlier step of this plan.
     if current.keys.iter().all(|key| Some(&*key.id) != new.license.key.as_deref()) {

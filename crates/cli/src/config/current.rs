@@ -99,7 +99,7 @@ impl ClusterState {
         for listed in client.seat_types().await? {
             let details = client.seat_type(&listed.product).await?;
 
-            let mut seat_type = details.rules.map_or_else(new_seat_type, seat_type);
+            let mut seat_type = details.rules.map_or_else(new_seat_type, seat_type_from_rules);
             let reserved = details.reservations.into_iter().flatten();
             seat_type.reserve = Some(reserved.map(|reservation| (reservation.principal, reservation.seats)).collect());
             seat_type.limits =
@@ -271,7 +271,8 @@ impl ClusterState {
     }
 }
 
-/// Returns the number of accounts that the valid licenses allow, or `None` if no license limits accounts.
+/// Returns the number of accounts that the valid licenses allow, or `None` if no license limits accounts. This includes
+/// the *soft* accounts, which a license tolerates beyond its licensed number.
 fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
     let grants = licenses.iter().flat_map(|license| {
         license.terms.iter().filter_map(|term| {
@@ -284,11 +285,11 @@ fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
 
 /// Returns a seat type with the default rules.
 pub(super) fn new_seat_type() -> SeatType {
-    let rules = seat_type(quartermaster_presentation::convert::seat_rules(&SeatRules::default()));
-    SeatType { order: Some(types::QueueOrder::Arrival), limits: Some(BTreeMap::new()), ..rules }
+    let defaults = seat_type_from_rules(quartermaster_presentation::convert::seat_rules(&SeatRules::default()));
+    SeatType { order: Some(types::QueueOrder::Arrival), limits: Some(BTreeMap::new()), ..defaults }
 }
 
-fn seat_type(rules: types::SeatRules) -> SeatType {
+fn seat_type_from_rules(rules: types::SeatRules) -> SeatType {
     SeatType {
         allow: Some(Allowed(rules.allow.map(Names::from_iter))),
         deny: Some(Names::from_iter(rules.deny)),

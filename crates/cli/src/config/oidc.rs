@@ -94,7 +94,7 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
         let after = user.trust.as_ref().unwrap_or(&before);
 
         // `intended_trust` lists the rules that may admit strangers on purpose, and so cause no warning. If the file
-        // omits it, it keeps those of its rules that still exist.
+        // omits the list, the cluster's list is used, without the rules that the file removes.
         let intended = user.intended_trust.clone().unwrap_or_else(|| &intended_before & after);
         if !intended.is_subset(after) {
             return Err(fault(&["users", name, "intended_trust"], "each of these rules must also be listed in trust"));
@@ -104,8 +104,9 @@ fn add_trust_steps(goal: Goal<'_>, steps: &mut Vec<AccountStep>) -> Result<(), F
             &Vec::from_iter(intended.clone()),
             "also list it in intended_trust",
         );
-        // A cluster without `tracks_access` cannot store `intended_trust`, so a difference only in that is ignored.
-        if *after == before && (intended == intended_before || !goal.current.rules.tracks_access()) {
+        // An older cluster cannot store `intended_trust`, so a difference only in that list is ignored.
+        let changes_intended = intended != intended_before && goal.current.rules.tracks_access();
+        if *after == before && !changes_intended {
             continue;
         }
 

@@ -67,15 +67,16 @@ pub(super) struct OrderedSteps {
 /// caller's own rights come as late as possible.
 pub(super) fn order(current: &ClusterState, mut accounts: Vec<AccountStep>, others: Vec<Step>) -> OrderedSteps {
     accounts.sort_by_key(|account| account.effect);
-    let edits_own_account = accounts.iter().any(|account| {
+    let revokes_from_own_account = accounts.iter().any(|account| {
         matches!(&account.command, UserCommand::EditUser { name, .. } if **name == *current.caller)
             && account.effect != Effect::Grants
     });
 
     let mut simulation = Simulation { current, state: accounts_state(current), pending: accounts, done: Vec::new() };
     let rights_before = simulation.caller_rights(&simulation.state);
-    // A step is harmless if it leaves the caller's rights unchanged. `Deletes` is the last effect, so it admits all
-    // steps. Once no harmless step is left, one harmful step runs, which may make further ones possible.
+    // A step is harmless if it leaves the caller's rights unchanged. The harmless grants run first, and after `others`,
+    // the harmless steps of every effect up to `Deletes`. Once none is left, one harmful step runs, which may make
+    // further steps possible.
     simulation.run_harmless(Effect::Grants);
     simulation.done.extend(others);
     simulation.run_harmless(Effect::Deletes);
@@ -85,7 +86,7 @@ pub(super) fn order(current: &ClusterState, mut accounts: Vec<AccountStep>, othe
 
     let lost: Vec<Right> = rights_before.difference(&simulation.caller_rights(&simulation.state)).copied().collect();
     // Giving up `manage_users` counts as deliberate only if the file edits the caller's own account.
-    let locks_out = lost.contains(&Right::ManageUsers) && !edits_own_account;
+    let locks_out = lost.contains(&Right::ManageUsers) && !revokes_from_own_account;
     let obstacle = if locks_out { Some(lockout(&current.caller)) } else { simulation.obstacle() };
     let steps = simulation.done.into_iter().chain(simulation.pending.into_iter().map(|account| account.step)).collect();
     OrderedSteps { steps, obstacle, lost }
@@ -238,8 +239,8 @@ impl PendingObjects {
         self.0.insert((account.step.kind, account.step.name.clone()));
     }
 
-    /// Steps on one object keep their order. A user is deleted only after the steps on their groups, because the
-    /// deletion changes the versions of those groups.
+    /// Returns true if the step must wait for an earlier one on the same object. Deleting a user also waits for the
+    /// steps on their groups, because it changes the versions on which those writes are conditional.
     fn blocks(&self, account: &AccountStep, state: &State) -> bool {
         if let UserCommand::DeleteUser { name } = &account.command {
             let mut groups = state.accounts.user_groups.of_user(name);

@@ -85,8 +85,8 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
             continue;
         };
 
-        // If the file does not list the pool's slaves, the target gets the same marked names, so that they do not
-        // differ and are not written.
+        // If the file does not list the pool's slaves, they must not be written. They are copied from `before`, so that
+        // a ` (literal)` suffix there does not look like a change.
         let mut target = target.clone();
         if get(&goal.wanted.pools, name).is_none_or(|pool| pool.slaves.is_none()) {
             target.slaves.clone_from(&before.slaves);
@@ -103,13 +103,14 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
     }
     steps.extend(leaving_max);
 
-    // The cluster refuses MAX once no quota is left, so that pool goes first.
+    // The cluster refuses MAX once no quota is left, so a pool gets MAX before the others grow.
     steps.extend(taking_max);
     steps.extend(taking);
     Ok(steps)
 }
 
-/// Returns the unallocated quota of a stack once its pools have shrunk. A pool that is to get `MAX` still has its size.
+/// Returns the unallocated quota of a stack once its pools have shrunk. A pool that gets `MAX` in a later step still
+/// occupies its old quota at that point.
 fn room_after_shrinking(goal: Goal<'_>, final_pools: &Pools<'_>, stack: &str) -> u64 {
     let mut room = goal.current.stacks.get(stack).copied().unwrap_or_default();
     for (name, target) in final_pools.iter().filter(|(_, target)| target.stack() == stack) {
@@ -272,7 +273,8 @@ fn gate(goal: Goal<'_>, name: &str, wanted: &Pool, old: &Pool) -> Result<Pool, F
     let policy = GatePolicy::default().with(old.policy()).with(wanted.policy());
     policy.check().map_err(refused(&at))?;
     Ok(Pool {
-        // The value comes from the merged policy, but stays unset if neither the file nor the cluster has one.
+        // Lowering `close_at` may also lower `near_at`, so it is taken from `policy`. It stays unset if neither the
+        // file nor the cluster has a value.
         near_at: wanted.near_at.or(old.near_at).map(|_| Percent(policy.near_at)),
         close_at: wanted.close_at.or(old.close_at),
         warn_only: wanted.warn_only.or(old.warn_only),
@@ -293,7 +295,7 @@ fn owner(goal: Goal<'_>, pool: &str, wanted: Option<String>, old: Option<String>
             return Err(fault(&at, format!("user group {group} would not exist after applying the file")));
         }
     }
-    // A group that is pruned loses its pools.
+    // If the old owner is pruned, the pool remains without an owner.
     let old = old.filter(|group| goal.current.config.user_groups.is_none() || goal.keeps_group(group));
     Ok(has_owners.then(|| wanted.or(old).unwrap_or_default()))
 }
@@ -330,7 +332,9 @@ fn check_stacks(goal: Goal<'_>, final_pools: &Pools<'_>) -> Result<(), Fault> {
         });
         let sum = sums[pool.stack()];
         let stack_quota = goal.current.stacks.get(pool.stack()).copied().unwrap_or_default();
-        if grows && ((sum > stack_quota && pool.reserved_bytes() > 0) || (sum >= stack_quota && pool.is_max())) {
+        let exceeds_stack = sum > stack_quota && pool.reserved_bytes() > 0;
+        let leaves_nothing_for_max = sum >= stack_quota && pool.is_max();
+        if grows && (exceeds_stack || leaves_nothing_for_max) {
             let message = format!(
                 "the pool quotas in stack {} would total {}, but the stack's quota is {}",
                 pool.stack(),

@@ -50,7 +50,7 @@ pub(super) fn steps(goal: Goal<'_>) -> Result<Vec<Step>, Fault> {
         };
         check_rules(name, wanted)?;
         check_reservations(goal, name, before, wanted)?;
-        check_sharing(name, wanted)?;
+        check_order_and_limits(name, wanted)?;
         check_references(goal, name, before, wanted)?;
 
         // The size of a bound type can change at any time, so the plan does not rely on it.
@@ -87,8 +87,8 @@ fn rule_steps(name: &str, before: &SeatType, wanted: &SeatType, licensed: u64) -
     steps
 }
 
-/// Returns the steps for limits in tokens. Those that tighten come first, because a job that starts between two steps is
-/// not stopped by the second.
+/// Returns the steps for limits. Limits are lowered before others are raised. Otherwise a job could start between the
+/// two steps, and would keep its seats although the new limits forbid it.
 fn limits(name: &str, before: &BTreeMap<String, u64>, wanted: &BTreeMap<String, u64>) -> Vec<Step> {
     let tokens = |amounts: &BTreeMap<String, u64>, principal: &str| amounts.get(principal).copied().unwrap_or_default();
     // A limit of 0 means no limit.
@@ -147,8 +147,11 @@ fn reservations(
         .map(|principal| seats(before, principal).max(seats(wanted, principal)))
         .fold(0, u64::saturating_add);
     let grows_first = peak <= licensed && principals.len() <= MAX_RESERVATIONS;
-    // `false` sorts first, so this puts the growing reservations first if `grows_first`, and last otherwise.
-    principals.sort_by_key(|principal| (seats(wanted, principal) > seats(before, principal)) != grows_first);
+    // `false` sorts first.
+    principals.sort_by_key(|principal| {
+        let grows = seats(wanted, principal) > seats(before, principal);
+        if grows_first { !grows } else { grows }
+    });
 
     let step = |principal: &String| {
         let [old, new] =
@@ -184,19 +187,19 @@ fn check_references(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Seat
     let keys_in_file = fields(wanted);
     let unchanged = principals(before).filter(|(key, _)| !keys_in_file.contains_key(*key));
     for (key, principal) in principals(wanted).chain(unchanged) {
-        let (existed, exists) = match Principal::parse(principal) {
+        let (existed, will_exist) = match Principal::parse(principal) {
             Some(Principal::User(user)) => (get(&current.users, &user).is_some(), goal.keeps_user(&user)),
             Some(Principal::Group(group)) => (get(&current.user_groups, &group).is_some(), goal.keeps_group(&group)),
             None => continue,
         };
 
         let at = ["seats", name, key, principal];
-        if existed && !exists {
+        if existed && !will_exist {
             let message = format!("{principal} would be deleted, but `{key}` of seat type {name} still refers to it");
             return Err(fault(&at, message));
         }
         // A reference that was dangling before stays allowed, so that an exported file can be applied.
-        if !exists && principals(before).all(|known| known != (key, principal)) {
+        if !will_exist && principals(before).all(|known| known != (key, principal)) {
             return Err(fault(&at, format!("{principal} would not exist after applying the file")));
         }
     }
@@ -239,9 +242,10 @@ fn check_reservations(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Se
 
     // The size of a bound type is only known once an agent has read its feature from the other server. Until then,
     // `u64::MAX` lets any total pass.
-    let is_unread = wanted.feature.is_some() && wanted.feature != before.feature;
+    let binds_new_feature = wanted.feature.is_some() && wanted.feature != before.feature;
     let count = match goal.current.seats.get(name) {
-        Some(&count) if !is_unread && (count > 0 || before.source.is_none()) => count,
+        Some(0) if before.source.is_some() => u64::MAX,
+        Some(&count) if !binds_new_feature => count,
         _ => u64::MAX,
     };
 
@@ -260,7 +264,7 @@ fn check_reservations(goal: Goal<'_>, name: &str, before: &SeatType, wanted: &Se
     Ok(())
 }
 
-fn check_sharing(name: &str, wanted: &SeatType) -> Result<(), Fault> {
+fn check_order_and_limits(name: &str, wanted: &SeatType) -> Result<(), Fault> {
     if wanted.order == Some(QueueOrder::Other) {
         return Err(fault(&["seats", name, "order"], "expected \"arrival\" or \"fair\""));
     }

@@ -96,10 +96,9 @@ impl Step {
     /// Returns the action, kind, name and changes as table cells.
     pub(super) fn words(&self) -> [String; 4] {
         let changes: Vec<String> = self.changes.iter().map(Change::words).collect();
-        let word = print::Kind::Plain;
         [
-            print::format_cell(self.action, word),
-            print::format_cell(self.kind, word),
+            print::format_cell(self.action, print::Kind::Plain),
+            print::format_cell(self.kind, print::Kind::Plain),
             plain(&self.name),
             changes.join("; "),
         ]

@@ -32,7 +32,7 @@ pub(in crate::splunk) enum Row<'a> {
     Group(GroupView),
     /// A license.
     License(&'a Arc<License>),
-    /// An instance's own view of its license; `None` is the license master's.
+    /// The license status as one slave sees it. `None` stands for the license master.
     Local(Option<&'a Arc<Slave>>),
     /// A message.
     Message(Box<MessageView>),
@@ -46,7 +46,7 @@ pub(in crate::splunk) enum Row<'a> {
     Usage,
     /// The server itself.
     Server,
-    /// A collection of the licenser.
+    /// The name of a collection under `licenser/`, for the list of those collections.
     Endpoint(&'static str),
     /// An account.
     User(&'a Name),
@@ -60,11 +60,11 @@ pub(in crate::splunk) struct RenderContext<'a> {
     pub(in crate::splunk) collection: &'static Collection,
     /// The sum of the quotas of each stack's pools, without those whose quota is `MAX`.
     pub(in crate::splunk) allocated_by_stack: Map<Name, u64>,
-    /// The license master's id as a slave of its own.
+    /// The id under which the license master appears in the list of slaves.
     pub(in crate::splunk) master: Name,
     /// The authenticated caller.
     pub(in crate::splunk) caller: &'a Caller,
-    /// The one slave that the caller is bound to.
+    /// The slave to which the caller's account is restricted, if any.
     bound_slave: Option<&'a Arc<Slave>>,
     acl: Acl,
 }
@@ -111,8 +111,8 @@ impl<'a> RenderContext<'a> {
             Kind::Licenses => state.licensing.licenses.len(),
             Kind::Messages => {
                 // A pool can have a message for each recent day, and a few about its current state.
-                let closed = state.pools.histories.len().saturating_mul(messages::MESSAGE_DAYS as usize);
-                closed
+                let daily_messages = state.pools.histories.len().saturating_mul(messages::MESSAGE_DAYS as usize);
+                daily_messages
                     + 3 * state.pools.by_name.len()
                     + state.licensing.stacks.len()
                     + state.licensing.licenses.len()
@@ -135,17 +135,17 @@ impl<'a> RenderContext<'a> {
             }
             Kind::LocalSlave => Box::new(std::iter::once(Row::Local(self.bound_slave))),
             Kind::Messages => {
-                let own = messages::messages(state).filter(is_metered);
-                Box::new(own.map(|message| Row::Message(Box::new(message))))
+                let shown = messages::messages(state).filter(exists_in_splunk);
+                Box::new(shown.map(|message| Row::Message(Box::new(message))))
             }
             Kind::Pools => Box::new(state.pools.by_name.values().map(Row::Pool)),
             Kind::Slaves => {
                 // The master lists itself at the place where its id sorts, unless it has also reported as a slave.
-                let own = (!state.slaves.contains_key(&self.master)).then_some(Row::Slave(None));
+                let master = (!state.slaves.contains_key(&self.master)).then_some(Row::Slave(None));
                 let range = |from, to| state.slaves.range(from, to).map(|slave| Row::Slave(Some(slave)));
                 let before = range(Bound::Unbounded, Bound::Excluded(&*self.master));
                 let after = range(Bound::Included(&*self.master), Bound::Unbounded);
-                Box::new(before.chain(own).chain(after))
+                Box::new(before.chain(master).chain(after))
             }
             Kind::Stacks => Box::new(state.licensing.stacks.values().map(Row::Stack)),
             Kind::Usage => Box::new(std::iter::once(Row::Usage)),
@@ -170,7 +170,7 @@ impl<'a> RenderContext<'a> {
             }
             Kind::LocalSlave => (name == "license").then_some(Row::Local(self.bound_slave)),
             Kind::Messages => {
-                let found = messages::message(state, name).filter(is_metered);
+                let found = messages::message(state, name).filter(exists_in_splunk);
                 found.map(|message| Row::Message(Box::new(message)))
             }
             Kind::Pools => state.pools.by_name.get(name).map(Row::Pool),
@@ -217,12 +217,12 @@ impl<'a> RenderContext<'a> {
     /// Returns a row as an entry of a list.
     pub(in crate::splunk) fn entry(&self, row: &Row<'_>) -> Entry {
         let name = self.name(row);
-        let fixed = matches!(row, Row::Pool(pool) if pool.fixed);
+        let is_read_only = matches!(row, Row::Pool(pool) if pool.fixed);
         let links = self.collection.links.iter().copied();
         Entry {
             path: self.path_of(&name),
             name,
-            links: links.filter(|link| !fixed || !matches!(*link, "edit" | "remove")).collect(),
+            links: links.filter(|link| !is_read_only || !matches!(*link, "edit" | "remove")).collect(),
             acl: self.acl.clone(),
             fields: None,
             content: self.content(row),
@@ -232,7 +232,7 @@ impl<'a> RenderContext<'a> {
     /// Returns a row as the only entry of a response, which also lists its arguments.
     pub(in crate::splunk) fn single(&self, row: &Row<'_>) -> Entry {
         let has_arguments = !matches!(self.collection.kind, Kind::ServerInfo | Kind::CurrentUser | Kind::Users);
-        let fields = has_arguments.then(|| fields(self.collection.edit_args()));
+        let fields = has_arguments.then(|| argument_names(self.collection.edit_args()));
         Entry { fields, ..self.entry(row) }
     }
 
@@ -243,7 +243,7 @@ impl<'a> RenderContext<'a> {
             path: self.path_of("_new"),
             links: vec!["list"],
             acl: self.acl.clone(),
-            fields: Some(fields(self.collection.new_args())),
+            fields: Some(argument_names(self.collection.new_args())),
             content: Content::new(),
         }
     }
@@ -260,12 +260,12 @@ fn may_see(caller: &Caller, user: &Name) -> bool {
 }
 
 /// Returns true if a message is about a stack or a slave. Other messages do not exist in this dialect.
-fn is_metered(message: &MessageView) -> bool {
-    // Splunk's clients know nothing about gates.
+fn exists_in_splunk(message: &MessageView) -> bool {
+    // Splunk has no gates, which stop a team's logs when its quota is used up.
     message.category != Category::PoolGateClosed && (!message.stack.is_empty() || !message.slave.is_empty())
 }
 
-fn fields(args: &[Arg]) -> Fields {
+fn argument_names(args: &[Arg]) -> Fields {
     let named = |required: bool| args.iter().filter(move |arg| arg.required == required).map(|arg| arg.name).collect();
     Fields { required: named(true), optional: named(false) }
 }

@@ -1,5 +1,5 @@
-//! The content of each entry: the keys of version 6.2, plus those that later clients read. A renamed key is written under
-//! both names, so that old and new clients work.
+//! The content of each entry: the keys of Splunk 6.2, plus those that later clients read. A key that Splunk has renamed
+//! is written under both names, so that old and new clients work.
 //!
 //! An *entry* is one object in a response of Splunk's API, and its *content* is a map of keys and values. A license's
 //! *meter* is its daily quota in a stack.
@@ -26,7 +26,7 @@ use crate::splunk::Splunk;
 
 /// The time that means "never": the last second of a signed 32-bit number.
 const PERPETUAL: u64 = 2_147_483_647;
-/// The timeouts that a slave would have, in seconds. There is no such connection here.
+/// The timeout shown for a slave's connection to its master, in seconds. It is only a placeholder.
 const TIMEOUT_S: u64 = 30;
 
 /// Returns a row's content.
@@ -51,7 +51,7 @@ fn group_content(group: &GroupView) -> Content {
     Content::from([("is_active", Value::Flag(group.is_active)), ("stack_ids", Value::list(&group.stacks))])
 }
 
-/// Returns the name of a built-in license: 64 letters, which monitoring tools skip by name.
+/// Returns the fixed name that a built-in license has instead of a hash. Monitoring tools use it to skip the license.
 fn builtin_name(license: &License) -> Option<String> {
     let is_grant = |grant: BuiltinGrant| license.format == Format::Builtin && license.id == grant.id();
     if is_grant(BuiltinGrant::SplunkFree) {
@@ -131,7 +131,7 @@ const fn feature(status: FeatureStatus) -> &'static str {
 }
 
 /// Returns the valid licenses of the active group.
-fn keys_in_use(state: &State) -> Vec<&License> {
+fn licenses_in_use(state: &State) -> Vec<&License> {
     let is_in_use = |license: &&License| {
         license.meters().any(|meter| meter.group == state.licensing.active_group)
             && license.status(state, state.now) == LicenseStatus::Valid
@@ -139,7 +139,7 @@ fn keys_in_use(state: &State) -> Vec<&License> {
     state.licensing.licenses.values().map(AsRef::as_ref).filter(is_in_use).collect()
 }
 
-/// Returns an instance's own view of its license. `None` stands for the license master itself.
+/// Returns the license status as one slave sees it. `None` stands for the license master itself.
 fn local_content(slave: Option<&Slave>, state: &State) -> Content {
     let local = slaves::local(state, slave);
     let contact = seconds(slave.map_or(state.now, |slave| slave.last_report));
@@ -156,7 +156,7 @@ fn local_content(slave: Option<&Slave>, state: &State) -> Content {
         ("last_master_contact_attempt_time", contact.clone()),
         ("last_master_contact_success_time", contact),
         ("last_trackerdb_service_time", seconds(state.now)),
-        ("license_keys", Value::List(keys_in_use(state).into_iter().map(license_name).collect())),
+        ("license_keys", Value::List(licenses_in_use(state).into_iter().map(license_name).collect())),
         ("manager_guid", master.clone()),
         ("manager_uri", Value::text("self")),
         ("master_guid", master),
@@ -250,8 +250,8 @@ fn usage_content(context: &RenderContext<'_>) -> Content {
 
 fn server_content(context: &RenderContext<'_>) -> Content {
     let state = context.state;
-    let keys = keys_in_use(state);
-    let labels: Set<Name> = keys.iter().map(|license| license.label.clone()).collect();
+    let licenses = licenses_in_use(state);
+    let labels: Set<Name> = licenses.iter().map(|license| license.label.clone()).collect();
     let active = |group: &str| Value::Flag(*state.licensing.active_group == *group);
     let guid = || Value::Text(context.master.clone());
     let itself = || Value::text("self");
@@ -264,8 +264,8 @@ fn server_content(context: &RenderContext<'_>) -> Content {
         ("guid", guid()),
         ("isFree", active("Free")),
         ("isTrial", active("Trial")),
-        ("licenseKeys", Value::List(keys.iter().map(|license| license_name(license)).collect())),
-        ("licenseState", Value::text(if keys.is_empty() { "EXPIRED" } else { "OK" })),
+        ("licenseKeys", Value::List(licenses.iter().map(|license| license_name(license)).collect())),
+        ("licenseState", Value::text(if licenses.is_empty() { "EXPIRED" } else { "OK" })),
         ("license_labels", Value::list(&labels)),
         ("manager_guid", guid()),
         ("manager_uri", itself()),

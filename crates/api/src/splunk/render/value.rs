@@ -39,7 +39,7 @@ impl Value {
         Value::List(names.into_iter().cloned().collect())
     }
 
-    /// Returns true if one of the texts in the value matches.
+    /// Returns true if `matches` accepts the value as text, or any item of a list or dict.
     pub(in crate::splunk) fn any(&self, matches: &dyn Fn(&str) -> bool) -> bool {
         match self {
             Value::Text(text) => matches(text),
@@ -51,7 +51,7 @@ impl Value {
         }
     }
 
-    /// Returns the text that a list is sorted by.
+    /// Returns the text to compare when a feed's entries are sorted by this value.
     pub(in crate::splunk) fn sorted_by(&self) -> String {
         match self {
             Value::Text(text) => text.to_string(),
@@ -78,9 +78,9 @@ pub(in crate::splunk) struct Fields {
 /// The access control list of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::splunk) struct Acl {
-    /// `nobody` if links have a namespace, otherwise `system`.
+    /// `nobody` if the entry's path is in Splunk's namespace `/servicesNS/nobody/system`, otherwise `system`.
     pub(in crate::splunk) owner: &'static str,
-    /// `system` if links have a namespace, otherwise empty.
+    /// `system` if the entry's path is in that namespace, otherwise empty.
     pub(in crate::splunk) app: &'static str,
     /// True if the caller may change it.
     pub(in crate::splunk) can_write: bool,

@@ -102,7 +102,8 @@ impl Agent<'_> {
         if self.is_old { Uuid::new_v4().to_string() } else { short_id::random() }
     }
 
-    /// Returns a report for each slave: from a counter if the agent has a gate, and otherwise from one watched file.
+    /// Returns a report for each slave. Its source is a log pipeline's metric if the agent has a gate, and otherwise a
+    /// log file.
     fn reports(&self, epoch: &str, sequence: u64) -> Vec<Report> {
         let has_gate = self.run.options.gates;
         let time = Timestamp::from(crate::now()).to_string();
@@ -127,6 +128,7 @@ impl Agent<'_> {
 
     async fn report_loop(&self) -> Result<(), Failure> {
         let has_gate = self.run.options.gates;
+        // The prefix marks a team's slave as transient, which lets the cluster remove it once it stops reporting.
         let epoch = format!("{}{}", if has_gate { EPOCH_PREFIX } else { "" }, self.new_id());
         // As in the real agent, a team's sequence numbers start at the current time.
         let mut sequence = if has_gate { crate::now().0 } else { 1 };
@@ -148,6 +150,7 @@ impl Agent<'_> {
     /// Sends reports until they are counted, and returns the time at which the cluster wants the next ones.
     async fn deliver(&self, reports: &[Report]) -> Result<Instant, Failure> {
         let mut pace = Pace::default();
+        // A real agent lists the clusters that it has left here. A simulated one never leaves its cluster.
         let clusters_to_skip = Arc::default();
         loop {
             let request = Request::report(reports).key(self.new_id());
@@ -186,7 +189,8 @@ impl Agent<'_> {
 
     async fn check_in_loop(&self) -> Result<(), Failure> {
         let check_in = AgentCheckIn { host: self.host.clone(), id: self.new_id(), ..AgentCheckIn::default() };
-        // A real agent's check-ins drift, so they share a connection with its other requests only by chance.
+        // The first check-in comes after a random delay. A real agent's check-ins are not in step with its other
+        // requests either, so they share a connection only by chance.
         let mut next = Instant::now() + CHECK_IN_INTERVAL * random_below(1_000) / 1_000;
         while next < self.run.end {
             sleep_until(next).await;

@@ -85,7 +85,7 @@ struct Outcome {
     granted_seats: u64,
     lost_seats: u64,
     lost_places: u64,
-    /// All reports that were counted, and their total.
+    /// The number of reports that were counted in the whole run.
     reports: u64,
     reported_bytes: u64,
     /// The reports that were counted during the measurement.
@@ -198,7 +198,8 @@ impl Run {
     async fn job(&self, number: u32) -> Result<(), Failure> {
         let delay = self.options.warm_up * number / self.options.jobs;
         sleep_until(self.start + delay).await;
-        // The jobs leave gradually, and the last ones first, so that leaving does not cause a wave of grants.
+        // The jobs end in the reverse order of their start. Those in the queue thus leave before the holders return
+        // their seats, which avoids a wave of grants.
         let end = self.end + (self.options.warm_up - delay) / 2;
         let mut request = SeatRequest::new(&self.options.seat_type);
         request.wait = Some(Duration::MAX);
@@ -207,12 +208,14 @@ impl Run {
         while Instant::now() < self.end {
             let client = self.client(number)?;
             let client = if self.options.old_clients { client } else { client.with_random_start() };
-            let progress = |text: &str| self.outcome.borrow_mut().lost_places += u64::from(text == PLACE_EXPIRED);
-            let mut seat = match Box::pin(client.take_seat_until(request.clone(), sleep_until(end), progress)).await {
-                Ok(seat) => seat,
-                Err(SeatError::Cancelled) => break,
-                Err(error) => return Err(Failure::failed(error.to_string())),
-            };
+            let count_lost_places =
+                |text: &str| self.outcome.borrow_mut().lost_places += u64::from(text == PLACE_EXPIRED);
+            let mut seat =
+                match Box::pin(client.take_seat_until(request.clone(), sleep_until(end), count_lost_places)).await {
+                    Ok(seat) => seat,
+                    Err(SeatError::Cancelled) => break,
+                    Err(error) => return Err(Failure::failed(error.to_string())),
+                };
             self.outcome.borrow_mut().granted_seats += 1;
 
             let id = seat.details().seat;

@@ -75,7 +75,8 @@ impl Kubernetes {
         })
     }
 
-    /// Returns the pods that are not terminating. They are read by name, so that the Role can be limited to them.
+    /// Returns the pods that are not terminating. They are read by name instead of listed, so that the service account
+    /// needs no access to other pods.
     pub(super) async fn pods(&self, set: &StatefulSet) -> Result<Vec<Pod>, String> {
         let mut pods = Vec::new();
         for ordinal in 0..set.replicas {
@@ -90,8 +91,8 @@ impl Kubernetes {
     }
 
     /// Makes all new pods start with the latest revision, unless the StatefulSet has changed since it was read. The 0.4
-    /// chart sets a partition, and Kubernetes creates the pods below it from `currentRevision`, so that field is
-    /// overwritten. Later charts neither need nor permit this.
+    /// chart sets a *partition*: a pod number below which Kubernetes creates pods from `currentRevision`. That field is
+    /// therefore overwritten. Later charts neither need nor permit this.
     pub(super) async fn use_latest_revision(&self, set: &StatefulSet) -> Result<(), String> {
         let patch = json!({
             "metadata": { "resourceVersion": set.resource_version },
@@ -179,7 +180,7 @@ fn parse_pod(pod: &Value) -> Pod {
     let readiness = find("conditions", "type", "Ready");
     let is_ready = readiness["status"] == "True";
 
-    // A pod that has not been scheduled has no such condition.
+    // A pod that has not been scheduled has no `Ready` condition, so it counts as not ready since its creation.
     let since = readiness["lastTransitionTime"].as_str().or(metadata["creationTimestamp"].as_str());
     let since = since.and_then(|time| time.parse::<Timestamp>().ok());
     let elapsed = since.map(|since| Duration::from_millis(crate::now().0.saturating_sub(since.millis())));

@@ -1,9 +1,9 @@
 //! `cluster rollout`: replaces the outdated pods of a StatefulSet without taking away the cluster's majority.
 //!
-//! With the `Parallel` pod management policy, the StatefulSet controller deletes the highest outdated pod even while a
-//! lower one is down, and it ignores disruption budgets. The chart therefore uses the `OnDelete` strategy, which leaves
-//! all replacements to this command. A partition would not do, because it cannot select a lower pod before the higher
-//! ones, and changing it would conflict with Helm and GitOps tools.
+//! With the `Parallel` pod management policy, Kubernetes deletes the outdated pod with the highest number even while
+//! another is down, and ignores disruption budgets. The chart therefore uses the `OnDelete` strategy, which leaves all
+//! replacements to this command. A *partition*, which updates only the pods from a given number up, would not do: it
+//! cannot update a low number first, and changing it would conflict with Helm and GitOps tools.
 //!
 //! Those tools do not wait for a StatefulSet with that strategy, so they wait for this command's readiness probe.
 
@@ -138,10 +138,12 @@ impl Rollout {
 /// voter is already missing. With fewer, some pod is still a *learner*, which is ready but has no vote. The check is
 /// skipped if no pod can be asked for the number of voters.
 async fn check_voters(api: &Kubernetes, set: &StatefulSet, pods: &[Pod], pod: &Pod) -> Result<(), String> {
-    let Some(ready) = pods.iter().find(|pod| pod.is_ready) else { return Ok(()) };
+    let Some(ready) = pods.iter().find(|other| other.is_ready) else { return Ok(()) };
     let Some(voters) = api.voters(ready).await else { return Ok(()) };
 
-    if (pod.is_running && voters > set.replicas) || (pod.is_ready && voters < set.replicas) {
+    let is_voter_missing = voters > set.replicas;
+    let has_learner = voters < set.replicas;
+    if (pod.is_running && is_voter_missing) || (pod.is_ready && has_learner) {
         return Err(format!("waiting: the cluster has {voters} voters and {} pods", set.replicas));
     }
     Ok(())
