@@ -46,7 +46,8 @@ pub(super) struct SavedLogin {
     /// True if the token was never printed or written elsewhere. Versions before 0.4 did not record this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_private: bool,
-    /// True if `login` is known to have created the token. Versions before 0.6 drop this when they change the file.
+    /// True if `login` created the token, as opposed to saving one that the user gave it. It may also be false because
+    /// a version before 0.6 has rewritten the file without this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_created: bool,
     /// The CA certificates in PEM, or `None` to use the system's.
@@ -86,7 +87,7 @@ impl SavedLogin {
         nodes.iter().all(|node| self.addr.contains(node) || is_member(node))
     }
 
-    /// Returns true if the user has named all of `nodes`.
+    /// Returns true if each of `nodes` is an address that the user gave at the login. Discovered members do not count.
     pub(super) fn was_given_all(&self, nodes: &[String]) -> bool {
         nodes.iter().all(|node| self.addr.contains(node))
     }
@@ -195,8 +196,9 @@ impl Contexts {
         warnings
     }
 
-    /// Returns a context that has all of `nodes`, preferring one that was given them, and then the current one. Without
-    /// nodes, returns the current one.
+    /// Returns the name of a context that has all of `nodes`. A context that has them all in `addr` is preferred to one
+    /// that needs its discovered members, and the current context wins a tie. If `nodes` is empty, returns the current
+    /// context.
     pub(super) fn name_for(&self, nodes: &[String]) -> Option<&String> {
         if nodes.is_empty() {
             return self.current.as_ref().filter(|name| self.by_name.contains_key(*name));

@@ -24,7 +24,8 @@ Exit codes:
     8  config apply --check: the cluster differs from the file
   130  interrupted";
 
-/// What a node says if it has lost its leader, and if it has found none since it started.
+/// Parts of the error messages that suggest a lost majority. A node sends the first if it has lost its leader, and the
+/// second if it has found none since it started.
 const WITHOUT_MAJORITY: [&str; 2] = ["no leader is known", "catching up with the other nodes"];
 
 /// An exit code.

@@ -56,7 +56,8 @@ impl Slaves {
 
     pub(super) fn id(&self, name: &str) -> Result<String, Failure> {
         match self.ids.get(&canonical(name)) {
-            // A UUID is returned as the cluster has stored it, because version 0.1 allowed whitespace around an ID.
+            // For a UUID, the stored spelling is returned. Version 0.1 may have stored it with surrounding whitespace,
+            // which the user would not type.
             Some(id) if is_uuid(name) => Ok(id.clone()),
             Some(_) => Ok(name.to_owned()),
             None if name.ends_with('*') => Ok(name.to_owned()),
@@ -119,14 +120,14 @@ pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failu
         return Ok(id);
     }
 
-    let (mut matching, mut others): (Vec<Seat>, Vec<Seat>) =
+    let (mut matching, mut of_type): (Vec<Seat>, Vec<Seat>) =
         client.sessions().await?.into_iter().partition(|seat| is_named(seat, &name));
-    others.retain(|seat| seat.product == name);
-    if matching.is_empty() && !others.is_empty() {
+    of_type.retain(|seat| seat.product == name);
+    if matching.is_empty() && !of_type.is_empty() {
         // Jobs often share a user, but a seat token belongs to only one of that user's seats.
         let caller = client.whoami().await?;
         let is_own = |seat: &Seat| seat.user == caller.username && caller.seat.is_none_or(|own| own == seat.seat);
-        matching.extend(others.into_iter().filter(is_own));
+        matching.extend(of_type.into_iter().filter(is_own));
         if matching.is_empty() {
             let failure = Failure::not_found(format!("you have no seat of type {name}"));
             return Err(failure.hint("see quartermaster seat sessions"));
@@ -138,8 +139,9 @@ pub(super) async fn own_seat(client: &Client, name: String) -> Result<u64, Failu
 /// Returns true if `name` is the seat's user or client. `seat run` names its client like `host1 job 42 (solver)`, and
 /// `host1 job 42` matches that too, because a scheduler's cleanup script knows only the host and the job.
 fn is_named(seat: &Seat, name: &str) -> bool {
-    let is_program = |rest: &str| rest.is_empty() || (name.contains(' ') && rest.starts_with(" ("));
-    seat.user == name || seat.client.strip_prefix(name).is_some_and(is_program)
+    let has_several_words = name.contains(' ');
+    let omits_only_program = seat.client.strip_prefix(name).is_some_and(|rest| rest.starts_with(" ("));
+    seat.user == name || seat.client == name || (has_several_words && omits_only_program)
 }
 
 /// Returns the only one of the numeric `ids` that match `name`. Fails if there are none or several.

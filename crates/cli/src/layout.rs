@@ -66,9 +66,9 @@ impl ColumnWidth {
 /// Each column first gets its minimum: enough for its longest word, and for a readable amount of text. The first column
 /// that does not fit is dropped with all that follow it. The remaining space is then handed out.
 ///
-/// For example, four columns with the minimums 4, 16, 10 and 8 want 4, 50, 12 and 8, and `width` is 40. The first three
-/// take 34 with their gaps, so the fourth is dropped. Of the 6 that remain, the third column gets 2 and the second
-/// gets 4. The result is 4, 20 and 12.
+/// For example, four columns with the minimums 4, 16, 10 and 8 want 4, 50, 12 and 8, and `width` is 40. With two gaps
+/// of 2, the first three take 34, so the fourth is dropped. Of the 6 that remain, the third column gets 2 and the
+/// second gets 4. The result is 4, 20 and 12.
 fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
     let length = |text: &str| text.chars().count();
     // A cell that starts with a date is a time, which must stay on one line.
@@ -83,7 +83,9 @@ fn fit(heads: &[&str], rows: &[Vec<String>], width: usize) -> Vec<usize> {
         let cells = || rows.iter().filter_map(|row| row.get(index)).map(String::as_str);
         let widest = cells().map(length).max().unwrap_or_default();
         let word = cells().chain([*head]).map(longest_word).max().unwrap_or_default();
-        let minimum = word.min(MAX_WORD_CHARS).max(widest.min(MIN_TEXT_WIDTH)).min(width).max(1);
+        let unbroken_width = word.min(MAX_WORD_CHARS);
+        let readable_width = widest.min(MIN_TEXT_WIDTH);
+        let minimum = unbroken_width.max(readable_width).min(width).max(1);
         if index > 0 && used + minimum > width {
             break;
         }

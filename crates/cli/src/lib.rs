@@ -221,7 +221,7 @@ impl<S: Server> Command<S> {
     }
 
     /// True if the command uses a saved login. Services, probes and offline commands must not depend on who runs them.
-    fn takes_context(&self) -> bool {
+    fn uses_saved_login(&self) -> bool {
         use cluster::ClusterCommand as Cluster;
         use license::LicenseCommand as License;
         if let Command::Agent(agent) = self {
@@ -268,7 +268,8 @@ impl<S: Server> Cli<S> {
         let cli = match Self::try_parse().map_err(|error| tips::correct(error, &Self::command(), &arguments)) {
             Ok(cli) => cli,
             Err(error) if is_help(&error) => {
-                // Parsing again with the command tree for help produces the text in its proper layout.
+                // clap returns help as an error. Parse again with the commands laid out for a terminal, and print the
+                // help from that attempt.
                 let help = help::for_terminal(Self::command()).try_get_matches().err().unwrap_or(error);
                 help.exit()
             }
@@ -288,8 +289,8 @@ impl<S: Server> Cli<S> {
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
             // Requesting the time zone would delay heartbeats and signals.
             times::skip_lookup();
-            let may_be_new = false;
-            return match cli.client.with_context(may_be_new) {
+            let allows_new_login = false;
+            return match cli.client.with_context(allows_new_login) {
                 Ok(client) => run.run(&Context { client: client.with_discovery(), out: Output::new(cli.output) }),
                 Err(failure) => {
                     failure.print();
@@ -334,7 +335,7 @@ impl<S: Server> Cli<S> {
 
         // `with_context` loads a saved login. Only `login` may name one that does not exist yet.
         let is_login = matches!(command, Command::Login(_));
-        let client = if command.takes_context() { client.with_context(is_login)? } else { client };
+        let client = if command.uses_saved_login() { client.with_context(is_login)? } else { client };
         let context = Context { client, out: Output::new(output) };
         let command = match command {
             Command::Agent(agent) if agent.is_daemon() => return agent.run_daemon(&context),
@@ -346,6 +347,7 @@ impl<S: Server> Cli<S> {
         let runtime = runtime()?;
         let outcome = runtime.block_on(async {
             tokio::select! {
+                // This calls `dispatch`, and adds the handling of `--at`.
                 result = as_of::run(command, &context) => result,
                 interrupted = tokio::signal::ctrl_c(), if !handles_signals => Err(match interrupted {
                     Ok(()) => Failure::interrupted(),
@@ -358,8 +360,8 @@ impl<S: Server> Cli<S> {
         context.client.save_members();
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
-        // `explain` adapts the hint to the options that were used. `login` uses other credentials, and does that
-        // itself.
+        // `explain` adapts a failure's hint to the client options. `login` has already done that, with the credentials
+        // that it used instead.
         outcome.map_err(|failure| if is_login { failure } else { context.client.explain(failure) })
     }
 }

@@ -176,7 +176,7 @@ impl Output {
     }
 }
 
-/// Checks that there is room for more output, if standard output is redirected to a file.
+/// Checks that the disk has space for more output, if standard output is redirected to a file.
 fn check_room(bytes: u64) -> std::io::Result<()> {
     static WRITTEN: AtomicU64 = AtomicU64::new(0);
 
@@ -191,7 +191,8 @@ pub fn say(message: &str) {
     drop(writeln!(std::io::stderr().lock(), "{}", lines.join("\n")));
 }
 
-/// Like [`say`], for a line that people copy, in which a name that looks like a time must stay as it is.
+/// Like [`say`], but does not convert times to the cluster's time zone. Use it for a command that people copy, where a
+/// name may look like a time.
 pub(super) fn say_verbatim(line: &str) {
     drop(writeln!(std::io::stderr().lock(), "{}", plain(line)));
 }

@@ -25,7 +25,7 @@ use super::print::{self, Field, Kind};
 use super::{Context, Failure, blocking, files};
 use crate::accounting::period::PeriodOptions;
 
-/// Timeout for a node to read all audit records or to prepare a backup.
+/// Timeout for slow downloads: a report, for which a node has to read through the journal, or a backup.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
 
 const EXAMPLES: &str = "\
@@ -102,7 +102,7 @@ impl ReportCommand {
 impl Make {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let Make { period, out, person, anonymous, short_excerpt } = self;
-        let mut part = Part::create(&out, 0o644)?;
+        let mut partial_file = Part::create(&out, 0o644)?;
 
         let mut request = Request::true_up_report();
         for name in &person {
@@ -117,8 +117,8 @@ impl Make {
         let download = client.download(request).await;
         spinner.finish_and_clear();
         let download = download?;
-        let bytes = part.fill(download.number("content-length"), download).await?;
-        part.keep()?;
+        let bytes = partial_file.fill(download.number("content-length"), download).await?;
+        partial_file.keep()?;
 
         let saved = files::open(&out)?;
         let authority = context.client.ca_text()?;
@@ -155,7 +155,8 @@ fn open(path: &Path) -> Result<File, Failure> {
         // An unlinked file disappears however the command ends.
         fs::remove_file(&temporary)?;
 
-        // Input that does not start like a report is not copied. The empty file then fails verification.
+        // Every report starts with `SIGNED`, the name of the first file in its tar archive. Other input is not copied,
+        // and the empty file then fails verification.
         let mut start = Vec::new();
         (&mut pipe).take(report::SIGNED.len() as u64).read_to_end(&mut start)?;
         if start == report::SIGNED.as_bytes() {

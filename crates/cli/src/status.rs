@@ -53,11 +53,12 @@ struct Overview {
 impl Status {
     pub(super) async fn run(self, context: &Context) -> Result<(), Failure> {
         let (client, cluster) = best_informed(&context.client.connect()?).await?;
-        let worst = Request::messages().query("sort", "severity").query("limit", MAX_MESSAGES);
+        let worst_messages = Request::messages().query("sort", "severity").query("limit", MAX_MESSAGES);
+        let is_for_people = !context.out.is_json();
         let overview = Overview {
             stacks: part(&client, Request::stacks().query("all", true)).await?,
             identity: part(&client, Request::whoami()).await?,
-            messages: part(&client, worst.query("plain", !context.out.is_json())).await?,
+            messages: part(&client, worst_messages.query("plain", is_for_people)).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
             forecast: if has_leader(&cluster) { part(&client, Request::forecast()).await? } else { None },
             attention: part(&client, Request::attention()).await?,
@@ -117,12 +118,12 @@ async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), F
         for node in [given.clone(), client.discovered_nodes()].concat() {
             // A discovered address may belong to another cluster by now.
             let is_given = given.contains(&node);
-            let node = client.only(&node)?;
-            if let Ok(other) = get_cluster(&node.failing_fast()).await
+            let node_client = client.only(&node)?;
+            if let Ok(other) = get_cluster(&node_client.failing_fast()).await
                 && has_leader(&other)
                 && (is_given || other.cluster_id == first.cluster_id)
             {
-                return Ok((node, other));
+                return Ok((node_client, other));
             }
         }
     }
@@ -134,7 +135,7 @@ async fn get_cluster(client: &Client) -> Result<Response<Cluster>, ClientError> 
 }
 
 impl Overview {
-    /// Returns what needs attention. For a node without that route, the list is derived from its other responses.
+    /// Returns the attention items. If the node has not provided them, they are derived from its other responses.
     fn attention(&self) -> Vec<AttentionItem> {
         if let Some(attention) = &self.attention {
             return attention.items.clone();

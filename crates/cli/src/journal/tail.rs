@@ -18,7 +18,7 @@ use crate::{Context, Failure, csv, layout, warnings};
 /// Records per page.
 const PAGE_SIZE: usize = 500;
 
-/// The records that running jobs leave. They are audit records, so `--audit` does not omit them.
+/// The kinds of record that running jobs cause. They are audit records, so `--audit` does not omit them.
 const JOB_KINDS: [CommandKind; 6] = [
     CommandKind::TakeSeat,
     CommandKind::ClaimSeat,
@@ -77,22 +77,23 @@ pub(crate) struct Tail {
 
 impl Tail {
     pub(super) async fn run(self, context: &Context, client: &Client) -> Result<(), Failure> {
+        // `filters` warns about unknown values, so this client does not print the nodes' warnings about them.
         let client = &warnings::for_checked_filters(client);
         let filters = self.filters();
         let is_filtered = filters.iter().any(|(_, value)| value.is_some());
-        let journal = |after| {
+        let cursor_after = |after| {
             let unfiltered = client.journal(after, PAGE_SIZE);
             filters.iter().fold(unfiltered, |journal, (field, value)| journal.only(field, value.as_deref()))
         };
 
-        let reads_reports = !self.audit && self.kind.is_none();
-        let mut printer = Printer { context, reads_reports, needs_header: true, listed: ListedKinds::default() };
+        let reads_bulk = !self.audit && self.kind.is_none();
+        let mut printer = Printer { context, reads_bulk, needs_header: true, listed: ListedKinds::default() };
         match (self.after, self.before) {
-            (Some(after), _) => printer.tail(journal(after), self.follow).await?,
+            (Some(after), _) => printer.tail(cursor_after(after), self.follow).await?,
             (None, None) if !is_filtered => {
                 // Every record matches, so the first one to list is known without a search.
                 let after = latest_seq(client).await?.saturating_sub(self.lines);
-                printer.tail(journal(after), self.follow).await?;
+                printer.tail(cursor_after(after), self.follow).await?;
             }
             (None, before) => {
                 let before = match before {
@@ -101,7 +102,7 @@ impl Tail {
                 };
                 // Search backward from `before`. The search also positions the cursor for `--follow`, so the 0 has no
                 // effect.
-                let mut journal = journal(0);
+                let mut journal = cursor_after(0);
                 printer.newest(&mut journal, before, self.lines).await?;
                 if self.follow {
                     printer.tail(journal, self.follow).await?;
@@ -115,7 +116,7 @@ impl Tail {
         Ok(())
     }
 
-    /// Says how to find changes, if routine records have crowded them out.
+    /// Returns advice on finding configuration changes, if only bulk records and the records of jobs were listed.
     const fn advice(&self, listed: &ListedKinds) -> Option<&'static str> {
         if listed.has_others || self.kind.is_some() {
             return None;
@@ -126,7 +127,7 @@ impl Tail {
                  --kind edit_user",
             );
         }
-        if listed.has_reports && !listed.has_jobs {
+        if listed.has_bulk && !listed.has_jobs {
             return Some("note: these are all usage reports or other routine records; to find a change, add --audit");
         }
         None
@@ -154,7 +155,7 @@ async fn latest_seq(client: &Client) -> Result<u64, Failure> {
 /// Which sorts of records have been listed.
 #[derive(Default)]
 struct ListedKinds {
-    has_reports: bool,
+    has_bulk: bool,
     has_jobs: bool,
     has_others: bool,
 }
@@ -163,7 +164,7 @@ impl ListedKinds {
     fn add(&mut self, record: &Value) {
         let command = record.pointer(pointer!(JournalRecord.command)).and_then(Value::as_str);
         match CommandKind::ALL.iter().find(|kind| Some(kind.name()) == command) {
-            Some(kind) if kind.class() == Class::Bulk => self.has_reports = true,
+            Some(kind) if kind.class() == Class::Bulk => self.has_bulk = true,
             Some(kind) if JOB_KINDS.contains(kind) => self.has_jobs = true,
             Some(_) | None => self.has_others = true,
         }
@@ -173,12 +174,12 @@ impl ListedKinds {
 /// Shows on a terminal how far a search has come. A search that needs only one request shows nothing.
 struct Progress {
     spinner: Option<ProgressBar>,
-    reads_reports: bool,
+    reads_bulk: bool,
 }
 
 impl Progress {
     fn show(&mut self, position: u64) {
-        let advice = if self.reads_reports { "; --audit is faster" } else { "" };
+        let advice = if self.reads_bulk { "; --audit is faster" } else { "" };
         let message = format!("searching the journal at record {position}{advice}");
         self.spinner.get_or_insert_with(|| print::spinner(message.clone())).set_message(message);
     }
@@ -195,8 +196,8 @@ impl Drop for Progress {
 /// Prints records as they arrive, with a single header.
 struct Printer<'a> {
     context: &'a Context,
-    /// True if the search has to read all usage reports.
-    reads_reports: bool,
+    /// True if the search has to read the bulk records too, which makes it slow.
+    reads_bulk: bool,
     needs_header: bool,
     listed: ListedKinds,
 }
@@ -218,7 +219,7 @@ impl Printer<'_> {
 
     /// Returns a callback for a search. Dropping it removes the progress from the terminal.
     fn progress(&self) -> impl FnMut(u64) + use<> {
-        let mut progress = Progress { spinner: None, reads_reports: self.reads_reports };
+        let mut progress = Progress { spinner: None, reads_bulk: self.reads_bulk };
         move |position| progress.show(position)
     }
 
@@ -247,7 +248,7 @@ impl Printer<'_> {
             );
         }
         if records.len() < count && searched_to > 1 {
-            let advice = if self.reads_reports { ", or skip the usage reports with --audit" } else { "" };
+            let advice = if self.reads_bulk { ", or skip the usage reports with --audit" } else { "" };
             out.say(&format!("search stopped at record {searched_to}; continue with --before {searched_to}{advice}"));
         }
         Ok(())

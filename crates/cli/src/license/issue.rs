@@ -72,7 +72,7 @@ pub(crate) struct Issue {
 #[derive(Debug, Clone)]
 struct Quota {
     amount: Amount,
-    /// True if the unit was probably forgotten.
+    /// True if the value has no unit, such as GB, and is so small that the user has probably forgotten it.
     lacks_unit: bool,
 }
 
@@ -95,7 +95,7 @@ struct SignedLicense<'a> {
     document: String,
     /// The ids of the licenses that are removed by the same write.
     replaced: Vec<String>,
-    /// The licenses that need a separate write, because the cluster's rules are older than version 9.
+    /// The licenses that a second write must remove, because the cluster is too old to do so while it installs one.
     to_remove: Vec<&'a License>,
 }
 
@@ -133,11 +133,11 @@ impl Issue {
         // The key is only needed, and only created, if a license has to change.
         let mut issuer = None;
         let mut signed = Vec::new();
-        if targets.iter().any(|target| target.current().is_none()) {
+        if targets.iter().any(|target| target.up_to_date_license().is_none()) {
             let issuer = issuer.insert(Issuer::load(&client, self.key).await?);
             let cluster = client.cluster().await?;
             // Everything is signed first, so that an invalid amount fails before anything is changed.
-            for target in targets.iter().filter(|target| target.current().is_none()) {
+            for target in targets.iter().filter(|target| target.up_to_date_license().is_none()) {
                 signed.push(target.sign(issuer, &cluster)?);
             }
             issuer.prepare(context, &client).await?;
@@ -146,7 +146,7 @@ impl Issue {
         let mut signed = signed.into_iter();
         let mut items = Vec::new();
         for target in &targets {
-            let (action, license) = if let Some(current) = target.current() {
+            let (action, license) = if let Some(current) = target.up_to_date_license() {
                 context.out.say(&format!("unchanged: {}", target.amount.describe()));
                 let json = installed.rows(print::ITEMS).iter().find(|row| row["id"] == *current.id);
                 ("unchanged", json.cloned().unwrap_or_default())
@@ -215,9 +215,10 @@ impl<'a> Target<'a> {
     fn new(amount: Amount, expires: Option<Moment>, installed: &'a [License]) -> Result<Target<'a>, Failure> {
         // A license with a `Program` term is verified by the vendor's own program. That program rejects every seat of
         // its type once a license from anyone else adds to the type, so issuing one would lock its users out.
-        let is_site_bound = |license: &&License| license.terms.iter().any(|term| matches!(term, Term::Program { .. }));
+        let has_program_term =
+            |license: &&License| license.terms.iter().any(|term| matches!(term, Term::Program { .. }));
         if let Amount::Seats(name, _) = &amount
-            && amount.granted_by(installed.iter().filter(is_site_bound)) > 0
+            && amount.granted_by(installed.iter().filter(has_program_term)) > 0
         {
             let message = format!("cannot issue seats of {name}: a vendor licenses this seat type for its own program");
             return Err(Failure::refused(message).hint("ask the vendor for more seats, or choose another type name"));
@@ -235,7 +236,7 @@ impl<'a> Target<'a> {
     }
 
     /// Returns the installed license if it already grants exactly the requested amount, with the same expiry.
-    fn current(&self) -> Option<&'a License> {
+    fn up_to_date_license(&self) -> Option<&'a License> {
         let [license] = self.previous[..] else { return None };
         let is_unchanged = self.amount.granted_by([license]) == self.amount.number() && license.expires == self.expires;
         is_unchanged.then_some(license)
@@ -358,7 +359,8 @@ impl Issuer {
             None => config_dir()?.join(KEY_FILE),
         };
 
-        // Any other problem, including a dangling symlink, is reported below. An existing key is never overwritten.
+        // A key is only generated if nothing exists at the path, so none is ever overwritten. A dangling symlink or an
+        // unreadable file causes an error when it is read below.
         let is_new =
             is_default && path.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
         let key = if is_new {

@@ -225,6 +225,8 @@ impl LicenseCommand {
                 let request = Request::licenses().query("all", true);
                 let page = Response::<types::Page<types::License>>::to(request, &context.client.connect()?).await?;
                 if context.out.is_table() {
+                    // `unused` is only set on the cluster's initial built-in license, while no slave reports the value
+                    // that it limits.
                     context
                         .out
                         .if_empty("no licenses found")
@@ -279,6 +281,7 @@ fn print_license(
         }
     }
 
+    // The default features of a native license only matter to Splunk's API, so a table omits them.
     if context.out.is_table() && vendors::hides_features(license["format"].as_str().unwrap_or_default(), terms) {
         fields.retain(|(_, at, _)| *at != volume!(features));
     }
@@ -328,10 +331,14 @@ fn keygen(context: &Context, kind: KeyKind, out: PathBuf, public: Option<PathBuf
     ];
 
     // A failure leaves neither file. A stray public key could be taken for that of an older private key, and be trusted.
-    files::write_new(&public, public_key.to_pem().as_bytes(), false)?;
-    // Only this file is private. Each `keep_if_shown` removes its file if the result that it gets is a failure.
-    let written = files::write_new(&out, private_pem.as_bytes(), true);
-    keep_if_shown(&public, written.and_then(|()| keep_if_shown(&out, context.out.one(&output, &fields))))?;
+    let is_private = false;
+    files::write_new(&public, public_key.to_pem().as_bytes(), is_private)?;
+    let is_private = true;
+    let written = files::write_new(&out, private_pem.as_bytes(), is_private);
+
+    // Each `keep_if_shown` removes its file if the result that it gets is a failure.
+    let written_and_shown = written.and_then(|()| keep_if_shown(&out, context.out.one(&output, &fields)));
+    keep_if_shown(&public, written_and_shown)?;
     context.out.say("keep the private key offline; to trust the public key, run: quartermaster key trust FILE");
     Ok(())
 }

@@ -29,7 +29,8 @@ use crate::{Context, Failure, print, warnings};
 pub(crate) const LISTS: &str = "lists";
 /// Maximum number of entries in a warning. The command that restores them is always complete.
 const MAX_NAMED_ENTRIES: usize = 50;
-/// Maximum number of writes. Each conflict means that another edit has succeeded, so this many can run at once.
+/// Maximum number of attempts to write. An attempt only conflicts if another edit has succeeded, so up to this many
+/// concurrent edits all succeed in the end.
 const MAX_ATTEMPTS: u32 = 100;
 /// Maximum pause after a conflict, in milliseconds. It is random, so that the same edits do not collide again.
 const MAX_PAUSE_MS: u64 = 200;
@@ -80,7 +81,7 @@ pub(crate) struct Editor<'a> {
     required_options: String,
     /// The version that was read last.
     etag: Option<String>,
-    /// What the next write removes without having been asked to.
+    /// The entries that the next write removes, other than those that the user has named with `--remove`.
     losses: Vec<Loss>,
     /// The losses that the user has been warned about.
     announced: Vec<Loss>,
@@ -110,7 +111,8 @@ impl<'a> Editor<'a> {
         }
     }
 
-    /// Sets the options without which the command would fail, or would change something else.
+    /// Sets options to include in the printed command that restores lost entries. Without them, that command would
+    /// fail, or would change something else.
     pub(crate) fn require_options(&mut self, options: String) {
         self.required_options = options;
     }
@@ -125,9 +127,10 @@ impl<'a> Editor<'a> {
 
         let reply = match self.client.send(request).await {
             Ok(reply) => reply,
+            Err(error) if !self.mode.replaces() => return Err(error.into()),
             // Even a replacement stops if the cluster is unavailable (`tried` lists the nodes that failed) or the
             // credentials are wrong. Its write would time out again, or count a second time toward a lockout.
-            Err(error) if !self.mode.replaces() || !error.tried().is_empty() => return Err(error.into()),
+            Err(error) if !error.tried().is_empty() => return Err(error.into()),
             Err(error @ ClientError::Refused { status: 401, .. }) => return Err(error.into()),
             Err(ClientError::Refused { status: 404, .. }) => return Ok(None),
             Err(_) => {

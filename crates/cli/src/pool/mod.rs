@@ -144,7 +144,8 @@ const COLUMNS: [Field; 11] = [
     ("ADJUSTED", pointer!(Pool.adjusted_bytes), Kind::Bytes),
 ];
 
-/// The columns of table output, most useful first, because a narrow terminal drops the last ones.
+/// The columns of table output, most useful first, because a narrow terminal drops the last ones. Compared with
+/// `COLUMNS`, STATE and GATE come before WARNINGS, and ADJUSTED is omitted.
 const TABLE_COLUMNS: [Field; 10] = [
     COLUMNS[0], COLUMNS[1], COLUMNS[2], COLUMNS[3], COLUMNS[7], COLUMNS[9], COLUMNS[4], COLUMNS[5], COLUMNS[6],
     COLUMNS[8],
@@ -155,7 +156,9 @@ fn table_columns(pools: &serde_json::Value) -> Vec<Field> {
     let mut columns = TABLE_COLUMNS.to_vec();
     let mut items = pools["items"].as_array().into_iter().flatten();
     if items.any(|pool| pool.pointer(pointer!(Pool.adjusted_bytes)).is_some_and(serde_json::Value::is_u64)) {
-        columns.insert(4, COLUMNS[10]);
+        let [.., adjusted] = COLUMNS;
+        let after_used_today = 4;
+        columns.insert(after_used_today, adjusted);
     }
     columns
 }
@@ -198,7 +201,7 @@ impl PoolCommand {
             PoolCommand::Create { name, stack, quota, slaves, description, owner, gate, replay } => {
                 let GateSettings { near_at, close_at, warn_only } = gate.into_settings(&client).await;
                 let description = description.unwrap_or_default();
-                let slaves = members(&client, slaves).await?;
+                let slaves = resolve_slaves(&client, slaves).await?;
                 let request = Request::create_pool(&NewPool {
                     name,
                     stack,
@@ -227,7 +230,7 @@ impl PoolCommand {
                     warn_only,
                 };
                 if no_slaves || !slaves.is_empty() {
-                    changes.slaves = Some(members(&client, slaves).await?);
+                    changes.slaves = Some(resolve_slaves(&client, slaves).await?);
                 }
                 if changes == PoolChanges::default() {
                     return Err(Failure::usage("nothing to change").hint("see quartermaster pool edit --help"));
@@ -251,7 +254,7 @@ impl PoolCommand {
 }
 
 /// Resolves the values of `--slave` to GUIDs.
-async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Failure> {
+async fn resolve_slaves(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Failure> {
     let slaves = labels::slaves(client, list::all(names)).await?;
     warnings::slave_names(client, &slaves).await;
     Ok(slaves)
@@ -261,6 +264,7 @@ async fn members(client: &Client, names: Vec<Names>) -> Result<Vec<String>, Fail
 async fn show(context: &Context, client: &Client, name: &str) -> Result<(), Failure> {
     let pool = Response::<Pool>::to(Request::pool(name), client).await?;
     context.out.one(&pool.json, &FIELDS)?;
+    // These names end in `*` but are not patterns, because they were stored before the cluster supported patterns.
     warnings::stored_literals(&pool.literal_slaves);
     if !context.out.is_table() {
         return Ok(());

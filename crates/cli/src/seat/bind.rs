@@ -42,8 +42,8 @@ const COLUMNS: [Field; 3] = [
 ];
 
 /// The fields of a binding. *Outside* seats are in use without a session in the cluster, and *unmatched* ones have a
-/// session but are not listed by the server. *Withheld* seats are not granted until the next reading, because the
-/// server may have refused a job.
+/// session but are not listed by the server. *Withheld* seats look free, but the server may just have refused them to a
+/// job, so they are not granted again until the next reading.
 const FIELDS: [Field; 11] = [
     ("Source", pointer!(SeatType.binding, SeatBinding.source), Kind::Plain),
     ("Feature", pointer!(SeatType.binding, SeatBinding.feature), Kind::Plain),
@@ -174,16 +174,19 @@ fn is_bound(seat_type: &Value) -> bool {
 /// Prints a seat type, with its binding if it has one.
 pub(super) fn show(context: &Context, seat_type: &Value) -> Result<(), Failure> {
     let binding: &[Field] = if is_bound(seat_type) { &FIELDS } else { &[] };
-    // The binding goes after "Free", and "Available" goes before it.
-    let fields = with_fields(context, &TYPE, binding, 5);
-    let fields = with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], 4);
+    // The resulting order is "Available", "Free", and then the fields of the binding.
+    let free_index = 4;
+    let fields = with_fields(context, &TYPE, binding, free_index + 1);
+    let fields = with_fields(context, &fields, &[("Available", AVAILABLE, Kind::Plain)], free_index);
     context.out.one(seat_type, &[&fields[..], &SHARING].concat())
 }
 
 /// Returns the columns for a page of seat types. Those for bindings only appear if a type has one.
 pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
     let types = page.pointer(print::ITEMS).and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
-    let mut columns = with_fields(context, &TYPES, if types.iter().any(is_bound) { &COLUMNS } else { &[] }, 4);
+    let binding: &[Field] = if types.iter().any(is_bound) { &COLUMNS } else { &[] };
+    let free_index = 3;
+    let mut columns = with_fields(context, &TYPES, binding, free_index + 1);
 
     if context.out.is_table() {
         // A table shows AVAILABLE instead of FREE, unless the node is older than 0.6 and does not report it.
@@ -192,7 +195,7 @@ pub(super) fn columns(context: &Context, page: &Value) -> Vec<Field> {
         }
         columns.retain(|(_, at, _)| *at != pointer!(SeatType.free));
     }
-    with_fields(context, &columns, &[("AVAILABLE", AVAILABLE, Kind::Plain)], 3)
+    with_fields(context, &columns, &[("AVAILABLE", AVAILABLE, Kind::Plain)], free_index)
 }
 
 /// Inserts fields at an index. In CSV they go last, because programs may read the columns by position.

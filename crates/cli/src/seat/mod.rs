@@ -340,6 +340,7 @@ async fn list(context: &Context) -> Result<(), Failure> {
 fn session_columns(context: &Context) -> [Field; 10] {
     let mut columns = SESSIONS;
     if !context.out.is_csv() {
+        // Move the last column, HELD FOR, in front of SINCE and ENDS.
         columns[SESSIONS.len() - 3..].rotate_right(1);
     }
     columns
@@ -352,6 +353,7 @@ fn queue_columns(context: &Context, queue: &Value) -> Vec<Field> {
         return columns;
     }
 
+    // Move the last two columns, REASON and LIMIT OF, in front of CLIENT.
     columns[3..].rotate_right(2);
     let mut entries = queue.pointer(print::ITEMS).and_then(Value::as_array).into_iter().flatten();
     if entries.all(|entry| entry.pointer(pointer!(Seat.limit_of)).is_none()) {
@@ -363,7 +365,7 @@ fn queue_columns(context: &Context, queue: &Value) -> Vec<Field> {
 /// Reserves seats for a user or group. The cluster accepts a name that does not exist and still keeps the seats from
 /// everyone else, so such a name gets a warning.
 async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> Result<(), Failure> {
-    let holder = match principal.split_once(':') {
+    let look_up_principal = match principal.split_once(':') {
         Some(("user", user)) => Request::user(user),
         Some(("group", group)) => Request::user_group(group),
         _ => return Err(Failure::usage(format!("ambiguous name: use user:{principal} or group:{principal}"))),
@@ -372,7 +374,7 @@ async fn reserve(context: &Context, name: &str, principal: &str, seats: u64) -> 
     let client = context.client.connect()?;
     let request = Request::reserve_seats(name, principal, &NewReservation::new(seats));
     let seat_type = client.send(request).await?.json()?;
-    if seats > 0 && matches!(client.send(holder).await, Err(ClientError::Refused { status: 404, .. })) {
+    if seats > 0 && matches!(client.send(look_up_principal).await, Err(ClientError::Refused { status: 404, .. })) {
         print::say(&format!(
             "warning: {principal} not found; the seats stay unused until you create it or remove the reservation"
         ));
@@ -421,7 +423,8 @@ async fn borrow(context: &Context, name: String, span: Duration, file: Option<&P
     }
 }
 
-/// Explains why a seat token that is still valid cannot borrow. The node responds as it does to an invalid token.
+/// Converts the error of a request to borrow. A seat token cannot borrow once the login that took the seat has ended.
+/// The node then responds with 401 although the token is still valid, so a hint explains the cause.
 async fn borrow_failure(client: &Client, error: ClientError) -> Failure {
     let is_rejected = matches!(error, ClientError::Refused { status: 401, .. });
     if is_rejected && client.whoami().await.is_ok_and(|caller| caller.seat.is_some()) {

@@ -50,7 +50,7 @@ impl RuleLists {
             && !self.deny_nobody
     }
 
-    /// Checks the syntax of the priorities, which depends on `--remove`.
+    /// Checks that each priority has the form `FOR=N`. With `--remove`, no number is needed, so nothing is checked.
     pub(super) fn check(&self) -> Result<(), Failure> {
         self.given_priorities().map(drop)
     }
@@ -103,8 +103,8 @@ impl RuleLists {
                 "to shut someone out, use --deny FOR --append; to allow only certain users, use --allow on its own",
             ));
         }
-        // The first allow list shuts out everyone else. If `rules` could not be read, it is unknown whether this is the
-        // first.
+        // Adding an allow list to a type that had none shuts out everyone who is not on it. `rules` is `None` if they
+        // could not be read, and it is then unknown whether the type had a list.
         if current.is_none() && rules.is_some() {
             editor.note_loss("the access of everyone who is not listed".to_owned(), "--allow-all".to_owned());
         }
@@ -142,7 +142,8 @@ impl RuleLists {
         parse_priorities(&new).map(Some)
     }
 
-    /// Returns the values of `--priority`, in the same form as the current ones.
+    /// Returns the values of `--priority`. Unless they are to be removed, they are parsed and formatted again, so that
+    /// they can be compared as text with the current ones.
     fn given_priorities(&self) -> Result<Vec<String>, Failure> {
         let given = all(self.priorities.clone());
         if self.mode.remove { Ok(given) } else { Ok(format_priorities(&parse_priorities(&given)?)) }

@@ -1,4 +1,4 @@
-//! `seat take`: takes a seat with a full lease, or waits in the queue for one. On failure, no seat is held.
+//! `seat take`: takes a seat, or waits in the queue for one. On failure, no seat is held.
 //!
 //! *Workers* are the parallel tasks that a seat allows, out of a total that the seats of a type share. A *bound* type
 //! gets its seats from another license server. The command exits while the seat is held, so its caller has to send the
@@ -88,7 +88,8 @@ impl Take {
         let mut signal = None;
         let cancel = async { signal = Some(signals.next().await) };
         let progress = |text: &str| spinner.set_message(print::plain(text));
-        let response = client.check_out(&request, self.token_out.is_some(), cancel, progress).await;
+        let with_token = self.token_out.is_some();
+        let response = client.check_out(&request, with_token, cancel, progress).await;
         spinner.finish_and_clear();
         let response = match (response, signal) {
             (Ok(response), _) => response,

@@ -89,7 +89,8 @@ const COLUMNS: [Field; 7] = [
     ("LAST REPORT", pointer!(Slave.last_report), Kind::Time),
 ];
 
-/// The columns of table output, most useful first, because a narrow terminal drops the last ones.
+/// The columns of table output, most useful first, because a narrow terminal drops the last ones. Compared with
+/// `COLUMNS`, GUID comes last, and STATE replaces SILENT.
 const TABLE_COLUMNS: [Field; 7] = [
     COLUMNS[1],
     COLUMNS[2],

@@ -74,7 +74,8 @@ const SYNONYMS: [(&[&str], &[&str]); 4] = [
     (&["change", "configure", "edit", "modify", "set", "update"], &["edit", "set", "rules", "put", "apply"]),
 ];
 
-/// Replaces clap's suggestions with a specific tip or a synonym. Without either, it removes those that are unsafe.
+/// Replaces clap's suggestions with a specific tip or a synonym. If there is neither, keeps only those of clap's
+/// suggestions that are unlikely to lead to an unintended change.
 pub(super) fn correct(mut error: clap::Error, root: &Command, arguments: &[String]) -> clap::Error {
     let verb = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default();
     let before = arguments.iter().skip(1).take_while(|argument| **argument != verb);
@@ -107,8 +108,9 @@ fn synonym(parent: &Command, verb: &str) -> Option<&'static str> {
     names.iter().copied().find(|name| parent.find_subcommand(name).is_some())
 }
 
-/// Returns true if a command may be suggested because of its spelling. For a write, the verb must be a typo of its name,
-/// and must not be a typo of a read as well.
+/// Returns true if the command `name` may be suggested for the similarly spelled `verb`. Reads and groups of commands
+/// always may, and destructive commands never. For other writes, `verb` must be within one typo of `name`, and not
+/// within one typo of any word for reading.
 fn is_safe(parent: &Command, verb: &str, name: &str) -> bool {
     if READS.contains(&name) || parent.find_subcommand(name).is_some_and(Command::has_subcommands) {
         return true;

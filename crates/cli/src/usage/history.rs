@@ -147,7 +147,8 @@ impl History {
         if self.period.has_start() {
             say_if_not_kept(history.from, history.kept_from);
         }
-        if history.states.iter().any(|days| days.state == DayState::Unknown && Some(days.to) >= history.kept_from) {
+        let is_retained = |day: Date| history.kept_from.is_none_or(|first| day >= first);
+        if history.states.iter().any(|range| range.state == DayState::Unknown && is_retained(range.to)) {
             print::say(&format!(
                 "note: usage is incomplete or missing for {}",
                 DayState::Unknown.days_in(&history.states)

@@ -4,11 +4,11 @@
 //! *bound* seat stands for a feature of another license server, which enforces its own limit. A *suspension* is a time
 //! in which this process did not run, and so could not renew its leases.
 //!
-//! | | lease runs out | the same after a suspension, or a node says so | an operator releases it |
+//! | seat | lease ends despite retries | it ends in a suspension, or a node reports expiry | an operator releases it |
 //! |---|---|---|---|
 //! | licensed, or `--on-loss stop` | stop | pause, and get a seat again | stop |
 //! | bound | run on | run on, as outside use | stop |
-//! | `--on-loss continue` | run on | run on, and queue again unless it is bound | the same |
+//! | `--on-loss continue` | run on | run on, and queue again unless it is bound | as in the previous column |
 //!
 //! A `Slot` is the job's need for one seat, and a `Term` is the state of that seat since its last renewal. A background
 //! task does the renewing. `enforce` implements the first row of the table, and `tolerate` the other two. *Outside use*
@@ -37,7 +37,7 @@ enum Trouble {
 }
 
 /// Returns the time until the job must be told to stop. The job gets the last tenth of the lease to exit, up to
-/// [`MAX_NOTICE`]: with a lease of 60 s and 20 s left, it is told in 14 s.
+/// [`MAX_NOTICE`] (30 s). With a lease of 60 s it gets 6 s, so if 20 s are left, it is told in 14 s.
 fn time_until_notice(term: &Term) -> Duration {
     term.time_left().saturating_sub(MAX_NOTICE.min(term.length / 10))
 }
@@ -45,14 +45,14 @@ fn time_until_notice(term: &Term) -> Duration {
 /// Returns the trouble with a seat, or `None` if the job can keep running on it. `resumed` is the end of the last
 /// suspension.
 fn trouble(term: &Term, resumed: Option<Instant>) -> Option<Trouble> {
+    let was_suspended_since_renewal = resumed.is_some_and(|at| at >= term.age.started);
     match term.end {
         Some(End::Released) => Some(Trouble::Final(term.clone())),
         Some(End::Expired) => Some(Trouble::Recoverable(term.clone())),
         None if !time_until_notice(term).is_zero() => None,
-        // The time is up. The job gets another chance if it was suspended since the last renewal, and that renewal is
-        // more than half a lease old. After a more recent one, it is the license that is ending, and renewing would not
-        // help.
-        None if resumed.is_some_and(|at| at >= term.age.started) && term.age.elapsed() > term.length / 2 => {
+        // The time is up. A job that was suspended had no chance to renew, so it may try now. However, if the time is
+        // up within half a lease of a renewal, the license itself is expiring, and renewing would not help.
+        None if was_suspended_since_renewal && term.age.elapsed() > term.length / 2 => {
             Some(Trouble::Recoverable(term.clone()))
         }
         None => Some(Trouble::Final(term.clone())),
@@ -81,7 +81,8 @@ impl Holder {
 
             control.send_modify(|control| control.is_paused = true);
             self.say(&format!("the lease of seat {} has run out; the program is paused", term.seat.seat));
-            // A machine that has just woken up may not have its network back, so even a job without `--wait` gets time.
+            // A machine that has just woken up may not have its network back. Even without `--wait`, the job therefore
+            // waits for the cluster for as long as a seat lasts without a renewal.
             let result = self.fill(slots, Wait::new(self.wait, term.max_age()), ended).await;
             match &result {
                 Ok(()) => self.say_holding(slots),
@@ -117,7 +118,7 @@ impl Holder {
                 resumed = Some(Instant::now());
             }
 
-            let mut pause = MAX_TICK;
+            let mut until_next_check = MAX_TICK;
             for term in slots.iter().filter_map(|slot| slot.term()) {
                 self.warn_of_overuse(&term);
                 // If this process was suspended during this very check, `resumed` is out of date. The result is then
@@ -128,9 +129,9 @@ impl Holder {
                     return trouble;
                 }
                 tick = tick.min(term.length / 10);
-                pause = pause.min(tick).min(time_until_notice(&term));
+                until_next_check = until_next_check.min(tick).min(time_until_notice(&term));
             }
-            let _timed_out = timeout(pause, any_change(slots)).await;
+            let _timed_out = timeout(until_next_check, any_change(slots)).await;
         }
     }
 
@@ -150,7 +151,8 @@ impl Holder {
 
             self.say(&format!("warning: {loss}; the program keeps running"));
             slots[0].seat = None;
-            match self.fill(slots, Wait::new(Some(Duration::MAX), Duration::MAX), ended).await {
+            let forever = Wait::new(Some(Duration::MAX), Duration::MAX);
+            match self.fill(slots, forever, ended).await {
                 Ok(()) => self.say_holding(slots),
                 Err(_) if ended.is_cancelled() => return,
                 Err(error) => {

@@ -83,7 +83,7 @@ impl From<Failure> for RunError {
     }
 }
 
-/// A job's need for one seat. It never has more than one.
+/// A job's need for one seat. A slot holds at most one seat at a time.
 struct Slot {
     /// The position on the command line.
     position: usize,
@@ -92,8 +92,8 @@ struct Slot {
     /// The seat that the running program was told about, or `None` before it starts. If that seat is lost, its
     /// replacement must have the same type, workers (parallel tasks) and features.
     promised: Option<Term>,
-    /// How often the job has returned the seats of the preceding slots, so that they would not be idle while it waited
-    /// for this one.
+    /// While the job waits for this slot, it may give back the seats of earlier slots so that others can use them. This
+    /// counts how often it has done so.
     returns: Returns,
 }
 
@@ -160,7 +160,7 @@ pub struct JobSeats {
     holder: Holder,
     /// Sorted by type, which is the order in which they are [waited for](waiting).
     slots: Vec<Slot>,
-    /// The sum of the waits before the program's starts.
+    /// The total time spent waiting for seats before each start of the program. It counts against `--wait`.
     waited: Duration,
     requeues: u16,
     was_stopped: bool,
@@ -222,8 +222,9 @@ impl JobSeats {
         self.holder.fill(&mut slots, wait, cancel).await?;
 
         // A refused program should not start again before the next reading, or it would use up all of its requeues at
-        // once. If the job has got a seat with the same id, the cluster has already made it wait for that reading.
-        // Otherwise, the job waits here for the default interval between readings, and then checks its seats again.
+        // once. A seat with the same id as before shows that the cluster has kept the job's place in the queue, and has
+        // made it wait for that reading. Otherwise, the job waits here for the default interval between readings, and
+        // then checks its seats again.
         let has_kept_id = slots.iter().filter_map(|slot| slot.term()).any(|term| refused_ids.contains(&term.seat.seat));
         if !refused_ids.is_empty() && !has_kept_id {
             cancel.run_until_cancelled(sleep_until(next_reading)).await;
@@ -273,7 +274,7 @@ impl JobSeats {
         true
     }
 
-    /// Returns all seats.
+    /// Gives all seats back to the cluster.
     pub async fn release(&mut self) {
         let holder = &self.holder;
         let release = async |seat: SupervisedSeat| {

@@ -156,9 +156,9 @@ impl Holder {
             self.say(&format!("warning: {prefix}the seat is lost, because {cause}; starting over"));
         }
 
-        // If this slot had a seat before, that seat and those of the later slots are returned first, so that the job
-        // takes them in order again. Both kinds of `JobEnd` keep its place in the queue, but `Unused` is only for a
-        // program that has not started.
+        // If this slot had a seat before, that seat and those of the later slots are given back first, so that the job
+        // takes them in order again. `Unused` tells the cluster that the program has not started. For one that has,
+        // `Refused` is sent although nothing was refused, because it also keeps the job's place in the queue.
         let (earlier, rest) = slots.split_at_mut(index);
         let has_started = rest[0].promised.is_some();
         if has_started || rest[0].seat.is_some() {
@@ -177,7 +177,8 @@ impl Holder {
         // lost.
         let give_up = cancel.child_token();
         let request = slot.next_request(wait);
-        // `short_lease` only applies to a bound seat, whose expiry does not stop the job without `--on-loss stop`.
+        // `short_lease` asks for a shorter lease on a bound seat, so that a crashed job frees it sooner. Other seats
+        // ignore it. With `--on-loss stop` it is not requested, because a brief outage would then stop the job.
         let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
         let take = async {
             let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
@@ -207,8 +208,8 @@ impl Holder {
     }
 }
 
-/// Returns seats that the job is about to ask for again, so that it keeps its places in their queues. A seat that
-/// cannot be returned in time is an error, because the job would otherwise hold two.
+/// Gives back seats that the job is about to ask for again, and keeps its places in their queues. It is an error if a
+/// seat cannot be given back in time, because the job would then hold two of that type.
 pub(super) async fn give_back(slots: &mut [&mut Slot], end: JobEnd, wait: Wait) -> Result<(), RunError> {
     let seats = slots.iter_mut().filter_map(|slot| slot.seat.take());
     for result in join_all(seats.map(|seat| seat.release(Some(end), wait.left()))).await {

@@ -23,7 +23,8 @@ const PIPE: &str = "its standard input is a pipe, which cannot be read twice; re
 /// The state of a program's input before it starts.
 pub(super) struct Input {
     standard: Position,
-    /// Records the traffic on standard input, if that is an open pipe and can be watched.
+    /// An inotify descriptor that gets an event when standard input is read or written. It is only set if standard
+    /// input is an open, empty pipe that can be watched.
     traffic: Option<OwnedFd>,
     /// An argument that names a pipe, as `<(command)` does.
     piped_argument: Option<String>,
@@ -70,14 +71,14 @@ impl Input {
     /// Fails with the reason if it is already clear that the input cannot be restored.
     pub(super) fn check(&self) -> Result<(), String> {
         match (&self.standard, &self.piped_argument) {
-            (Position::OpenPipe { .. }, _) if !self.is_unused_pipe() => Err(PIPE.to_owned()),
+            (Position::OpenPipe { .. }, _) if !self.has_pipe_stayed_empty() => Err(PIPE.to_owned()),
             (_, Some(path)) => Err(format!("its argument {path} is a pipe, which cannot be read twice; use a file")),
             (_, None) => Ok(()),
         }
     }
 
-    /// Returns true if standard input is a pipe that is known to have carried no byte since the mark.
-    fn is_unused_pipe(&self) -> bool {
+    /// Returns true if standard input is a pipe that is known to have carried no data since this `Input` was created.
+    fn has_pipe_stayed_empty(&self) -> bool {
         let Some(traffic) = &self.traffic else { return false };
         // FIONREAD returns the number of unread bytes. The pipe must be empty, and the watch must have no events.
         ioctl_fionread(stdin()) == Ok(0) && ioctl_fionread(traffic) == Ok(0)

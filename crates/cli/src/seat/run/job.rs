@@ -33,8 +33,9 @@ use crate::seat::signals::{Signals, TERMINATING, not_ignored};
 const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
 /// The time after an exit in which the remaining processes may still be about to end, or to become daemons.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
-/// Limits of the interval between scans while the program runs undisturbed. A signal to the whole group kills parents
-/// without notice, so only an earlier scan can tell their children from daemons.
+/// Limits of the interval between scans while the program runs undisturbed. These scans are needed because a signal to
+/// the whole group can kill a parent at any time. Its children then look like daemons, unless an earlier scan has
+/// recorded them as members.
 const MIN_SAMPLING_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_SAMPLING_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum interval between scans while the job is paused or being stopped.
@@ -60,7 +61,8 @@ struct Cancellation {
 pub(super) struct Job {
     program: Pid,
     wrapper: Pid,
-    /// The wrapper's process group, in which the program normally starts. It may have no id.
+    /// The wrapper's process group, in which the program normally starts. It is `None` if the group has no id here, as
+    /// when it was created outside this PID namespace.
     group: Option<Pid>,
     /// The group that the program was started in instead; see [`platform::needs_own_group`].
     own_group: Option<Pid>,
@@ -80,10 +82,11 @@ pub(super) struct Job {
 
     exit: Option<ProgramExit>,
     has_announced_linger: bool,
-    /// A terminating signal that came too late for the program, and so applies to `seat run` itself.
+    /// A terminating signal that arrived after the program's exit, and so applies to `seat run` itself.
     late_signal: Option<i32>,
     last_cancellation: Option<Cancellation>,
-    /// The signal that the program has died of in effect, because it was paused and had to be killed instead.
+    /// A terminating signal that the program could not handle because it was paused. The program gets SIGKILL instead,
+    /// but the outcome reports this signal.
     unhandled_signal: Option<i32>,
     /// The last time that somebody sent SIGTERM to the whole group.
     group_terminated: Option<Instant>,
@@ -271,7 +274,8 @@ impl Job {
         table
     }
 
-    /// Returns true if the job got a terminating signal recently, or since shortly before the program's exit.
+    /// Returns true if the job got a terminating signal within the last `MAX_NOTICE`. Once the program has exited,
+    /// every signal since `MAX_NOTICE` before that exit counts.
     fn was_interrupted(&self) -> bool {
         let witnessed = self.terminating.iter().chain(&[SIGKILL]).filter_map(|signal| self.relay.witnessed_at(*signal));
         let latest = witnessed.chain(self.last_cancellation.map(|cancellation| cancellation.at)).max();
@@ -290,7 +294,8 @@ impl Job {
     }
 
     fn clean_up(&self) {
-        // The group can only have processes left if they could not be listed.
+        // All known members have exited. Kill the program's own group anyway, in case the scans could not list
+        // processes.
         self.signal_own_group(Signal::KILL);
 
         let daemons = self.members.daemons();
@@ -350,7 +355,7 @@ impl Job {
     fn linger_deadline(&self) -> Option<Instant> {
         let limit = match self.linger {
             Linger::For(limit) => limit,
-            // Somebody has cancelled the job, and not just its launcher.
+            // A terminating signal is meant to cancel the whole job, including its background processes.
             Linger::Forever if self.was_interrupted() => SETTLING_TIME,
             Linger::Forever => return None,
         };
@@ -365,8 +370,9 @@ impl Job {
         before_loss.into_iter().chain(after_notice).min()
     }
 
-    /// Returns the terminating signal that has waited too long for the end of a pause. Schedulers send CONT and TERM
-    /// together, so a signal just before the pause counts too.
+    /// Returns the terminating signal that a pause has kept the program from handling for too long. A signal just
+    /// before the pause counts too: a scheduler cancels a suspended job by sending CONT and TERM together, and the job
+    /// is then paused at once if its lease has run out.
     fn overdue_signal(&self) -> Option<i32> {
         let paused_since = self.paused_since?;
         let Cancellation { signal, at } = self.last_cancellation?;
@@ -465,8 +471,8 @@ impl Job {
         let terminated_group = if is_group_terminated { self.group } else { None };
         // The loop below skips the group that gets, or has just got, the signal as a whole.
         let spared_group = self.own_group.or(terminated_group);
-        // The program's own group has already been forwarded a recent SIGTERM, unless that came after the program's
-        // exit.
+        // If the wrapper's group has just got SIGTERM, `handle_signal` has forwarded it to the program's own group, so
+        // it is not sent again. A late signal is the exception, because nothing is forwarded after the program's exit.
         if !is_group_terminated || self.late_signal.is_some() {
             self.signal_own_group(Signal::TERM);
         }
@@ -489,7 +495,8 @@ impl Job {
         self.signal_own_group(Signal::KILL);
     }
 
-    /// Processes that somebody else has stopped are left alone, so that [`Job::resume`] does not undo a Ctrl-Z.
+    /// Suspends the members. Those that are already suspended are not recorded, so that [`Job::resume`] does not undo a
+    /// Ctrl-Z.
     fn pause(&mut self) {
         for (pid, process) in self.members.running() {
             if !process.is_stopped {
@@ -521,8 +528,8 @@ impl Job {
 /// Prepares to find the processes of a job that is about to start in the wrapper's `group`.
 fn members_before_start(wrapper: Pid, group: Option<Pid>) -> Members {
     let supervisor = process::getpid();
-    // Both processes are in the same session. The wrapper's is read first, because QEMU makes up the entry in `/proc`
-    // that a process reads about itself.
+    // The wrapper and the supervisor are in the same session. The wrapper is looked up first, because under QEMU's
+    // emulation, a process gets made-up values when it reads its own entry in `/proc`.
     let session = Pid::as_raw(processes::session_of(wrapper).or_else(|| processes::session_of(supervisor)));
 
     // If orphans are not adopted and the program has no group of its own, they can only be found in the wrapper's

@@ -67,7 +67,8 @@ Exit codes: the program's own, or 128 plus the number of the signal that killed 
   126  the program could not be started
   127  the program was not found";
 
-/// No seat became free in time, or a seat was lost. This is `EX_TEMPFAIL`; our usual codes would look like the program's.
+/// No seat became free in time, or a seat was lost. This is `EX_TEMPFAIL`. The small exit codes of the other commands
+/// could be mistaken for the program's own.
 pub(super) const NO_SEAT: u8 = 75;
 /// Any other failure of quartermaster. This code and the next two match those of `env` and `timeout`.
 pub(crate) const FAILED: u8 = 125;
@@ -131,7 +132,8 @@ impl Linger {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Outcome {
     Exited(u8),
-    /// Killed by SIGINT. A shell aborts its script only then; it takes exit code 130 to mean that Ctrl-C was handled.
+    /// Killed by SIGINT. This differs from exiting with code 130, because a shell only aborts its script if the command
+    /// has died of the signal.
     Interrupted,
 }
 
@@ -217,7 +219,8 @@ impl Run {
         JobSeats::new(client.clone(), requests, policy, messages::say)
     }
 
-    /// Takes the seats. A type's name may contain `=`, so if a type is unknown, the arguments are tried as whole names.
+    /// Takes the seats. `a=2` normally means two workers of type `a`, but a type may also be named `a=2`. If a type is
+    /// unknown, the request is therefore repeated with each whole argument as the name.
     async fn take_seats(
         &self,
         seats: &mut JobSeats,
@@ -279,7 +282,7 @@ impl Run {
             }
             taken.map_err(|error| nested::explain(error, &context.client, &requests))?;
 
-            let input = self.mark_input();
+            let input = self.record_input_state();
             let spawn = || self.spawn(context, &seats.promised());
             let may_requeue = input.is_some();
             let job = match Job::start(spawn, signals, wrapper, self.linger, may_requeue) {
@@ -304,7 +307,7 @@ impl Run {
     }
 
     /// Remembers the state of the program's input, if the job may be requeued.
-    fn mark_input(&self) -> Option<Input> {
+    fn record_input_state(&self) -> Option<Input> {
         if self.requeue_on.is_empty() {
             return None;
         }
@@ -332,8 +335,8 @@ impl Run {
         }
     }
 
-    /// Holds the seats until the last process of the job has exited. If the job is to queue again, the result has the
-    /// signals for that wait. Otherwise, the seats are returned.
+    /// Holds the seats until the last process of the job has exited. If the job is requeued, returns `Continue` with
+    /// the signal stream to watch while it waits. Otherwise, gives the seats back and returns `Break`.
     async fn run_job(&self, mut job: Job, seats: &mut JobSeats, input: Option<Input>) -> ControlFlow<Outcome, Signals> {
         // This is the time between SIGTERM and SIGKILL: half of the shortest lease, up to a maximum.
         let notice = seats.promised().iter().map(|term| term.length / 2).fold(MAX_NOTICE, Duration::min);
@@ -375,7 +378,7 @@ fn variables(seats: &[&Term]) -> Vec<(&'static str, String)> {
         ("QUARTERMASTER_WORKERS", list(|term| term.seat.workers)),
     ];
 
-    // A feature that was licensed for one seat type must not unlock it for another.
+    // The variable does not say which seat a feature belongs to, so it only lists those that all verified seats have.
     let features = seats.iter().filter_map(|term| Some(term.verified.as_ref()?.features.clone()));
     if let Some(common) = features.reduce(|common, next| &common & &next) {
         variables.push(("QUARTERMASTER_FEATURES", Vec::from_iter(common).join("\n")));

@@ -54,7 +54,7 @@ impl Process {
     /// Parses a line of `ps` into an id and its process. Returns `None` for a zombie.
     fn from_ps(line: &str) -> Option<(i32, Process)> {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        // The start time has five words, so the name begins with the eleventh.
+        // Five columns of one word each are followed by the five words of the start time. The rest is the name.
         let ([pid, parent, group, session, state, started @ ..], name) = fields.split_at_checked(10)? else {
             return None;
         };

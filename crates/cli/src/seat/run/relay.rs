@@ -74,7 +74,8 @@ impl Relay {
         self.witness.as_ref().map(|witness| Pid::from_child(&witness.child).as_raw_pid())
     }
 
-    /// Returns the time at which `signal` was seen to reach the group, until [`Relay::next`] has returned that signal.
+    /// Returns the time at which `signal` was seen to reach the group. That time is forgotten once [`Relay::next`] has
+    /// returned the signal.
     pub(super) fn witnessed_at(&self, signal: i32) -> Option<Instant> {
         self.witnessed.get(&signal).copied()
     }
@@ -144,10 +145,11 @@ impl Relay {
 
     /// Records the signal that has killed the witness, and starts a new one.
     fn replace_witness(&mut self, signal: Option<i32>) {
-        // A witness that exits by itself would do so again.
+        // A witness that has exited without a signal is not replaced, because the next one would exit too.
         let Some(signal) = signal else { return };
         self.witnessed.insert(signal, Instant::now());
-        // A group without an id can be inherited, but not joined.
+        // The first witness inherited the group from this process, which has since left it. A new witness has to join
+        // the group by its id, so none is started if there is no id.
         self.witness = self.group.and_then(|group| Witness::start(Some(group)).ok());
     }
 }
@@ -174,7 +176,8 @@ impl Witness {
         Ok(Witness { child, socket })
     }
 
-    /// Makes it echo a byte. A process with a fatal signal pending cannot do that, so the result is never out of date.
+    /// Checks that the witness echoes a byte, which it cannot do once a fatal signal is pending. This detects a signal
+    /// even before the witness has exited. A witness that does not respond in time counts as alive.
     fn is_alive(&mut self) -> bool {
         // Ctrl-Z stops the witness along with the job.
         processes::signal(Pid::from_child(&self.child).as_raw_pid(), Signal::CONT);
