@@ -51,7 +51,8 @@ pub enum SignInError {
 }
 
 impl SignInError {
-    /// Returns the full reason, for the log and for administrators. Other errors are reported like those of any request.
+    /// Returns the full reason, for the log and for administrators. Returns `None` for an API error other than a
+    /// refusal, because the request pipeline reports those.
     #[must_use]
     pub fn for_operators(&self) -> Option<String> {
         match self {
@@ -119,6 +120,7 @@ pub async fn job(cx: &Context, head: &Head, request: &IdTokenRequest) -> Result<
     let (user, rule) = trusting_user(&view.state, provider, &claims, request.username.as_deref())?;
     let identity = identity(provider, &claims.text("sub").unwrap_or_default());
 
+    // Only newer rules versions can store hashes of the job's claims and its seat types.
     let holder = if view.state.rules.tracks_access() {
         let claims = fingerprints(&rule.provider, &claims, &view.state.accounts.oidc.rules_of(&user));
         Holder::DescribedJob { rule, claims, seat_types: request.seat_types.iter().map(Name::from).collect() }
@@ -247,12 +249,13 @@ async fn sign_in(
     identity: Identity,
     holder: Holder,
 ) -> Result<(String, Token), SignInError> {
+    // If cluster time is about to be corrected, the token includes the size of that step.
     let (secret, hash) = token::fresh_before_step(cx.replica.pending_step_ms())?;
     let command = Command::User(UserCommand::Oidc(OidcCommand::SignIn(Box::new(SignIn { identity, holder, hash }))));
     let actor = Actor { user, credential: Credential::IdToken };
 
     match view.preview(&actor, command.clone()).outcome {
-        // This refusal is recorded, so that `status` names the account.
+        // Submit despite this refusal, because `status` can only name the account once the cluster has recorded it.
         Outcome::Refused(Refusal::AccountLimit { .. }) => {}
         Outcome::Refused(refusal) => return Err(refusal.into()),
         Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. } => {}

@@ -61,6 +61,7 @@ fn find_route<D: Dialect>(head: &Head) -> Result<(&'static Route, PathParams), B
 
     let allow = D::allow(template);
     match D::OPTIONS {
+        // The OPTIONS handler receives the value of the `Allow` header as its only path parameter.
         Some(options) if head.method == Method::OPTIONS => Ok((options, [allow].into_iter().collect())),
         Some(_) | None => Err(BadRequest::WrongMethod { allow }),
     }
@@ -269,7 +270,7 @@ struct Denial {
 }
 
 impl Denial {
-    /// Makes the denial final, and logs it if it is that of a forbidden write.
+    /// Converts the denial to the request's error. Logs it if an authenticated user was denied a write.
     fn into_error(self, cx: &Context, head: &Head, route: &Route) -> ApiError {
         let error = self.error.into();
         if let Some(user) = &self.user
@@ -291,7 +292,7 @@ impl From<AuthError> for Denial {
 ///
 /// A read uses one view for both authentication and its response. A write checks this node's possibly stale state,
 /// which avoids a round trip to the leader, and fetches the latest state only if that check fails. This is safe because
-/// `decide` checks the caller again.
+/// the cluster checks the caller again when it decides the write.
 async fn authenticate(
     cx: &Context,
     head: &Head,
@@ -353,9 +354,11 @@ async fn check_access(
         return Err(AuthError::Wrong.into());
     }
 
+    let is_admitted_as_owner =
+        || route.is_for_owners && owner::owned_by(&view.state, &caller.actor.user).next().is_some();
     if let Needs::Right(right) = route.needs
         && let Err(forbidden) = caller.must(right)
-        && !(route.is_for_owners && owner::owned_by(&view.state, &caller.actor.user).next().is_some())
+        && !is_admitted_as_owner()
     {
         return Err(Denial { error: forbidden, user: Some(caller.actor.user) });
     }

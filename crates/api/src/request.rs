@@ -122,7 +122,8 @@ impl Head {
             })
             .map_or_else(new_id, HeaderValue::clone);
 
-        let segments = split_path(&path, false);
+        let plus_is_space = false;
+        let segments = split_path(&path, plus_is_space);
         let pairs = split_query(&query);
         let bad_request = (segments.is_none() || pairs.is_none()).then_some(BadRequest::NotUtf8);
         let first_segment = || path.trim_start_matches('/').split('/').next().unwrap_or_default().to_owned();
@@ -149,7 +150,8 @@ impl Head {
     /// Returns the path segments with `+` decoded as a space, for clients that form-encode paths.
     #[must_use]
     pub fn path_with_blanks(&self) -> Option<Vec<String>> {
-        split_path(&self.encoded_path, true)
+        let plus_is_space = true;
+        split_path(&self.encoded_path, plus_is_space)
     }
 
     /// Moves the deadline earlier if it is more than `max` from now.
@@ -222,7 +224,8 @@ pub fn split_query(query: &str) -> Option<Vec<(String, String)>> {
         .filter(|pair| !pair.is_empty())
         .map(|pair| {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            Some((percent_decode(key, true)?, percent_decode(value, true)?))
+            let plus_is_space = true;
+            Some((percent_decode(key, plus_is_space)?, percent_decode(value, plus_is_space)?))
         })
         .collect()
 }

@@ -46,7 +46,7 @@ pub enum Load {
 }
 
 impl Load {
-    /// Returns the load for a connection that has `others` next to it.
+    /// Returns the load for a new connection when `others` of the `limit` connections are already in use.
     #[must_use]
     pub const fn of(others: usize, limit: usize) -> Load {
         match others * 8 / limit {
@@ -87,8 +87,8 @@ pub(super) fn is_for_agents(route: &Route) -> bool {
     route.needs == Needs::Right(Right::ReportUsage)
 }
 
-/// Returns the time to add before an agent's next report. Rejecting a report would save no CPU time, because the
-/// handshake has already been paid for. Skipping whole intervals does, and keeps the agents spread out.
+/// Returns the time to add before an agent's next report. Rejecting a report would save no CPU time, because its TLS
+/// handshake is already done. Delaying the next one saves handshakes, and whole intervals keep the agents spread out.
 pub(super) fn extra_report_delay_ms(call: &Call, settings: &Settings) -> u64 {
     if !call.head.is_backlogged {
         return 0;
@@ -107,7 +107,11 @@ pub(super) fn own_seat_id(call: &Call) -> Option<u64> {
     let id = match call.route.path.strip_prefix("/api/v1/sessions")? {
         // A repeated checkout has no id in its path. The reply stored for its idempotency key has the id of whatever
         // the first request created, in the field `token`.
-        "" => state.replies.keys.get(user, &call.head.header("idempotency-key")?.into())?.0.token?,
+        "" => {
+            let key = call.head.header("idempotency-key")?;
+            let (first_reply, _) = state.replies.keys.get(user, &key.into())?;
+            first_reply.token?
+        }
         _ => call.number().ok()?,
     };
     (state.seats.holder_of(id) == Some(user)).then_some(id)

@@ -24,7 +24,9 @@ pub fn document() -> Value {
     let mut paths = Map::new();
     for route in ROUTES {
         let replay = route.takes("replay").then_some(REPLAY);
-        for shape in [route.docs.request, route.docs.response.or(Some(CHANGES)), replay].into_iter().flatten() {
+        // A route that normally has no response body still returns its changes in a dry run.
+        let response = route.docs.response.or(Some(CHANGES));
+        for shape in [route.docs.request, response, replay].into_iter().flatten() {
             if let Shape::One(schema) | Shape::Page(schema) | Shape::OneOrLines(schema) = shape {
                 (schema.collect)(&mut schemas);
             }
@@ -139,7 +141,8 @@ fn simplify(schema: &mut Value, scalars: &Map<String, Value>) {
 fn nullable_string(forms: &Value) -> Option<Map<String, Value>> {
     let forms = forms.as_array().filter(|forms| forms.len() == 2)?;
     let form = |kind: &str| forms.iter().find(|form| form["type"] == kind)?.as_object();
-    let mut string = form("null").and(form("string"))?.clone();
+    let (Some(_), Some(string)) = (form("null"), form("string")) else { return None };
+    let mut string = string.clone();
     string.insert("type".to_owned(), json!(["string", "null"]));
     Some(string)
 }

@@ -27,7 +27,7 @@ pub(super) fn list(call: &Call) -> Result {
     let param = |name| call.head.param(name).filter(|word| !word.is_empty());
     let case = param("caseId");
     let label = param("friendlyName");
-    // Functions have no case here, so a filter by case matches none.
+    // A case is Nuix's collection of evidence. This server has none, so a filter by case matches no function.
     let jobs = jobs.filter(|job| case.is_none() && label.is_none_or(|label| *job.label == *label));
 
     let media = Media::accepted(&call.head)?;
@@ -57,7 +57,8 @@ pub(super) async fn start(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, limit).await?;
     let members = Members::parse(&call.head, &body)?;
 
-    let action = members.text("action")?.unwrap_or_else(|| ACTIONS[0].0.to_owned());
+    let (default_action, _) = ACTIONS[0];
+    let action = members.text("action")?.unwrap_or_else(|| default_action.to_owned());
     let kind = ACTIONS.iter().find(|(name, _)| *name == action).map(|(_, kind)| *kind);
     let kind = kind.ok_or_else(|| BadRequest::BadQuery {
         name: "action",

@@ -6,13 +6,13 @@ use serde_json::{Map, Value};
 use crate::error::BadRequest;
 use crate::request::{Head, check_depth, split_query};
 
+const V1_MEDIA: &str = "application/vnd.nuix.v1+json";
+const V2_MEDIA: &str = "application/vnd.nuix.v2+json";
+const JSON_MEDIA: &str = "application/json";
+const FORM_MEDIA: &str = "application/x-www-form-urlencoded";
+
 /// The media types that a request body may have.
-pub(super) const MEDIA: [&str; 4] = [
-    "application/vnd.nuix.v1+json",
-    "application/vnd.nuix.v2+json",
-    "application/json",
-    "application/x-www-form-urlencoded",
-];
+pub(super) const MEDIA: [&str; 4] = [V1_MEDIA, V2_MEDIA, JSON_MEDIA, FORM_MEDIA];
 
 /// The media type of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,9 +25,9 @@ pub(super) enum Media {
 impl Media {
     pub(super) const fn name(self) -> &'static str {
         match self {
-            Media::Json => "application/json",
-            Media::V1 => MEDIA[0],
-            Media::V2 => MEDIA[1],
+            Media::Json => JSON_MEDIA,
+            Media::V1 => V1_MEDIA,
+            Media::V2 => V2_MEDIA,
         }
     }
 
@@ -49,12 +49,12 @@ impl Media {
         };
         ranges.find_map(supported).ok_or_else(|| BadRequest::BadHeader {
             name: "Accept",
-            what: format!("expected one of {}", MEDIA[..3].join(", ")),
+            what: format!("expected one of {V1_MEDIA}, {V2_MEDIA}, {JSON_MEDIA}"),
         })
     }
 }
 
-/// A license type: 15 members, null where unknown or not shown without a token.
+/// A seat type in Nuix's format. A field is null if it is unknown, or if it requires a token that the caller lacks.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct LicenseType {
@@ -88,7 +88,7 @@ pub(super) struct LoginResponse {
     pub(super) workers_granted: u64,
 }
 
-/// Describes the server: the documentation's five members.
+/// A description of the server, with the fields that Nuix documents.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ServerInfo {
@@ -114,7 +114,7 @@ pub(super) struct ServerInfoV1 {
     pub(super) phrase_highlighting_enabled: bool,
 }
 
-/// The status of a function.
+/// The status of a function, which is Nuix's term for a background job.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct FunctionStatus {
@@ -166,7 +166,7 @@ impl Members {
         let content_type =
             head.header("content-type").unwrap_or(Media::Json.name()).split(';').next().unwrap_or_default();
         let content_type = content_type.trim().to_ascii_lowercase();
-        if content_type == MEDIA[3] {
+        if content_type == FORM_MEDIA {
             let text = std::str::from_utf8(body).ok().and_then(split_query).ok_or(BadRequest::NotUtf8)?;
             return Ok(Members(text.into_iter().map(|(name, value)| (name, Value::String(value))).collect()));
         }

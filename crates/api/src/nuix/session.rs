@@ -133,6 +133,7 @@ pub(super) fn own_session(call: &Call) -> Result<u64> {
 pub(super) async fn logout(call: &mut Call) -> Result {
     let media = Media::accepted(&call.head)?;
     let forced = call.head.flag("forceSynchronous")?;
+    // Finished jobs are ignored by default. Otherwise, the session stays open until their results expire.
     let ignore_done = call.head.param("ignoreCompleted").is_none() || call.head.flag("ignoreCompleted")?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
@@ -163,6 +164,7 @@ fn is_open(state: &State, session: u64) -> bool {
 async fn wait_until_ended(call: &Call, session: u64) -> Result<()> {
     let until = Instant::now() + FORCED_LOGOUT_WAIT;
     loop {
+        // The last read starts when the wait ends, so it needs a later deadline.
         let view = call.cx.replica.view(Consistency::Linearizable, until + FORCED_LOGOUT_WAIT).await?;
         let remaining = until.saturating_duration_since(Instant::now());
         if !is_open(&view.state, session) || remaining.is_zero() {

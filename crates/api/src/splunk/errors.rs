@@ -93,7 +93,7 @@ fn failed_login(status: StatusCode) -> ErrorBody {
     ErrorBody { code, ..warning(status, "Login failed") }
 }
 
-/// Returns the message of a method that needs a name in the path.
+/// Returns the message for a request that does not name the object to act on.
 pub(super) fn no_target(head: &Head) -> String {
     format!("Cannot perform action \"{}\" without a target name to act on.", truncate(head.method.as_str()))
 }
@@ -189,8 +189,8 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
     }
 }
 
-/// There are two kinds of 401: that for a missing or wrong password has a challenge, that for an unknown session key
-/// has none.
+/// Converts an authentication error. A 401 has a `WWW-Authenticate` header, unless it is the response to a failed
+/// login, or to an unknown or expired session key.
 fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
     let unauthorized = StatusCode::UNAUTHORIZED;
     match auth_error {

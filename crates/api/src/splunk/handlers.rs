@@ -81,9 +81,13 @@ async fn read(call: &Call, args: &Args, mode: Mode) -> Result {
     let mut entry = match endpoint(call.route).action {
         Action::New => Some(context.template_entry()),
         Action::Reload => None,
-        Action::ReloadOne => find_row().map(|_| None)?,
+        Action::ReloadOne => {
+            // There is nothing to reload, but the object must exist.
+            find_row()?;
+            None
+        }
         Action::Acl => Some(Entry { content: super::render::value::Content::new(), ..context.single(&find_row()?) }),
-        _show => Some(context.single(&find_row()?)),
+        _ => Some(context.single(&find_row()?)),
     };
     if let Some(entry) = &mut entry {
         query.keep_fields(&mut entry.content);

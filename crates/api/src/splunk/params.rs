@@ -70,8 +70,8 @@ impl Args {
         Args { pairs: head.query.clone(), form: Bytes::new() }
     }
 
-    /// Returns the arguments of the query and of the form, which may have `limit` bytes. Some clients send one with a
-    /// GET.
+    /// Returns the arguments of the query and of the form, which may have at most `limit` bytes. The body of a GET is
+    /// read too, because some clients send a form with it.
     pub(super) async fn read(call: &mut Call, limit: usize) -> Result<Args, ApiError> {
         let mut args = Args::from_query(&call.head);
         if call.head.method != Method::POST && call.head.method != Method::GET {
@@ -154,8 +154,8 @@ impl Args {
         }
     }
 
-    /// Refuses arguments that an endpoint does not take, and writes without those that it requires. Names that begin
-    /// with `_` are the clients' own and are ignored, as are unknown arguments of a GET.
+    /// Checks that a write has all required arguments and no unknown ones. Names that begin with `_` are ignored,
+    /// because clients add them for their own purposes.
     ///
     /// # Errors
     /// Fails with the first argument that is unknown, or all that are missing.

@@ -78,7 +78,8 @@ pub(super) fn search(call: &Call) -> Search {
     Search::new(call.head.param("search").unwrap_or_default())
 }
 
-/// Returns the row limit if the client requested the list's alternative order. A sorted list has only one page.
+/// Returns the maximum number of rows if the `sort` parameter equals `order`, or `None` if the parameter is absent.
+/// Fails for any other order, and for a cursor, because a sorted list has only one page.
 pub(super) fn sorted(call: &Call, order: &str) -> Result<Option<usize>> {
     let Some(requested) = call.head.param("sort").filter(|requested| !requested.is_empty()) else { return Ok(None) };
     let query = list_query(&call.head)?;
@@ -96,7 +97,7 @@ pub(super) fn top<T: Serialize>(items: impl Iterator<Item = T>, total: usize) ->
     Response::ok(&Page { items: items.collect(), next: None, total: Some(total) })
 }
 
-/// Responds with a list that is always short. The fields of its items are in alphabetical order.
+/// Responds with a list that is always short. The conversion with `json!` sorts each item's fields by name.
 pub(super) fn whole<T: Serialize>(items: Vec<T>) -> Response {
     Response::ok(&serde_json::json!(Page { total: Some(items.len()), items, next: None }))
 }
@@ -126,7 +127,8 @@ fn decode_hex(digits: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Responds with a page or a stream. `rows` returns the rows after a cursor; `total` is `None` if a filter hides it.
+/// Responds with a page or a stream. `rows` returns the rows after a key. `total` is the length of the whole list, or
+/// `None` if the handler has not counted it, as is usual for a filtered list.
 pub(super) fn response<T: Serialize + 'static>(
     call: &Call,
     total: Option<usize>,

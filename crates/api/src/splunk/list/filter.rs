@@ -14,7 +14,7 @@ const MAX_SEARCH_CHARS: usize = 1_000;
 /// Maximum number of terms of a search.
 const MAX_TERMS: usize = 32;
 
-/// Categories of messages that later versions renamed, and their new names. A search finds them by both.
+/// Categories of messages that later Splunk versions renamed, as (old, new). A search finds them by both names.
 const RENAMED: [(&str, &str); 2] =
     [("orphan_slave", "orphan_peer"), ("pool_violated_slave_count", "pool_violated_peer_count")];
 
@@ -81,7 +81,7 @@ impl Search {
         self.alternatives.iter().any(|terms| terms.iter().all(|term| term.matches(name, content)))
     }
 
-    /// Gives a message its category's new name if the search asks for that one.
+    /// Replaces a message's category with its new name in `RENAMED`, if a term matches that name but not the old one.
     pub(in crate::splunk) fn use_new_names(&self, content: &mut Content) {
         let Some(category) = content.get_mut("category") else { return };
         let renamed = RENAMED.into_iter().find(|(old, _)| category.any(&|text: &str| text == *old));

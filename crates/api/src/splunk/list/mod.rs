@@ -80,7 +80,7 @@ fn is_short(request: &ListRequest) -> bool {
     let state = &request.view.state;
     let context = RenderContext::new(state, request.collection, &request.caller);
     let rows = request.query.count.unwrap_or(usize::MAX).min(context.size());
-    // A pool names each slave that used it.
+    // A pool's entry lists each slave that used it, so the slaves count toward the size of the response.
     let used_by = if request.collection.kind == Kind::Pools { state.slaves.len() } else { 0 };
     rows.saturating_add(used_by) <= MAX_SHORT_ROWS
 }
@@ -102,7 +102,7 @@ async fn yield_periodically(index: usize) {
 async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), ReaderGone> {
     let context = RenderContext::new(&request.view.state, request.collection, &request.caller);
     let query = &request.query;
-    let (total, order) = survey(&context, query).await;
+    let (total, order) = count_and_check_order(&context, query).await;
     let mut feed = feed(&context, request.base.clone(), total);
     feed.per_page = query.count.unwrap_or(ALL_PER_PAGE);
     feed.offset = query.offset;
@@ -206,8 +206,8 @@ fn key(context: &RenderContext<'_>, query: &ListQuery, order: &Order, row: &Row<
 }
 
 /// Returns the number of matching rows, and the requested order unless they are already in it.
-async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Option<Order>) {
-    // The names of messages mean nothing, so unless the client asks for an order, messages are listed by subject.
+async fn count_and_check_order(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Option<Order>) {
+    // Lists are sorted by name by default. A message's name is an opaque id, so messages are sorted only on request.
     let keeps_stored_order = context.collection.kind == Kind::Messages && !query.ordered;
     let all_numbers = query.sort_mode == SortMode::Auto && !keeps_stored_order && are_numbers(context, query).await;
     let order = Order::new(query, all_numbers);
@@ -227,7 +227,7 @@ async fn survey(context: &RenderContext<'_>, query: &ListQuery) -> (usize, Optio
     (total, (!in_order).then_some(order))
 }
 
-/// Returns true if all rows are sorted by numbers. Stops at the first one that is not.
+/// Returns true if the sort key of every matching row is a number.
 async fn are_numbers(context: &RenderContext<'_>, query: &ListQuery) -> bool {
     for (index, row) in rows(context, query).enumerate() {
         if number(&sorted_by(context, query, &row)).is_none() {

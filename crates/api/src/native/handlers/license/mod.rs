@@ -49,7 +49,7 @@ pub(in crate::native) async fn distrust_key(call: &mut Call) -> Result {
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&license(find(state, call.path_param(0))?, state, true)))
+    Ok(Response::ok(&license(find(state, call.path_param(0))?, state)))
 }
 
 pub(in crate::native) async fn remove(call: &mut Call) -> Result {
@@ -125,8 +125,8 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
     stored.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
 }
 
-/// Converts a license to its API form. `installed` is false in a dry run, which omits the time of installation.
-fn license(license: &License, state: &State, installed: bool) -> schema::License {
+/// Converts a license to its API form.
+fn license(license: &License, state: &State) -> schema::License {
     schema::License {
         id: hex(&license.id),
         format: format_name(license.format).into(),
@@ -139,14 +139,14 @@ fn license(license: &License, state: &State, installed: bool) -> schema::License
         created: license.created.into(),
         starts: license.starts.into(),
         expires: license.expires.unless_never(),
-        installed: installed.then(|| license.installed.into()),
+        installed: Some(license.installed.into()),
         terms: license.terms.iter().map(term).collect(),
         unused: is_unused(license, state),
     }
 }
 
-/// Returns true for the built-in Elastic license if no slave reports a level that it limits. The other built-in
-/// licenses only exist once somebody has asked for them.
+/// Returns true for the built-in Elastic license if no slave reports a level that it limits. No other license counts
+/// as unused, because only this one is installed without anybody asking for it.
 fn is_unused(license: &License, state: &State) -> bool {
     if license.id != BuiltinGrant::ElasticBasic.id() {
         return false;
@@ -175,7 +175,7 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
             let matches = in_stack
                 && matches_search
                 && expected_state.as_deref().is_none_or(|expected_state| expected_state == state.as_str());
-            (id, matches.then(|| license(stored, &view.state, true)))
+            (id, matches.then(|| license(stored, &view.state)))
         });
         Rows::collect(rows, limit)
     })
@@ -206,7 +206,7 @@ async fn preview_install(call: &mut Call, text: &str) -> Result {
     let view = call.view();
     let starts = Some(verified.starts).filter(|starts| *starts > view.state.now);
     call.head.preview.get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
-    Ok(Response::ok(&license(&verified, &view.state, false)))
+    Ok(Response::ok(&schema::License { installed: None, ..license(&verified, &view.state) }))
 }
 
 /// Installs a license instead of those in the path. This is a route of its own, because an older node would ignore a
@@ -232,10 +232,11 @@ fn not_text(error: impl std::fmt::Display) -> ApiError {
 fn installed_license(reply: &Reply, id: &LicenseId) -> Result {
     let state = &reply.view.state;
     let stored = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
-    Ok(Response::json(StatusCode::CREATED, &license(stored, state, true)))
+    Ok(Response::json(StatusCode::CREATED, &license(stored, state)))
 }
 
-/// Revokes a license, whether or not it is installed. With `?series=true`, revokes every issue of an installed license.
+/// Revokes a license, whether or not it is installed. With `?series=true`, revokes all revisions of the license,
+/// which must then be installed.
 pub(in crate::native) async fn revoke(call: &mut Call) -> Result {
     let series = call.head.flag("series")?;
     call.no_body().await?;

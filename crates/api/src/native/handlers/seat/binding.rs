@@ -140,7 +140,11 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
         // If the server may have refused a job, the free seats are *withheld* until a new reading shows that they are
         // really free. That wait is brief, so it needs no warning.
         let is_withheld = seats.evidence.types.get(name).is_some_and(|evidence| evidence.withheld > 0);
-        if waiting == 0 || is_withheld || available(seats, seats.types.get(name)?, state.now) > 0 {
+        if waiting == 0 || is_withheld {
+            return None;
+        }
+        let seat_type = seats.types.get(name)?;
+        if available(seats, seat_type, state.now) > 0 {
             return None;
         }
 
@@ -184,17 +188,19 @@ fn unmatched(state: &State) -> impl Iterator<Item = AttentionItem> {
 fn oversized(state: &State) -> impl Iterator<Item = AttentionItem> {
     let seats = &state.seats;
     seats.evidence.types.keys().filter_map(|name| {
-        // Without a current reading, the capacity is unknown.
+        // Skip a type without a current reading, because its capacity is unknown.
         seats.bindings.types.get(name)?.current(state.now)?;
-        let capacity = bound_queue::capacity(seats, name);
+
+        // Reservations make the capacity depend on the job's user and user groups (its principals).
+        let capacity_for = bound_queue::capacity(seats, name);
         let mut requests = bound_queue::first_of_each_size(seats, name);
-        let entry = requests.find(|entry| entry.need.least > capacity(&seats.principals_of(entry)))?;
+        let entry = requests.find(|entry| entry.need.least > capacity_for(&seats.principals_of(entry)))?;
 
         let text = format!(
             "a job waits for {} of seat type {name}, but only {} are neither spare nor reserved for others; smaller \
              jobs pass it",
             entry.need.least,
-            capacity(&seats.principals_of(entry)),
+            capacity_for(&seats.principals_of(entry)),
         );
         let step = "check the reservations, and name those that jobs can use with `seat bind --reservation`";
         let warning =

@@ -107,10 +107,10 @@ pub(super) fn one(state: &State, name: &str) -> Result {
     let mut converted = to_schema(state, &view);
 
     // The order and the limits are omitted until the cluster has been upgraded to support them.
-    let is_shared = state.rules.has_shared_queues();
-    let order = is_shared.then(|| shown_order(state.seats.sharing.order_of(name)));
+    let has_order_and_limits = state.rules.has_shared_queues();
+    let order = has_order_and_limits.then(|| shown_order(state.seats.sharing.order_of(name)));
     converted.rules = Some(schema::SeatRules { order, ..rules(&state.seats.rules_of(name)) });
-    converted.limits = is_shared.then(|| shown_limits(state, &view.seat_type.name));
+    converted.limits = has_order_and_limits.then(|| shown_limits(state, &view.seat_type.name));
 
     let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
         schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
@@ -211,10 +211,10 @@ pub(in crate::native) fn days(call: &Call) -> Result {
 }
 
 fn seat_day(state: &State, day: Day, stats: &SeatDay, is_bound: bool) -> schema::SeatDay {
-    let is_whole_day = true;
+    let was_measured_all_day = true;
     schema::SeatDay {
         day: day.into(),
-        state: Some(day_state::of_measured(state, day, is_whole_day)),
+        state: Some(day_state::of_measured(state, day, was_measured_all_day)),
         count: stats.count,
         peak_used: stats.peak_held,
         peak_seats: is_bound.then_some(stats.peak_workers),

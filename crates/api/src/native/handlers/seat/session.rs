@@ -52,10 +52,10 @@ pub(in crate::native) async fn give_back(call: &mut Call) -> Result {
     call.no_body().await?;
 
     let reported = reported_ending(&call.head)?;
-    let is_unused = says_unused(&call.head)?;
+    let never_started = says_job_never_started(&call.head)?;
 
     let state = &call.view().state;
-    let ending = if is_unused && state.rules.keeps_places_of_unused_seats() {
+    let ending = if never_started && state.rules.keeps_places_of_unused_seats() {
         Some(Ending::Unused)
     } else if state.seats.evidence.sessions.contains_key(&id) {
         reported
@@ -81,7 +81,7 @@ fn reported_ending(head: &Head) -> Result<Option<Ending>> {
 
 /// Returns true if the job never started, because it must wait for a seat of another type. This has a header of its
 /// own, because older nodes reject a job result that they do not know.
-fn says_unused(head: &Head) -> Result<bool> {
+fn says_job_never_started(head: &Head) -> Result<bool> {
     match head.header("quartermaster-seat") {
         None => Ok(false),
         Some("unused") => Ok(true),
@@ -115,8 +115,9 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             last_beat: Some(session.last_heartbeat.into()),
             ends: session.ends.unless_never(),
             next_beat_in_ms: (!session.borrowed).then(|| {
-                let next = state.seats.next_heartbeat_ms(session);
-                next.min(session.ends.0.saturating_sub(session.last_heartbeat.0) / 2)
+                let usual_delay_ms = state.seats.next_heartbeat_ms(session);
+                let granted_lease_ms = session.ends.0.saturating_sub(session.last_heartbeat.0);
+                usual_delay_ms.min(granted_lease_ms / 2)
             }),
             position: None,
             estimate_ms: None,
@@ -142,6 +143,7 @@ pub(in crate::native) fn seat(state: &State, view: &SeatView<'_>) -> schema::Sea
             waited_ms: None,
             last_beat: None,
             ends: entry.ends.unless_never(),
+            // A queue entry expires after `place_ms` without a heartbeat.
             next_beat_in_ms: Some(state.seats.rules_of(&entry.seat_type).place_ms / 3),
             position: Some(*position),
             estimate_ms: *estimate_ms,
@@ -204,7 +206,7 @@ pub(in crate::native) fn list(call: &Call) -> Result {
 
     list::response(call, total, move |view, after, limit| {
         let snapshot = &view.state;
-        let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
+        let first_id = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
         let matches =
             |expected: &Option<Name>, found: &str| expected.as_ref().is_none_or(|expected| **expected == *found);
         let row = |found: SeatSummary<'_>| {
@@ -220,15 +222,15 @@ pub(in crate::native) fn list(call: &Call) -> Result {
         let entries = &snapshot.seats.queue_entries;
         match &user {
             Some(user) => {
-                let ids = snapshot.seats.by_user.range((user.clone(), after)..=(user.clone(), u64::MAX));
+                let ids = snapshot.seats.by_user.range((user.clone(), first_id)..=(user.clone(), u64::MAX));
                 let summary_of = |id: &u64| {
                     sessions.get(id).map(SeatSummary::held).or_else(|| entries.get(id).map(SeatSummary::waiting))
                 };
                 Rows::collect(ids.filter_map(|(_, id)| summary_of(id)).map(row), limit)
             }
             None => {
-                let held = sessions.range(after..).map(|(_, session)| SeatSummary::held(session));
-                let waiting = entries.range(after..).map(|(_, entry)| SeatSummary::waiting(entry));
+                let held = sessions.range(first_id..).map(|(_, session)| SeatSummary::held(session));
+                let waiting = entries.range(first_id..).map(|(_, entry)| SeatSummary::waiting(entry));
                 Rows::collect(merge(held, waiting).map(row), limit)
             }
         }
@@ -337,8 +339,8 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     set_token(call, id, token, hash).await
 }
 
-/// Returns true if the client asks for a short lease. This is a header, because nodes and rules that cannot grant it
-/// must ignore it.
+/// Returns true if the client asks for a shorter lease than usual, so that its seat is freed sooner if it crashes. Only
+/// bound types grant one. This is a header, because older nodes must ignore it.
 fn wants_short_lease(head: &Head) -> Result<bool> {
     match head.header("quartermaster-lease") {
         None => Ok(false),
@@ -460,6 +462,7 @@ fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &Ap
     let types = &state.seats.types;
     let seat_type = match seat_type {
         Some(seat_type) => types.get(seat_type).map(|kind| &kind.name),
+        // A checkout that names no type asks for the first one by name.
         None => types.get_min().map(|(name, _)| name),
     };
     count_checkout(head, seat_type.map_or("unknown", |name| name), result, reason);

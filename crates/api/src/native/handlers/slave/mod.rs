@@ -102,7 +102,8 @@ pub(in crate::native) fn list(call: &Call) -> Result {
                 ORDERS.map(|(name, _)| name).join(", ")
             ),
         })?;
-        let (first, total) = filter.sorted(state, (order, descending), list::sorted(call, sort)?.unwrap_or_default());
+        let limit = list::sorted(call, sort)?.unwrap_or_default();
+        let (first, total) = filter.sorted(state, (order, descending), limit);
         return Ok(list::top(first.into_iter().map(slave), total));
     }
 

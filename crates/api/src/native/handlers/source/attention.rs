@@ -64,7 +64,7 @@ fn all_items(state: &State, has_leader: bool) -> Vec<RankedItem> {
     all
 }
 
-/// Summarizes `count` items that are not listed. The summary ranks like the worst of them.
+/// Summarizes `count` items that are not listed. The summary has the severity and due time of the worst of them.
 fn summary(worst: &AttentionItem, count: usize) -> AttentionItem {
     let summary = item(worst.severity, Topic::Source, &worst.kind, format!("{count} more items like this"));
     AttentionItem { due_at: worst.due_at, ..summary.next("see all sources", "source list").summarizes(count) }

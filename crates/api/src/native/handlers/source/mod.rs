@@ -96,8 +96,11 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 
     // The description and the verdict enter the log only if they have changed.
     let description = description.filter(|new| stored.is_none_or(|stored| *stored.description != *new)).map(Arc::new);
-    // A failed read says nothing about the server, so it keeps the previous verdict.
-    let verdict = report.verdict.take().or_else(|| report.problem.is_none().then(Default::default));
+    // If no verdict was sent, a successful reading clears the previous one, whereas a failed reading keeps it.
+    let verdict = match report.verdict.take() {
+        None if report.problem.is_none() => Some(Default::default()),
+        sent => sent,
+    };
     let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
 
@@ -111,6 +114,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
 async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let user = call.caller().actor.user.clone();
     let requested = Name::from(call.path_param(0));
+    // Returns the name that the account is restricted to, unless that is the requested source.
     let other_scope = |state: &State| {
         own_source(state, &user).filter(|scope| **scope != requested).map(|scope| pattern::written(scope))
     };
@@ -122,7 +126,7 @@ async fn refuse_other_source(call: &mut Call) -> Result<Option<Response>> {
     let latest = call.cx.replica.view(Consistency::Linearizable, call.head.deadline).await?;
     let Some(scope) = other_scope(&latest.state) else { return Ok(None) };
 
-    // Released agents expect the same code as for the corresponding refusal.
+    // Agents of earlier releases expect the error code that the cluster would return if the reading were submitted.
     let numbers = refusal_messages::refusal(&Refusal::NotAllowed { needs: Right::ReportUsage }).numbers;
     let error = schema::ErrorDetail {
         code: numbers.code().into(),
@@ -214,6 +218,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
             day: one.day.into(),
             meter: name.to_string(),
             unit: unit.to_owned(),
+            // The day's state is unknown unless the source was read throughout that day.
             state: Some(records.state(state, one.day, |record| record.watched.contains(call.path_param(0)))),
             used: one.used,
             limit: one.limit,

@@ -289,13 +289,14 @@ fn usage_day(
     Some(usage)
 }
 
-/// Adds the originally reported bytes where adjustments changed them. They decide whether a quota was exceeded.
+/// Sets `reported_bytes` wherever it differs from the adjusted figure. Also recomputes `over` for those rows, because
+/// only the reported bytes count against a quota.
 fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay) {
     let totals = breakdown.reported_totals(day).unwrap_or_default();
     usage.reported_bytes = Some(breakdown.bytes(&totals)).filter(|bytes| *bytes != usage.bytes);
 
-    // Two pools of a day can have the same name, so rows are paired by their position. For that, the reported
-    // totals need an empty entry for each pool and stack that has nothing but adjustments.
+    // Two pools of a day can have the same name, so adjusted and reported rows are paired by their position. For that,
+    // the reported totals need an empty entry for each pool and stack that has nothing but adjustments.
     let adjusted = breakdown.totals(day).unwrap_or_default();
     let mut padded = totals.clone();
     for pool in adjusted.pools.keys() {
@@ -314,7 +315,7 @@ fn add_reported(breakdown: Breakdown<'_>, day: Day, usage: &mut schema::UsageDay
         if bytes == row.used_bytes {
             continue;
         }
-        // A quota is recorded only along with usage.
+        // A day's quota is stored only for pools and stacks that reported usage, so this row's quota is unknown.
         if bytes == 0 {
             row.quota_bytes = None;
         }

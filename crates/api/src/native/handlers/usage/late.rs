@@ -33,7 +33,8 @@ use crate::shedding;
 
 /// How long a change to a final day stays among the items that need attention.
 const LISTED_MS: u64 = 7 * 86_400_000;
-/// Late usage is negligible if its pool reported this many times as much in the [`COMPARED_DAYS`] up to its last day.
+/// A pool's late usage is negligible if the pool's ordinary usage is at least this many times as large. The ordinary
+/// usage is summed over [`COMPARED_DAYS`] days, ending on the last day that has late usage.
 const NEGLIGIBLE_RATIO: u64 = 1_000;
 const COMPARED_DAYS: u32 = 31;
 
@@ -76,7 +77,8 @@ fn respond(call: &Call, reply: &Reply) -> Response {
     let mut results = Vec::new();
     for counted in &all {
         let pool = counted.pool.and_then(|uid| pool_name(state, uid));
-        results.push(result(counted, pool, &mut None, state));
+        let mut empty_compliance_cache = None;
+        results.push(result(counted, pool, &mut empty_compliance_cache, state));
         if call.head.dry_run {
             continue;
         }

@@ -35,9 +35,9 @@ use crate::request_metrics::RequestMetrics;
 use crate::response::Response;
 use crate::shedding;
 
-/// The ids of the clusters that this one was restored from, newest first.
+/// The response header with the ids of the clusters that this one was restored from, newest first.
 const RESTORED_FROM: &str = "quartermaster-restored-from";
-/// The last record that every retained backup contains.
+/// The response header with the number of the last journal record that every retained backup contains.
 const BACKUP: &str = "quartermaster-backup";
 
 /// Handles a JSON body as one batch, and `application/x-ndjson` as a stream.

@@ -154,6 +154,7 @@ impl ReportStream {
 
         // Each write gets its own deadline, because a stream can outlast that of an ordinary request.
         Arc::make_mut(&mut self.call.head).deadline = Instant::now() + self.call.cx.limits.chunk;
+        // `submit` uses the body only to check an idempotency key. A stream has none, so a placeholder suffices.
         let body = format!("line {}", self.line_number);
         let head = Arc::clone(&self.call.head);
         let submitted = submit(&mut self.call, reports.into(), body.as_bytes(), |results, next_ms| {
@@ -178,12 +179,12 @@ impl ReportStream {
         let last = match end {
             Ok(()) => serde_json::json!({"next_report_in_ms": self.next_ms}),
             Err(error) => {
-                let unknown = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
+                let may_have_been_applied = matches!(&error, ApiError::Unavailable(error) if !error.surely_not_done());
                 let message = errors::message(&self.call.head, &error);
                 serde_json::json!({"error": {
                     "code": "stream_ended", "message": message, "numbers": {"line": self.line_number},
                     "hint": "resend the reports that have no result line; none will be counted twice",
-                    "done": if unknown { "unknown" } else { "no" },
+                    "done": if may_have_been_applied { "unknown" } else { "no" },
                 }})
             }
         };
