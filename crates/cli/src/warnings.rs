@@ -42,8 +42,8 @@ pub(crate) fn parse_size(text: &str) -> Result<u64, quantity::QuantityError> {
     Ok(parsed)
 }
 
-/// Warns about a settings file without any content, such as a failed download leaves. Comments count as content, because
-/// the packaged files consist of them.
+/// Warns if a settings file is empty, for example after a failed download. A file with only comments is not empty,
+/// because the packages install such files.
 pub fn empty_file(path: Option<&Path>) {
     let Some(path) = path else { return };
     // A pipe cannot be read twice.
@@ -86,8 +86,8 @@ pub(crate) fn stored_literals<'a>(names: impl IntoIterator<Item = &'a String>) {
     }
 }
 
-/// Returns the value of a filter in the case of the `known` values, because older nodes compare it exactly. Warns if it
-/// is not one of them, and therefore matches nothing.
+/// Returns a filter's value with the capitalization that it has in `known`, because older nodes are case-sensitive. An
+/// unknown value matches nothing, so it causes a warning, and is returned unchanged.
 pub(crate) fn filter_value(
     noun: &str,
     given: Option<String>,

@@ -59,11 +59,13 @@ pub(crate) fn classify(request: &Request, result: Result<Response, Failure>) -> 
         Err(failure) => return Verdict::NotSent(failure),
     };
 
-    // Health checks and metrics are not part of an API, and so lack the header.
-    let is_probe = !request.is_native() && (response.is_success() || response.status == 503) && !response.is_web_page();
+    // Health checks and metrics are outside `/api/v1`, and their responses lack the header. They count as a node's if
+    // they have a status that a node would send, and are not a web page.
+    let has_health_status = response.is_success() || response.status == 503;
+    let is_health_or_metrics = !request.is_native() && has_health_status && !response.is_web_page();
     let ErrorBody { error, done } = response.error_body();
     let has_node_body = !error.code.is_empty() && done.is_some();
-    let is_from_node = response.has_node_header() || has_node_body || is_probe;
+    let is_from_node = response.has_node_header() || has_node_body || is_health_or_metrics;
     if !is_from_node {
         return Verdict::Unknown { reason: response.describe_foreign(), foreign: Some(response) };
     }

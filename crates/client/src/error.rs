@@ -56,8 +56,9 @@ pub enum ClientError {
         /// The write's `Idempotency-Key`.
         key: String,
     },
-    /// A node rejected the request. If the error has no code, it comes from other servers instead: every address has
-    /// rejected the request's size, or has rejected the request before the client had heard from any node.
+    /// The request was rejected, normally by a node. If the error has no code, every address led to some other server,
+    /// such as a proxy. Those servers either found the request too large, or rejected it before this client had ever
+    /// reached a node.
     Refused {
         /// The node's address.
         node: String,

@@ -47,7 +47,7 @@ impl IdToken {
         IdToken { source: Source::File(path.into()), user: None, seat_types: Vec::new(), login: Arc::default() }
     }
 
-    /// Selects the user to sign in as, which is necessary only if several users trust the token.
+    /// Selects the user to sign in as. This is necessary only if the token matches the sign-in rules of several users.
     #[must_use]
     pub fn with_user(self, user: Option<String>) -> IdToken {
         IdToken { user, ..self }
@@ -85,7 +85,7 @@ impl IdToken {
         request.username.clone_from(&self.user);
         request.seat_types.clone_from(&self.seat_types);
 
-        let client = client.plain(Credential::None);
+        let client = client.for_login_requests(Credential::None);
         let mut delivered = client.sign_in(&request).await;
         // Nodes of version 0.4 reject the unknown field `seat_types`, so retry without it.
         if delivered.as_ref().is_err_and(|error| error.node_status() == Some(400)) && !request.seat_types.is_empty() {
@@ -97,6 +97,7 @@ impl IdToken {
     }
 
     /// Sends a request under the login, and signs in again if that has expired or was revoked.
+    /// Sets `maybe_done` if a failed attempt may have applied a write.
     pub(crate) async fn deliver(
         &self,
         client: &Client,
@@ -152,19 +153,19 @@ impl Client {
     pub async fn end_id_token_login(&self) -> Result<(), ClientError> {
         let Some(id_token) = &self.inner.id_token else { return Ok(()) };
         let Some(token) = id_token.login.lock().await.take() else { return Ok(()) };
-        self.plain(Credential::Bearer(token)).logout().await
+        self.for_login_requests(Credential::Bearer(token)).logout().await
     }
 
     async fn sign_in(&self, id_token: &IdTokenRequest) -> Result<DetailedReply, ClientError> {
         let mut request = Request::login_with_id_token(id_token);
         request.ensure_key();
-        // The flag that says "may have been applied" is discarded. It is meant for the caller's write, not for the
-        // sign-in.
-        self.try_nodes(&request, &mut false).await
+        // A sign-in whose response is lost does not make the outcome of the caller's write unknown.
+        let mut maybe_signed_in = false;
+        self.try_nodes(&request, &mut maybe_signed_in).await
     }
 
-    /// Returns a client whose requests are neither dry runs nor about the past.
-    fn plain(&self, credential: Credential) -> Client {
+    /// Returns a client for signing in or out. It omits the options for the caller's own requests, such as dry runs.
+    fn for_login_requests(&self, credential: Credential) -> Client {
         Client { reason: None, on_changes: None, dry_run: false, past: None, ..self.with_credential(credential) }
     }
 }

@@ -123,9 +123,9 @@ impl Journal {
         let page: Page = self.client.send(request.maybe("cluster", self.cluster.as_ref())).await?.read()?;
 
         // A node that sends no cluster id is too old for these filters, and has ignored them.
-        let is_newer = |field: &&String| matches!(field.as_str(), "object" | "audit" | "from" | "to");
+        let needs_newer_node = |field: &&String| matches!(field.as_str(), "object" | "audit" | "from" | "to");
         if page.cluster_id.is_none()
-            && let Some(field) = self.filter.iter().map(|(field, _)| field).find(is_newer)
+            && let Some(field) = self.filter.iter().map(|(field, _)| field).find(needs_newer_node)
         {
             return Err(ClientError::Config(format!("this node's version cannot filter the journal by `{field}`")));
         }
@@ -148,10 +148,10 @@ impl Journal {
     #[doc(hidden)]
     pub async fn page_with_progress(&mut self, mut progress: impl FnMut(u64)) -> Result<Vec<Value>, ClientError> {
         loop {
-            let before = self.after;
+            let previous_position = self.after;
             let records = self.read(Duration::ZERO).await?;
             // A page without matching records is not necessarily the last one.
-            if !records.is_empty() || self.after == before {
+            if !records.is_empty() || self.after == previous_position {
                 return Ok(records);
             }
             progress(self.after);

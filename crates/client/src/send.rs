@@ -92,7 +92,7 @@ struct Round {
     retry_after: Option<Duration>,
     /// True if a node is too old for a query about the past.
     is_outdated: bool,
-    /// True if any other address was reached.
+    /// True if a server was reached that is not known to be too old, so that another round may succeed.
     may_serve: bool,
     /// True if a host name is still being resolved.
     is_resolving: bool,
@@ -165,20 +165,20 @@ impl Client {
         let mut pause = MIN_BACKOFF;
         loop {
             attempts.round = Round::default();
-            let was_unknown = *maybe_done;
+            let maybe_done_earlier = *maybe_done;
             if members_first
                 && let Some(result) = self.try_members(&mut members, request, deadline, &mut attempts, maybe_done).await
             {
                 return result;
             }
 
-            for (turn, node) in self.node_order().enumerate() {
+            for (position, node) in self.node_order().enumerate() {
                 // The members that went first may have used up the time.
                 if attempts.round.members > 0 && Instant::now() + MIN_TIME_LEFT >= deadline {
                     break;
                 }
 
-                let is_last = turn + 1 == self.inner.nodes.len();
+                let is_last = position + 1 == self.inner.nodes.len();
                 let extra_time =
                     if is_slow[node] { self.extra_connect_time(begin, &attempts, is_last) } else { Duration::ZERO };
                 let until = || deadline.min(self.attempt_deadline(request, deadline, is_last) + extra_time);
@@ -216,10 +216,13 @@ impl Client {
                 return result;
             }
 
-            if let Some(result) = self.fall_back(request, &mut attempts.round) {
-                // The foreign response that became the result has itself set `maybe_done`. Keep the flag only if it was
-                // set before this round, or if this round has tried other addresses too.
-                *maybe_done &= was_unknown || self.inner.nodes.len() + attempts.round.members > 1;
+            if let Some(result) = self.result_from_foreign(request, &mut attempts.round) {
+                // The foreign response that became the result has itself set `maybe_done`. Keep the flag only if
+                // another attempt may have applied the write.
+                let tried_other_addresses = self.inner.nodes.len() + attempts.round.members > 1;
+                if !maybe_done_earlier && !tried_other_addresses {
+                    *maybe_done = false;
+                }
                 return result;
             }
 
@@ -273,7 +276,9 @@ impl Client {
             && let Some(member) = members.confirmed(position)
         {
             let node = display_url(&member.inner.nodes[0]);
-            let until = || self.attempt_deadline(request, deadline, false);
+            // Another member may pass its probe at any time, so this one must leave time for it.
+            let is_last = false;
+            let until = || self.attempt_deadline(request, deadline, is_last);
             let result = Box::pin(member.resolve_and_try(0, request, CONNECT_TIMEOUT, until)).await;
             match &result {
                 Ok(response) => {
@@ -318,7 +323,7 @@ impl Client {
 
     /// Derives the request's result from the foreign responses of a round that no node has decided. Returns `None` if
     /// the request should be retried, and may then set the round's `retry_after`.
-    fn fall_back(&self, request: &Request, round: &mut Round) -> Option<Result<DetailedReply, ClientError>> {
+    fn result_from_foreign(&self, request: &Request, round: &mut Round) -> Option<Result<DetailedReply, ClientError>> {
         let mut contact = self.inner.contact.lock();
 
         // A proxy may remove the header that identifies a node. If this client has never seen that header, accept a
@@ -350,8 +355,8 @@ impl Client {
     /// Returns the time to add to [`CONNECT_TIMEOUT`] for a node at which connecting has timed out.
     ///
     /// If no server has been reached, the network may be slow, so connecting gets four times the elapsed time.
-    /// Otherwise, this node is probably down, and gets only half of it. For example, 2 s into a timeout of 15 s, a
-    /// single node gets 8 s to connect, and the result is 6 s.
+    /// Otherwise, this node is probably down, and gets half the elapsed time. For example, 2 s into a timeout of 15 s,
+    /// a single node gets 8 s to connect. `CONNECT_TIMEOUT` is 2 s, so the result is 6 s.
     fn extra_connect_time(&self, begin: Instant, attempts: &AttemptLog, is_last: bool) -> Duration {
         let elapsed = begin.elapsed();
         let wanted = if attempts.connected { elapsed / 2 } else { elapsed * 4 };
@@ -424,11 +429,12 @@ impl Client {
         let status = response.status().as_u16();
         let head = Response { address, status, headers: response.headers().clone(), body: Bytes::new(), unread: None };
 
-        // Dropping a turn makes the next connection start with another address of that host.
+        // Unless an `AddressTurn` is told of a success, the next connection starts with another IP address of its host.
         match proxy_turn {
             // Another address of the same name may lead to a node.
             _ if !head.has_node_header() && !head.is_success() => {}
-            // Because of `NO_PROXY`, the address that has responded may belong to either host.
+            // `NO_PROXY` may have bypassed the proxy, so the IP address that has responded may be the node's or the
+            // proxy's. It is therefore not recorded as the preferred address of either.
             Some(proxy_turn) => {
                 turn.succeed();
                 proxy_turn.succeed();
@@ -533,8 +539,10 @@ impl AttemptLog {
         let reason = match verdict {
             Verdict::Done(response) => return Some(Ok(response.into())),
             Verdict::Refused { error, is_stored } => {
-                // If an earlier attempt had been applied, the node would have repeated its response instead.
-                *maybe_done &= !is_stored;
+                // A refusal that is stored under the idempotency key proves that no earlier attempt was applied.
+                if is_stored {
+                    *maybe_done = false;
+                }
                 return Some(Err(error));
             }
             Verdict::NotSent(Failure::Invalid(reason)) => return Some(Err(ClientError::Config(reason))),

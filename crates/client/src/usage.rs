@@ -66,8 +66,9 @@ pub struct Report {
 pub struct BacklogReport {
     /// The report. For a final day, it must have a `sequence`.
     pub report: Report,
-    /// A value of [`LateUsageTerms::unsent_at`](crate::types::LateUsageTerms::unsent_at) that was received before the
-    /// report was first sent. It lets the cluster count the report even if it has forgotten the slave.
+    /// A cluster time at which the report had not been sent yet, taken from
+    /// [`LateUsageTerms::unsent_at`](crate::types::LateUsageTerms::unsent_at). It lets the cluster rule out a
+    /// duplicate, and so count the report, even if it has forgotten the slave.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsent_at: Option<Timestamp>,
 }

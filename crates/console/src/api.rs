@@ -130,8 +130,8 @@ impl Api {
         match self.send(call).await {
             Err(first) if first.status.is_server_error() && self.has_majority() => {
                 match self.send(call).await {
-                    // The first attempt may have been applied. A refusal with a journal record would settle that, but
-                    // any other error says nothing about it, so the outcome remains unknown.
+                    // Only a refusal with a journal record shows that the first attempt was not applied. After any
+                    // other error, return the first one, which says that the outcome is unknown.
                     Err(second) if first.may_have_been_done() && second.record.is_none() => Err(first),
                     response => response,
                 }

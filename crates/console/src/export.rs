@@ -1,4 +1,4 @@
-//! Exports lists as files. An export runs the page's query for all rows and columns, and streams it page by page.
+//! Exports lists as files. An export has all rows that match the screen's filters, and is streamed in chunks.
 //!
 //! `name!` and `names!` turn fields of the API's types into column names, and fail to compile if a field does not
 //! exist.

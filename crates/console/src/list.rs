@@ -49,8 +49,8 @@ pub(super) struct List<'a> {
     pub(super) orders: &'a [(&'a str, &'a str)],
     /// The default sort column, with a leading `-` for descending order. If empty, the API's order is kept.
     pub(super) sorted_by: &'a str,
-    /// The value of the API's `sort` parameter that yields the order of `sorted_by`, or empty. With it, the API sorts
-    /// the default view, even if all other orders are sorted here.
+    /// The value of the API's `sort` parameter that yields the order of `sorted_by`. If this is not empty, the API does
+    /// the sorting for that one order, even if `orders` does not list it.
     pub(super) default_order: &'static str,
 }
 
@@ -96,7 +96,7 @@ impl List<'_> {
         is_hidden: fn(&T) -> bool,
         row: impl Fn(&T) -> Vec<Cell>,
     ) -> Result<Page<Vec<Cell>>> {
-        // A sorted page is cut from a list that starts at the first row. For the third page, rows 101 to 150 are kept.
+        // A sorted list has no cursor, so it is fetched from its first row, and the rows of earlier pages are skipped.
         let skipped = self.param(visit, "after").parse().unwrap_or(0).min(MAX_SORTED_ROWS - ROWS);
         let end = skipped + ROWS;
 

@@ -139,8 +139,8 @@ impl ReportArgs {
         let bar = print::bar(reports.len().div_ceil(MAX_REPORTS_PER_REQUEST) as u64, "reporting");
         let mut results = Vec::with_capacity(reports.len());
         let mut next_report_in_ms = 0;
-        for reports in reports.chunks(MAX_REPORTS_PER_REQUEST) {
-            let response = client.report(reports).await?;
+        for batch in reports.chunks(MAX_REPORTS_PER_REQUEST) {
+            let response = client.report(batch).await?;
             results.extend(response.results);
             next_report_in_ms = response.next_report_in_ms;
             bar.inc(1);
@@ -149,6 +149,7 @@ impl ReportArgs {
 
         let refused = results.iter().filter(|result| !result.is_counted()).count();
         let count = results.len();
+        // A file may have many reports, so free their memory before the results are formatted.
         drop(reports);
         show(context.out, &Results { next_report_in_ms, results })?;
         if refused > 0 {

@@ -15,8 +15,8 @@ use crate::{ATTEMPT_TIMEOUT, AnsweringCluster, Attempt, CONNECT_TIMEOUT, Client,
 
 /// Maximum time that a request waits for a member to pass its probe. It does not count against the request's timeout.
 const MAX_PROBE_WAIT: Duration = Duration::from_secs(1);
-/// How long the members come first after the configured nodes have failed. Otherwise, a node that hangs would delay every
-/// request, and leave the outcome of every refused write unknown.
+/// How long requests try the members first after the configured nodes have failed. Otherwise, every request would first
+/// time out at a node that hangs. That node might also have applied a write that a member then refuses.
 const FAILOVER_TIME: Duration = Duration::from_secs(60);
 
 /// The state of the members during one request. Each member is a client with a single node.
@@ -35,7 +35,7 @@ pub(crate) struct MemberSearch {
 
 impl MemberSearch {
     pub(crate) fn new(client: &Client, request: &Request) -> MemberSearch {
-        // Health checks and metrics describe the node that responds.
+        // Requests outside `/api/v1`, such as health checks, are about one node, so no other node can take them over.
         if !request.is_native() {
             return MemberSearch::default();
         }
@@ -53,7 +53,7 @@ impl MemberSearch {
     }
 
     /// Returns true if the members should be tried first, because the configured nodes have failed recently. In that
-    /// case, it also probes them.
+    /// case, it also probes the members.
     pub(crate) async fn probe_if_failing_over(&mut self) -> bool {
         let failed_at = self.discovery.as_ref().and_then(|discovery| discovery.0.lock().failed_at);
         let is_failing_over = failed_at.is_some_and(|at| at.elapsed() < FAILOVER_TIME);

@@ -105,8 +105,8 @@ fn signed_by_vendor(program: &Program, licenses: &[SignedClaims]) -> Result<BTre
     Ok(signed)
 }
 
-/// Verifies each license that the node's statement lists, and combines their entitlements. Seats and workers add up.
-/// Only the features that all licenses have apply, and the shortest grace period and borrowing time.
+/// Verifies each license that the node's statement lists, and combines their entitlements. Seats and workers add up. A
+/// feature applies only if all licenses have it. For the grace period and the borrowing time, the shortest one applies.
 ///
 /// The proof may contain further licenses. Those with seats of the same type are *renewals*, which only extend the
 /// time. `is_saved` is true for the saved proof of a borrowed seat.
@@ -180,7 +180,7 @@ fn coverage_end_ms(listed: &[Claims], renewals: &[Claims]) -> u64 {
 /// Returns the first license expiry after which the remaining licenses lack the seat's workers or one of its features,
 /// or `u64::MAX` if there is none. The client checks this itself, because nodes of version 0.3 do not.
 fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BTreeSet<String>) -> u64 {
-    let is_short = |at: &u64| {
+    let has_shortage_at = |at: &u64| {
         let valid = || licenses.iter().filter(|claims| (claims.starts.millis()..claims.ends_ms()).contains(at));
         let workers = valid().flat_map(|claims| claims.seats_of(&statement.product)).map(|seats| seats.workers);
         // A seat may always have one worker, even if the licenses grant none.
@@ -189,7 +189,7 @@ fn first_shortage(licenses: &[&Claims], statement: &SeatStatement, features: &BT
         !has_workers || !features.iter().all(has_feature)
     };
     let ends = licenses.iter().map(|claims| claims.ends_ms());
-    ends.filter(|at| *at > statement.time_ms).filter(is_short).min().unwrap_or(u64::MAX)
+    ends.filter(|at| *at > statement.time_ms).filter(has_shortage_at).min().unwrap_or(u64::MAX)
 }
 
 /// Sanitizes an untrusted license id for use in an error message.

@@ -82,8 +82,8 @@ pub struct Verified {
     pub owner: String,
     /// The features that all of the seat's licenses have in common.
     pub features: BTreeSet<String>,
-    /// The last second that is covered by the seat's licenses or by the renewals in the proof; `None` if they never
-    /// expire.
+    /// The last second that is covered by the seat's licenses, or by later licenses in the proof that extend them;
+    /// `None` if they never expire.
     pub expires: Option<Timestamp>,
     /// The time for which the program may run without another proof, measured from when this one was requested.
     pub valid_for: Duration,
@@ -181,14 +181,16 @@ impl Program {
 /// Checks that the licenses cover the seats and workers in use. This detects seats that were taken under a license that
 /// has since been removed.
 fn check_amounts(statement: &SeatStatement, grant: &Grant, is_renewal: bool) -> Result<(), ProofError> {
+    // `count` is the number of licensed seats according to the node, and `held` is the number in use.
     if statement.count > grant.seats {
         return Err(malformed(format!("it claims {} seats, but its licenses grant {}", statement.count, grant.seats)));
     }
 
-    // A running program keeps its seat, however many others are held, so its renewals skip the remaining checks. The
-    // exception is a proof that has already ended, which the cluster issues if the licenses no longer have room for the
-    // seat. It fails in any case, but `Overused` explains that better than `SeatEnded`.
-    if is_renewal && statement.ends_ms > statement.time_ms {
+    // A running program keeps its seat, however many others are held, so its later proofs skip the remaining checks.
+    // However, if the licenses no longer have room for the seat, the cluster states that the seat has already ended.
+    // Such a proof fails in any case, and is checked here because `Overused` is a clearer error than `SeatEnded`.
+    let has_seat_ended = statement.ends_ms <= statement.time_ms;
+    if is_renewal && !has_seat_ended {
         return Ok(());
     }
     if statement.held > statement.count {

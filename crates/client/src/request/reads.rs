@@ -215,7 +215,7 @@ reads! {
         Request::get(["pools", name])
     }
 
-    /// Returns the agents that read counters, or enforce log budgets with a gate.
+    /// Returns the agents that measure usage from another program's counters, or stop logs when a budget is spent.
     fn agents() -> Vec<Agent> {
         Request::get(["agents"])
     }
@@ -230,7 +230,8 @@ reads! {
         Request::get(["slaves", guid])
     }
 
-    /// Returns when an agent's own slave last reported, and whether it should take the name of its host.
+    /// Returns how long ago this slave last reported, and whether its agent should use `host` as the slave's id
+    /// instead.
     fn slave_identity(guid: &str, host: Option<&str>) -> SlaveIdentity {
         Request::get(["slaves", guid, "identity"]).maybe("host", host)
     }

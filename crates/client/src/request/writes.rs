@@ -100,7 +100,7 @@ writes! {
         Request::put(["users", user, "identity"]).json(identity)
     }
 
-    /// Moves all people of an issuer to another provider. Requires version 0.5.
+    /// Moves the accounts that sign in through one OpenID Connect issuer to another provider. Requires version 0.5.
     fn move_people(request: &PeopleMove) -> MovedPeople {
         Request::post(["oidc", "move"]).json(request)
     }
@@ -170,7 +170,8 @@ writes! {
         Request::delete(["licenses", id])
     }
 
-    /// Revokes a license permanently. If `series` is true, every other issue of the license is revoked too.
+    /// Revokes a license permanently. If `series` is true, this also revokes all licenses with the same `id` claim,
+    /// such as its renewals.
     fn revoke_license(id: &str, series: bool) {
         Request::post(["licenses", id, "revoke"]).query("series", series)
     }
@@ -195,7 +196,7 @@ writes! {
         Request::patch(["pools", name]).json(changes)
     }
 
-    /// Corrects the usage of a day. The client must have a reason.
+    /// Corrects the usage of a day. This requires a reason for the journal, which `Client::with_reason` sets.
     fn adjust_usage(adjustment: &NewAdjustment) {
         Request::put(["usage", "adjustments"]).json(adjustment)
     }
@@ -275,8 +276,8 @@ writes! {
         Request::put(["seats", seat_type, "reservations", principal]).json(reservation)
     }
 
-    /// Limits how many seats a principal may hold, which is written as `user:NAME` or `group:NAME`. For a type that is
-    /// bound to another license server, this counts that server's seats.
+    /// Limits how many seats a principal (`user:NAME` or `group:NAME`) may hold. If the seat type is bound to another
+    /// license server, the limit is a number of seats on that server.
     fn limit_seats(seat_type: &str, principal: &str, limit: &NewSeatLimit) -> SeatType {
         Request::put(["seats", seat_type, "limits", principal]).json(limit)
     }

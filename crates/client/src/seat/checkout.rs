@@ -1,8 +1,9 @@
-//! Checks out a seat with a full lease. On failure, no seat or queue entry is left behind.
+//! Checks out a seat. On failure, no seat or queue entry is left behind.
 //!
 //! A checkout has up to three stages. The first request returns a seat, or an entry in the queue. Heartbeats keep that
-//! entry alive until it turns into a seat. Such a seat still has the entry's short lease, so a last request claims it.
-//! Until the deadline, the client retries after an outage, after the expiry of its entry, and at a limit.
+//! entry alive until it turns into a seat. A last request *claims* that seat, to replace the entry's lease with a
+//! seat's *full lease*. Until the deadline, the client retries after an outage, after the expiry of its entry, and at a
+//! limit.
 //!
 //! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. The
 //! *supervisor* is a caller such as `seat run`, which may cancel a checkout and start another for the same job.
@@ -146,7 +147,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             let result = match self.seat.clone() {
                 None => self.request_seat().await,
                 Some(seat) if seat.state == SeatState::Waiting => self.wait_in_queue(&seat, is_near).await,
-                Some(seat) => self.renew(&seat).await.map(Some),
+                Some(seat) => self.claim(&seat).await.map(Some),
             };
             let error = match result {
                 Ok(Some(response)) => return Ok(GrantedSeat { response, age }),
@@ -220,12 +221,12 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     /// Returns false if the client is too far back in the queue to expect a seat before its next heartbeat.
     fn is_near_front(&self) -> bool {
         let position = self.seat.as_ref().and_then(|seat| seat.position).unwrap_or_default();
-        // Allow for the queue to move twice as fast as it last did. After an advance of 100, position 450 counts as
-        // near.
+        // The client is near if its next advance, even at twice the size of the last one, could take it to
+        // `MAX_CONNECTED_POSITION`. A client that simulates version 0.4 keeps its connection at any position.
         position <= MAX_CONNECTED_POSITION + 2 * self.advance || self.client.inner.keeps_connections
     }
 
-    /// Waits without a connection. The jitter spreads the jobs of an array, which all started together.
+    /// Waits without a connection. The jitter spreads out the heartbeats of jobs that were all started together.
     async fn wait_until_heartbeat(&self) {
         let interval = self.seat.as_ref().map_or(MAX_LONG_POLL, heartbeat_interval);
         sleep_until(self.deadline.min(self.age.started + interval * 3 / 4 + self.client.jittered(interval / 4))).await;
@@ -259,6 +260,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         body.client.clone_from(client);
 
         let mut request = Request::checkout(&body).key(key);
+        // A shorter lease reveals a dead client sooner. It only applies to seats from another license server.
         if self.options.supervision.is_some_and(|supervision| supervision.short_lease) {
             request.optional_headers = &[("quartermaster-lease", "short")];
         }
@@ -290,7 +292,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
         let response: SeatAnswer = reply?.read()?;
         self.seat = Some(response.seat.clone());
 
-        // A seat that came through the queue has only the short lease of a queue entry until it is claimed.
+        // A seat from the queue keeps the queue entry's lease until it is claimed. No claim is needed if the response
+        // already has the seat's token, or if the request could not have joined the queue.
         let has_full_lease = response.token.is_some() || self.request.wait.is_none();
         if has_full_lease || self.client.dry_run {
             return Ok(Some(response));
@@ -327,7 +330,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     }
 
     /// Gives a seat from the queue its full lease, and a token if one was requested.
-    async fn renew(&self, seat: &Seat) -> Result<SeatAnswer, ClientError> {
+    async fn claim(&self, seat: &Seat) -> Result<SeatAnswer, ClientError> {
         if self.options.with_token {
             return self.client.claim_session(seat.seat).await;
         }

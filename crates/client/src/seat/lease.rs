@@ -138,8 +138,8 @@ impl Lease {
         // The pause grows during an outage, but shrinks again towards the end of the lease, when every second counts.
         // With a lease of 300 s, the tenth failure is followed by 5 s if 150 s remain, and by 1 s if 30 s remain.
         let shortest = (length / 50).min(PAUSE);
-        let from_end = self.term.max_age().abs_diff(self.term.age.elapsed());
-        let longest = (from_end / 30).min(length / 10).clamp(shortest, MAX_PAUSE_IN_OUTAGE);
+        let distance_from_end = self.term.max_age().abs_diff(self.term.age.elapsed());
+        let longest = (distance_from_end / 30).min(length / 10).clamp(shortest, MAX_PAUSE_IN_OUTAGE);
         shortest.saturating_mul(self.failures).min(longest)
     }
 
@@ -157,7 +157,8 @@ impl Lease {
             Err(error) if error.node_status() == Some(403) => self.term.end = Some(End::Released),
             Err(error) if has_ended(&error) => {
                 let term = &mut self.term;
-                term.end = Some(term.age.cause_of_end(&term.seat, term.length - term.margin()));
+                let earliest_expiry = term.length - term.margin();
+                term.end = Some(term.age.cause_of_end(&term.seat, earliest_expiry));
             }
             Err(_) => return false,
         }
@@ -249,25 +250,26 @@ impl Lease {
         }
     }
 
-    /// Returns the usual time for returning the seat. It is short if the cluster has been unreachable for most of a lease.
+    /// Returns how long `release` should keep trying. The time is shorter if the lease has almost run out, because the
+    /// cluster has then probably been unreachable for a while.
     pub(super) fn release_time(&self) -> Duration {
         let is_overdue = self.term.time_left() <= self.term.length / 10;
         self.user.inner.timeout.min(if is_overdue { CLEANUP_TIMEOUT } else { FOREVER })
     }
 
-    /// Returns the seat, unless it has ended. Retries for `time`, even while no node accepts connections.
-    pub(super) async fn release(&self, end: Option<JobEnd>, time: Duration) -> Result<(), ClientError> {
+    /// Gives the seat back, unless it has ended. Retries for `time`, even while no node accepts connections.
+    pub(super) async fn release(&self, job_end: Option<JobEnd>, time: Duration) -> Result<(), ClientError> {
         if self.term.end == Some(End::Expired) {
             return Ok(());
         }
 
         let mut request = Request::return_session(self.term.seat.seat);
-        request.optional_headers = match end {
+        request.optional_headers = match job_end {
             None => &[],
             Some(JobEnd::Succeeded) => &[("quartermaster-job", "succeeded")],
             Some(JobEnd::Refused) => &[("quartermaster-job", "refused")],
-            // Older clusters do not know `unused`. `refused` is sent too, so that they also keep the job's place in the
-            // queue.
+            // The job never started, and should keep its place in the queue. Older clusters ignore `unused`, but keep
+            // the place of a `refused` job, so both headers are sent.
             Some(JobEnd::Unused) => &[("quartermaster-job", "refused"), ("quartermaster-seat", "unused")],
         };
         // All retries share one idempotency key. A job that keeps its place gets the same session id again, so a
@@ -284,7 +286,7 @@ impl Lease {
         }
     }
 
-    /// Returns the seat with its own token or, if that is rejected, with the user's credential.
+    /// Gives the seat back with its own token or, if that is rejected, with the user's credential.
     async fn try_release(&self, request: &Request, timeout: Duration) -> Result<(), ClientError> {
         match self.holder.with_timeout(timeout).send(request.clone()).await {
             Err(error) if error.node_status() == Some(401) && self.term.end.is_none() => {}

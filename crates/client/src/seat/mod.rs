@@ -101,6 +101,7 @@ impl SeatError {
             return matches!(self, SeatError::TimedOut { .. } | SeatError::Unlicensed(ProofError::Overused { .. }));
         };
 
+        // `ReadingStale` means that the seats come from another license server, which has not been polled recently.
         let is_full = matches!(error.refusal(), Some(NoSeatLeft { .. } | NoWorkersLeft { .. } | ReadingStale { .. }));
         let is_untrusted = matches!(error, ClientError::NoNode { tried }
             if !tried.is_empty() && tried.iter().all(|attempt| attempt.kind().is_certificate_error()));
@@ -179,9 +180,9 @@ impl std::error::Error for Loss {}
 
 /// The way in which the job of a seat has ended.
 ///
-/// This matters if the cluster only queues jobs for the seats of another license server, which can still refuse a job.
-/// The cluster then withholds the seats that seemed free until that server has been polled again. The rules version is
-/// the version of the cluster's logic, which an upgrade raises.
+/// This mainly matters if the seats come from another license server, which can refuse a job that the cluster has
+/// admitted. After such a refusal, the cluster withholds the seats that seemed free until that server has been polled
+/// again. The details depend on the *rules version*, the version of the cluster's logic, which an upgrade raises.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobEnd {
@@ -261,8 +262,8 @@ impl Seat {
         self.release_after(None).await
     }
 
-    /// Like [`Seat::release`], and says how the job has ended, if that is known. This matters only for a seat type that is
-    /// bound to another license server.
+    /// Like [`Seat::release`], and says how the job has ended, if that is known. Except for `JobEnd::Unused`, this
+    /// matters only if the seats come from another license server.
     ///
     /// # Errors
     /// See [`Seat::release`].

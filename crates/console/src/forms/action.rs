@@ -33,7 +33,7 @@ pub(super) struct Action {
     /// A description of the action's effect.
     pub(super) effect: &'static str,
     pub(super) confirm: Confirm,
-    /// True if the preview also shows how recent days would have gone with this change.
+    /// True if the preview also shows which recent days would have been over quota with this change.
     pub(super) replays: bool,
     /// Builds the request body from the subject's name and the fields.
     pub(super) body: fn(&str, Value) -> String,
@@ -117,7 +117,7 @@ impl Action {
         }
 
         // Fields that name a parameter of the path or the query move into the URL. The remaining ones form the body.
-        // The three skipped segments are those of `/api/v1`.
+        // `Url::api` already has the prefix `/api/v1`, which splits into three segments: "", "api" and "v1".
         let mut url = Url::api("");
         for segment in route.path.split('/').skip(3) {
             let Some(variable) = segment.strip_prefix('{') else {

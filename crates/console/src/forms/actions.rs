@@ -4,8 +4,8 @@
 //! the form calls. An input is declared as `field(name, label, kind, hint)`, with its name in the API.
 //!
 //! The `subject` is the object that the form changes, and supplies the initial values. `effect` is shown above the
-//! form, `confirm` asks for a preview or for the subject's name, and `replays` adds to the preview how recent days
-//! would have gone. `body` overrides the request's body, and `then` says what follows a success.
+//! form, `confirm` asks for a preview or for the subject's name, and `replays` makes the preview test the change on
+//! recent usage. `body` overrides the request's body, and `then` says what follows a success.
 
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::settings;

@@ -125,7 +125,7 @@ impl<'a> Draft<'a> {
         self.action.confirm == Confirm::Preview || self.unknown_names.is_some()
     }
 
-    /// Replaces labels in a list of slaves with full lines, and prepares a warning about unknown names.
+    /// Expands each label in a list of slaves to `label / GUID`, and prepares a warning about unknown names.
     async fn resolve_slaves(&mut self) -> Result<()> {
         if let Some(field) = self.field(Kind::Slaves) {
             let typed = self.values.get(field.name);
@@ -350,8 +350,12 @@ impl<'a> Draft<'a> {
     async fn merge_concurrent_edit(&mut self) -> Result<(Notice, Option<Section>)> {
         self.current = self.action.subject.load(self.visit).await?;
         let fields = self.action.fields;
-        let now: Vec<String> = fields.iter().map(|field| field.text(&self.current.values[field.name])).collect();
-        let texts = fields.iter().zip(&now).map(|(field, now)| (field, [self.values.get(&field.initial_name()), now]));
+        let current_texts: Vec<String> =
+            fields.iter().map(|field| field.text(&self.current.values[field.name])).collect();
+        let texts = fields
+            .iter()
+            .zip(&current_texts)
+            .map(|(field, text)| (field, [self.values.get(&field.initial_name()), text]));
         let their_changes = edits::differences(texts).or("No fields of this form were changed.");
         self.rebase();
 
@@ -381,7 +385,8 @@ impl<'a> Draft<'a> {
     async fn preview(&mut self) -> Result<Vec<Section>> {
         // An action that is confirmed by name shows its preview at once. Others wait until there is input to preview.
         let is_filled = self.was_submitted() || self.action.fields.is_empty();
-        if self.action.confirm != Confirm::Name && !(self.needs_preview() && is_filled) {
+        let is_due = self.action.confirm == Confirm::Name || (self.needs_preview() && is_filled);
+        if !is_due {
             return Ok(Vec::new());
         }
 
@@ -450,7 +455,7 @@ impl<'a> Draft<'a> {
         }
         let hidden = action.fields.iter().map(Field::initial_name).chain([KEY, ETAG, PREVIEWED].map(str::to_owned));
 
-        let needs_preview = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
+        let is_preview_next = action.confirm == Confirm::Preview && self.values.get(PREVIEWED).is_empty();
         let button = if action.id.starts_with("edit-") { "Save" } else { action.title };
         Form {
             hidden: self.values.only(hidden).into_pairs(),
@@ -458,7 +463,7 @@ impl<'a> Draft<'a> {
             // A form that was already submitted can be retried once there is a leader.
             is_disabled: self.read_only().is_some() && !self.was_submitted(),
             cancel: Some(self.return_url()),
-            ..Form::post(&self.visit.here(), inputs, if needs_preview { "Preview" } else { button })
+            ..Form::post(&self.visit.here(), inputs, if is_preview_next { "Preview" } else { button })
         }
     }
 }

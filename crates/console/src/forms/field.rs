@@ -266,7 +266,8 @@ async fn names(visit: &Visit, list: &'static str) -> Option<Vec<String>> {
 /// Returns a select of names, whose first option is empty and has the label `empty_label`.
 fn name_control(names: Option<Vec<String>>, empty_label: &str, current: &str) -> Control {
     let Some(mut names) = names else { return Control::Line("text") };
-    // Otherwise, a name that was deleted in the meantime would silently turn into the first option.
+    // Offer the current name even if it has been deleted, or the browser would silently select the first option. A
+    // private key that was pasted by mistake is never sent back.
     if !current.is_empty() && !is_private_key(current) && !names.iter().any(|name| name == current) {
         names.push(current.to_owned());
     }
@@ -295,7 +296,7 @@ fn checkboxes<T>(choices: Option<Vec<T>>, choice: fn(&T) -> Choice) -> Control {
 /// Like [`choices`] for pools, but counts them first so that a long list is not fetched.
 async fn pool_choices(visit: &Visit) -> Option<Vec<Pool>> {
     let total = visit.api.get::<Page<Pool>>(Url::api("pools").with("limit", 1)).await.ok().and_then(|page| page.total);
-    if total <= Some(MAX_CHOICES) { choices(visit, "pools").await } else { None }
+    if total.is_none_or(|total| total <= MAX_CHOICES) { choices(visit, "pools").await } else { None }
 }
 
 /// Returns a select that limits a page to one pool, with "All" as its first option.
@@ -312,6 +313,7 @@ async fn target_pool_control(visit: &Visit) -> Control {
     let Some(pools) = pool_choices(visit).await else { return Control::Line("text") };
 
     let mut options = vec![Choice::new("", "Choose one", "")];
+    // A fixed pool cannot be edited, so no slaves can be added to it.
     for pool in pools.iter().filter(|pool| !pool.fixed && pool.name != visit.param("name")) {
         let used = quantity::human(pool.used_bytes);
         let quota = quantity::exact(pool.effective_quota_bytes);

@@ -48,7 +48,7 @@ pub(super) fn link_to_omitted(visit: &Visit, digest: &Digest<'_>) -> Option<Link
 fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
     let worst = row.worst;
     let is_urgent = health::is_urgent(worst, visit.clock.now);
-    let level = if is_urgent { Cell::badge(Tone::Bad, "urgent") } else { level(worst.severity) };
+    let badge = if is_urgent { Cell::badge(Tone::Bad, "urgent") } else { level(worst.severity) };
 
     let details = row.others.iter().map(|other| &other.text).chain([&worst.next_step]);
     let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
@@ -60,7 +60,7 @@ fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
             buttons.push(button);
         }
     }
-    vec![level, issue.link(page_of(visit, worst)), Cell::links(buttons)]
+    vec![badge, issue.link(page_of(visit, worst)), Cell::links(buttons)]
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {
@@ -95,6 +95,7 @@ fn action(visit: &Visit, item: &AttentionItem) -> Link {
         _ => "Inspect",
     };
     let mut link = Link::new(label, page_of(visit, item));
+    // Screen readers announce this name, to tell links with the same label apart.
     link.object = readable(item.name.as_deref().unwrap_or(item.topic.as_str()));
     link
 }

@@ -123,6 +123,7 @@ pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
 fn row(visit: &Visit, page: &JournalPage, record: &JournalRecord) -> Vec<Cell> {
     let seq = record.seq.to_string();
     let mut explanation_link = Link::new("Why?", visit.page("record").with("name", &seq));
+    // Screen readers announce this name, to tell links with the same label apart.
     explanation_link.object = format!("record {seq}");
 
     // A refused or repeated request has changed nothing, so its details show the outcome instead.
@@ -238,7 +239,7 @@ fn explanation_sections(visit: &Visit, explanation: &Explanation) -> Vec<Section
         if lines.is_empty() {
             continue;
         }
-        // Each line continues the title, and may begin with a name.
+        // Each line completes the sentence that the title begins. It is not capitalized, as it may start with a name.
         let lines = lines.iter().map(|line| Block::text(format!("… {line}")));
         sections.push(Section::new(title).half().blocks(lines));
     }
