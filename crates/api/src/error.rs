@@ -62,7 +62,7 @@ pub enum ApiError {
     BadRequest(BadRequest),
     /// The caller is not authenticated, or lacks a right.
     AuthError(AuthError),
-    /// The rules refused the command.
+    /// The cluster decided against the write, for example because no seat was free.
     Refused(Refusal),
     /// This node cannot serve the request at the moment.
     Unavailable(Unavailable),

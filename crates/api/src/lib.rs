@@ -104,9 +104,10 @@ pub struct Context {
     pub offload: Option<Offload>,
     /// Signs proofs, reports and backups. `None` if this node has no cluster certificate.
     pub signer: Option<CurrentSigner>,
-    /// Serializes requests that scan all audit records, because each scan is expensive.
+    /// Lets only one request at a time scan all audit records, because each scan is expensive.
     pub audit_scan_lock: Arc<tokio::sync::Mutex<()>>,
-    /// The requests that are using the last free connections.
+    /// Counts the requests that are admitted while nearly all connections are in use, so that one user cannot take all
+    /// the remaining ones.
     pub last_reserve: shedding::LastReserve,
 }
 

@@ -134,7 +134,7 @@ pub fn unpack(
         entry = next_entry(&mut archive)?;
     }
 
-    // The rebuilt list must equal the one in the archive.
+    // The rebuilt list must equal the one in the archive, which lacks the `PURPOSE` prefix of the signed bytes.
     let signed = listing.finish();
     let files = &signed[PURPOSE.len()..];
     if entry.bytes != files.len() as u64 || HashingReader::new(&mut archive).finish()? != sha256(&[files]) {

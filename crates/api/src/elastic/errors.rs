@@ -42,7 +42,7 @@ struct ErrorBody {
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-/// Returns the response to an error. As in Elasticsearch, clients without access do not get the product header.
+/// Returns the response to an error. As in Elasticsearch, a 401 or 403 has no `X-Elastic-Product` header.
 pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     let ErrorBody { status, body, headers } = describe(head, api_error);
     let pretty = matches!(head.param("pretty"), Some("" | "true"));
@@ -52,8 +52,9 @@ pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
     if !matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) {
         response = response.with("x-elastic-product", "Elasticsearch");
     }
-    let deprecated = matches!(api_error, ApiError::BadRequest(BadRequest::BadQuery { name: ACCEPT_ENTERPRISE, .. }));
-    finish_error_response(head, api_error, with_deprecation_warning(response, deprecated))
+    let has_deprecated_parameter =
+        matches!(api_error, ApiError::BadRequest(BadRequest::BadQuery { name: ACCEPT_ENTERPRISE, .. }));
+    finish_error_response(head, api_error, with_deprecation_warning(response, has_deprecated_parameter))
 }
 
 /// Returns an error in the usual format.
@@ -126,13 +127,15 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
             || "Content-Type header is missing".to_owned(),
             |content_type| format!("Content-Type header [{content_type}] is not supported"),
         );
-        sentence(StatusCode::NOT_ACCEPTABLE, text, true)
+        let with_status = true;
+        sentence(StatusCode::NOT_ACCEPTABLE, text, with_status)
     };
 
     match bad_request {
         BadRequest::UnknownPath => {
             let text = format!("no handler found for uri [{}] and method [{}]", uri(head), head.method);
-            sentence(bad, text, false)
+            let with_status = false;
+            sentence(bad, text, with_status)
         }
         BadRequest::WrongMethod { allow } => {
             let text = format!(
@@ -141,7 +144,8 @@ fn bad_request(head: &Head, bad_request: &BadRequest) -> ErrorBody {
                 head.method,
                 allow.replace(',', ", ")
             );
-            sentence(StatusCode::METHOD_NOT_ALLOWED, text, true).with(ALLOW, allow)
+            let with_status = true;
+            sentence(StatusCode::METHOD_NOT_ALLOWED, text, with_status).with(ALLOW, allow)
         }
         BadRequest::NotUtf8 => error(bad, ILLEGAL, "the path or query is not valid UTF-8"),
         BadRequest::BadQuery { what, .. } => error(bad, ILLEGAL, what.clone()),
@@ -284,7 +288,7 @@ fn license(problem: &LicenseError) -> ErrorBody {
             let kind = match field.as_str() {
                 "type" => ILLEGAL,
                 "issue_date" | "expiry_date" | "start_date" => PARSE,
-                _limit => "illegal_state_exception",
+                _other_field => "illegal_state_exception",
             };
             error(bad, kind, reason.clone())
         }

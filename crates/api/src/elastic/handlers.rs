@@ -144,7 +144,7 @@ fn accept_enterprise(call: &Call) -> Result<bool> {
     }
 }
 
-/// Adds the warning that `accept_enterprise` is deprecated.
+/// Adds the warning that `accept_enterprise` is deprecated, if `warn` is true.
 pub(super) fn with_deprecation_warning(response: Response, warn: bool) -> Response {
     let text = "Including [accept_enterprise] in get license requests is deprecated. The parameter will be removed in \
                 the next major version";
@@ -159,6 +159,7 @@ fn warning(text: &str) -> String {
 /// Returns the license in force.
 pub(super) fn get(call: &Call) -> Result {
     let options = output_options(call)?;
+    // The `local` parameter is validated, but its value is not used here.
     params::flag(&call.head, "local")?;
     let warn = accept_enterprise(call)?;
     let state = &call.view().state;
@@ -169,7 +170,7 @@ pub(super) fn get(call: &Call) -> Result {
     Ok(with_deprecation_warning(render_pretty(call, &options, object([("license", details)])), warn))
 }
 
-/// Returns the license and the features, for consoles.
+/// Handles `/_xpack`, which summarizes the build, the license and the features.
 pub(super) fn xpack(call: &Call) -> Result {
     let options = output_options(call)?;
     let warn = accept_enterprise(call)?;
@@ -202,6 +203,7 @@ enum UploadOutcome {
     Valid,
     /// The license is not signed by a trusted key.
     Unverified,
+    /// The signature was verified, but the cluster refused the license, for example because it is revoked.
     Invalid,
     Expired,
     /// The client must confirm the change from one license type to another. `older` is true if the new license was
@@ -376,12 +378,14 @@ pub(super) async fn start_basic(call: &mut Call) -> Result {
             Ok(render(call, options, object([("acknowledged", true.into()), ("basic_was_started", true.into())])))
         }
         Err(ApiError::Refused(Refusal::LicenseExists { .. })) => {
-            let members = failure(true, "Operation failed: Current license is basic.");
+            let shown_as_acknowledged = true;
+            let members = failure(shown_as_acknowledged, "Operation failed: Current license is basic.");
             Ok(not_started(call, options, StatusCode::FORBIDDEN, members, None))
         }
         Err(ApiError::Refused(Refusal::NeedsAcknowledgement { from, to, older })) => {
             let messages = warnings::acknowledge(BASIC, &from, &to, older);
-            let members = failure(false, "Operation failed: Needs acknowledgement.");
+            let shown_as_acknowledged = false;
+            let members = failure(shown_as_acknowledged, "Operation failed: Needs acknowledgement.");
             Ok(not_started(call, options, StatusCode::OK, members, Some(messages)))
         }
         Err(error) => Err(error),
@@ -423,7 +427,8 @@ pub(super) async fn start_trial(call: &mut Call) -> Result {
         Err(ApiError::Refused(Refusal::NeedsAcknowledgement { .. })) => {
             let text = "The trial enables every feature for 30 days. Licensed features are disabled when it ends.";
             let messages = object([("message", TRIAL.into()), ("license", list([""; 0])), ("security", list([text]))]);
-            let members = failure(false, "Operation failed: Needs acknowledgement.");
+            let shown_as_acknowledged = false;
+            let members = failure(shown_as_acknowledged, "Operation failed: Needs acknowledgement.");
             Ok(not_started(call, options, StatusCode::OK, members, Some(messages)))
         }
         Err(error) => Err(error),

@@ -75,11 +75,12 @@ impl Node {
         if filter.include.is_empty() && filter.exclude.is_empty() {
             return self;
         }
-        filter.keep(self, &mut Vec::new(), filter.include.is_empty()).unwrap_or(Node::Object(Vec::new()))
+        let includes_everything = filter.include.is_empty();
+        filter.keep(self, &mut Vec::new(), includes_everything).unwrap_or(Node::Object(Vec::new()))
     }
 }
 
-/// Writes entries between brackets. With a `depth`, each has a line of its own, indented by it.
+/// Writes entries between brackets. With a `depth`, each entry is on its own line, one level deeper than that.
 fn write_bracketed<T>(
     out: &mut String,
     [open, close]: [char; 2],

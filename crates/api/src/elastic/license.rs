@@ -75,7 +75,7 @@ fn issuer_and_start(license: &License) -> (String, i64) {
     }
 }
 
-/// Returns the few members that consoles read.
+/// Renders the short form of a license for `/_xpack`. `human` adds a readable expiry date.
 pub(super) fn summary(license: &License, state: &State, human: bool) -> Node {
     let mut members = vec![
         ("uid", Node::from(license.issue.as_ref())),
@@ -105,8 +105,8 @@ fn mode(license: &License) -> &'static str {
     }
 }
 
-/// Elasticsearch's features, and the lowest mode that allows each. Clients require all of them. A trial allows
-/// everything.
+/// Elasticsearch's features, and the lowest mode that allows each. Clients expect the response to list every one. A
+/// trial allows everything.
 const FEATURES: [(&str, Mode); 29] = [
     ("aggregate_metric", Mode::Basic),
     ("analytics", Mode::Basic),

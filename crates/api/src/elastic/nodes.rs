@@ -28,7 +28,7 @@ const METRICS: [&str; 12] = [
     "thread_pool",
     "transport",
 ];
-/// Other APIs of Elasticsearch below the same path.
+/// Elasticsearch's other APIs under `/_nodes`. They are not implemented, and must not be mistaken for node names.
 const ELSEWHERE: [&str; 4] = ["hot_threads", "hotthreads", "stats", "usage"];
 /// The roles of every node.
 const ROLES: [&str; 2] = ["data", "master"];
@@ -101,7 +101,8 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|word| !word.is_empty())
 }
 
-/// Returns true if a list of nodes has this one. A word adds nodes, and `ROLE:false` takes them out again.
+/// Returns true if the comma-separated selectors in `nodes` select this member. They apply from left to right: each
+/// adds the nodes that it matches, except for `ROLE:false`, which removes the nodes with that role.
 fn is_chosen(member: &MemberStatus, status: &Status, nodes: &str) -> bool {
     words(nodes).fold(false, |chosen, word| match (word, word.split_once(':')) {
         ("_all", _) => true,

@@ -41,7 +41,7 @@ pub(super) fn license_status(call: &Call) -> Result {
 /// Returns one license, including its key.
 pub(super) fn get(call: &Call) -> Result {
     let state = &call.view().state;
-    Ok(Response::ok(&row(state, number(call.path_param(0))?)?.details(state)).with("cache-control", "no-store"))
+    Ok(Response::ok(&row(state, parse_number(call.path_param(0))?)?.details(state)).with("cache-control", "no-store"))
 }
 
 /// Returns the caller.
@@ -50,7 +50,7 @@ pub(super) fn current_user(call: &Call) -> Result {
 }
 
 /// Parses the license number in a path.
-fn number(id: &str) -> Result<u64> {
+fn parse_number(id: &str) -> Result<u64> {
     let what = || format!("\"licenseId\" must be a number: {id}");
     Ok(id.parse().map_err(|_not_a_number| BadRequest::BadQuery { name: "licenseId", what: what() })?)
 }
@@ -115,6 +115,7 @@ pub(super) async fn add(call: &mut Call) -> Result {
         return Err(LicenseError::Unreadable("the license key is for another product".to_owned()).into());
     }
 
+    // A retry is recognized by the part of the request that contains the license key.
     let idempotency_text = if in_query { text.as_bytes() } else { &body[..] };
     let (view, id) = match call.install_license(Immuta::NAME, &text, idempotency_text).await {
         Ok((reply, id)) => (reply.view, id),
@@ -133,9 +134,10 @@ fn number_of(state: &State, id: &LicenseId) -> Option<u64> {
     state.accounts.licenses.get(*id).map(|entry| entry.number)
 }
 
-/// Deletes a license and returns it as it was. Its number is looked up in the latest state, which is sure to have it.
+/// Deletes a license and returns it as it was. The lookup uses a linearizable read, so that it finds a license that was
+/// just added through another node.
 pub(super) async fn delete(call: &mut Call) -> Result {
-    let number = number(call.path_param(0))?;
+    let number = parse_number(call.path_param(0))?;
     let limit = call.cx.limits.login_bytes;
     call.body.read(&call.head, limit).await?;
 

@@ -115,7 +115,7 @@ pub(super) struct CurrentUser {
     pub(super) permissions: Vec<&'static str>,
 }
 
-/// An account license, with what the cluster stores about it.
+/// A license for user accounts. `grant` holds its terms, and `entry` its number in the API and its last update time.
 pub(super) struct LicenseRow<'a> {
     pub(super) license: &'a License,
     pub(super) grant: &'a AccountGrant,
@@ -208,8 +208,8 @@ pub(super) fn members(head: &Head, body: &[u8]) -> Result<Vec<(String, String)>,
     let content_type =
         head.header("content-type").unwrap_or("application/json").split(';').next().unwrap_or_default().trim();
     if content_type.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        let text = std::str::from_utf8(body).ok().and_then(split_query);
-        return text.ok_or(BadRequest::NotUtf8);
+        let pairs = std::str::from_utf8(body).ok().and_then(split_query);
+        return pairs.ok_or(BadRequest::NotUtf8);
     }
     if !(content_type.eq_ignore_ascii_case("application/json") || content_type.to_ascii_lowercase().ends_with("+json"))
     {

@@ -56,8 +56,8 @@ pub(super) async fn respond(call: &mut Call) -> Result {
     if !is_supported(call.route) {
         return Err(invalid_at("not supported for writes, backups or signed files"));
     }
-    // These routes also admit the owners of pools, who lack the `view` permission. For the past, it is required,
-    // because their pools may have had other owners and slaves then.
+    // On these routes, a pool's owner can read the current state without the `view` permission. Reading the past
+    // requires it, because the pool may have had other owners and slaves then.
     if call.route.is_for_owners {
         call.caller().must(Right::View)?;
     }
@@ -128,13 +128,13 @@ fn invalid_at(problem: impl Into<String>) -> ApiError {
 /// Parses a record number, a time or a date, none of which may be in the future.
 fn parse(text: &str, current: &State) -> Result<When> {
     let text = text.trim();
-    let last = current.heads.seq;
+    let last_seq = current.heads.seq;
     let now = current.now;
     if !text.is_empty() && text.bytes().all(|digit| digit.is_ascii_digit()) {
-        let seq = text.parse().ok().filter(|seq| (1..=last).contains(seq));
+        let seq = text.parse().ok().filter(|seq| (1..=last_seq).contains(seq));
         return seq
             .map(When::Record)
-            .ok_or_else(|| invalid_at(format!("expected a record number between 1 and {last}")));
+            .ok_or_else(|| invalid_at(format!("expected a record number between 1 and {last_seq}")));
     }
 
     // A date stands for the end of that day, or for now if it is today.

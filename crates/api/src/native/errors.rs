@@ -27,8 +27,10 @@ struct ErrorMessage {
     status: StatusCode,
     code: &'static str,
     message: String,
+    /// The values that the message mentions, including names, as a JSON object.
     numbers: Value,
     hint: String,
+    /// Whether the request may have taken effect.
     done: Done,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
@@ -68,7 +70,7 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     finish_error_response(head, error, render(error_message(head, error)))
 }
 
-/// Returns the response for an ID token that is invalid, or that no user trusts.
+/// Returns the response for an ID token that is invalid, or that matches no user's trust rules.
 pub(super) fn id_token_rejected(message: String) -> Response {
     let hint = "an administrator can find the cause in the node's log, or with `quartermaster oidc check FILE`";
     render(challenge(describe(StatusCode::UNAUTHORIZED, ID_TOKEN_REJECTED, message, hint)))
@@ -146,7 +148,7 @@ fn refused(refusal: &Refusal) -> ErrorMessage {
     let message = describe(status, numbers.code(), message, hint).numbers(numbers.numbers());
     match status {
         StatusCode::UNAUTHORIZED => challenge(message),
-        // An administrator may lift the limit at any time.
+        // The account has reached a daily limit. The delay is short, because an administrator may lift it at any time.
         StatusCode::TOO_MANY_REQUESTS => message.with(RETRY_AFTER, "60"),
         _ => message,
     }

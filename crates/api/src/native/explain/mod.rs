@@ -101,6 +101,7 @@ impl ExplanationExt for Explanation {
 
     fn table<T>(&mut self, name: &str, items: impl IntoIterator<Item = T>, row: impl Fn(T) -> serde_json::Value) {
         let mut items = items.into_iter();
+        // The field `then` holds the tables, which show the state at the time of the record.
         let room = MAX_ROWS - self.then.get(name).map_or(0, Vec::len);
         for item in items.by_ref().take(room) {
             self.then.entry(name.to_owned()).or_default().push(row(item));
@@ -112,8 +113,10 @@ impl ExplanationExt for Explanation {
     }
 }
 
-/// Explains a record, searching the journal up to the end of the call's view. Empties that view.
+/// Explains a record. Later records are searched up to the last one in the call's snapshot (`call.view`). That snapshot
+/// is replaced with an empty one, so the caller must not read the state afterwards.
 pub(super) async fn explain(call: &mut Call, stored: &StoredRecord, record: &Record) -> Result<Explanation> {
+    // With the `PLAIN` parameter, times are shown to the minute in the cluster's time zone.
     let zone = call.head.flag(PLAIN)?.then(|| Zone::named(&call.view().state.settings.zone));
     let time = |at: Moment| zone.as_ref().map_or_else(|| at.to_string(), |zone| zone.format(at.into(), "%F %R"));
     let (mut explanation, subjects) = of_record(record, &time);

@@ -42,7 +42,7 @@ fn missing(what: &str, name: &dyn Display, subjects: impl Into<Vec<Subject>>) ->
     )
 }
 
-/// Returns the unit suffix that the names of a refusal's numbers lack.
+/// Returns the suffix that adds a unit to the names of a refusal's values, so that `read` becomes `read_bytes`.
 pub(super) const fn unit(refusal: &Refusal) -> &'static str {
     if matches!(refusal, Refusal::AuditThreshold { .. }) { "_bytes" } else { "" }
 }
@@ -502,7 +502,7 @@ fn no_seat(seat_type: &Name, actor: &Name, count: u64, held: u64, kept: u64, wai
     let mut conditions = Vec::new();
     if needed > count {
         conditions.push(format!("if there had been {needed} seats of {seat_type} instead of {count}."));
-        // A reserved seat that is returned stays reserved for its owner.
+        // Only unreserved seats would have helped, because a reserved seat stays reserved after it is returned.
         if needed - count <= held {
             conditions.push(format!("if {} of the unreserved seats in use had been returned.", needed - count));
         }

@@ -40,7 +40,7 @@ pub(super) struct LaterSearch<'a> {
     /// The seats whose end is reported: the record's own seat, or else those that caused the refusal. This is cleared
     /// when the first of them ends.
     holders: BTreeMap<u64, Arc<Session>>,
-    /// The labels of the licenses behind the subjects.
+    /// The labels of the licenses that are subjects, or that provide a subject's seats or quota.
     licenses: BTreeMap<LicenseId, Name>,
     /// The pools of the stacks among the subjects.
     pools: BTreeSet<Name>,
@@ -116,23 +116,23 @@ impl LaterSearch<'_> {
         findings
     }
 
-    /// Reports that the first watched seat was freed, or that the refused or queued user got a seat.
+    /// Reports that the first of the seats in `holders` was freed, or that the refused or queued user got a seat.
     fn seat(&mut self, event: &Event) -> Option<String> {
         let relevant = SubjectFilter(&self.subjects);
         let (session, cause) = match event {
             Event::Seat(SeatEvent::Taken { session, .. }) => {
-                let was_refused = self.record.kind == CommandKind::TakeSeat
+                let is_awaited_success = self.record.kind == CommandKind::TakeSeat
                     && session.user == self.record.actor.user
                     && relevant.seat_type(&session.seat_type)
                     && self.awaits_success;
-                if was_refused {
+                if is_awaited_success {
                     self.awaits_success = false;
                 }
-                return (was_refused || relevant.has(&Subject::Seat(session.id)))
+                return (is_awaited_success || relevant.has(&Subject::Seat(session.id)))
                     .then(|| format!("{} got seat {} of {}", session.user, session.id, session.seat_type));
             }
             Event::Seat(SeatEvent::Claimed { id, token, .. }) => {
-                // Remember the token, because the seat ends with it.
+                // Remember the holder's access token, because a later `TokensEnded` event for it also frees the seat.
                 Arc::make_mut(self.holders.get_mut(id)?).token = Some(*token);
                 return None;
             }

@@ -103,8 +103,8 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
             moved_slaves(explanation, name, before, after);
         }
 
-        // Seat counts and quotas are added only if the record has a single event, since several would share their
-        // names.
+        // The arms that match a length of 1 add numbers with fixed names, such as `quota_bytes`. In a record with
+        // several events, these would overwrite each other.
         match (event, events.len()) {
             (Event::DayClosed(closed), _) => closed_day(explanation, closed, before, after),
             (Event::Seat(SeatEvent::Ended { ids, .. }), _) => {
@@ -135,7 +135,7 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
     }
 }
 
-/// Adds the old and the new value of each setting of a gate that an event changed.
+/// Adds the old and the new value of each changed setting of a pool's gate, which enforces its log budget.
 fn gate_changes(explanation: &mut Explanation, event: &GateEvent, before: &State) {
     let GateEvent::Configured { pool, policy } = event else { return };
     let pairs = gate_settings(GatePolicy::of(before, pool)).into_iter().zip(gate_settings(*policy));
@@ -166,8 +166,9 @@ pub(super) fn day_of(record: &Record) -> Option<&DayClosed> {
     events.iter().find_map(|event| if let Event::DayClosed(closed) = event { Some(&**closed) } else { None })
 }
 
-/// If the record closes a day, adds its totals and what would have avoided each warning. `names` only supplies pool names.
-pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &State) {
+/// If the record closes a day, adds its totals and what would have avoided each warning. `state` is used only to look
+/// up the names of pools.
+pub(super) fn warnings(explanation: &mut Explanation, record: &Record, state: &State) {
     let Some(DayClosed { totals, .. }) = day_of(record) else { return };
     explanation.number("used_bytes", totals.bytes);
     explanation.number("unpooled_bytes", totals.unpooled_bytes);
@@ -176,7 +177,7 @@ pub(super) fn warnings(explanation: &mut Explanation, record: &Record, names: &S
     explanation.number("stacks_over", totals.stacks.values().filter(|used| used.is_over()).count() as u64);
 
     let stacks = totals.stacks.iter().map(|(stack, used)| (format!("stack {stack}"), used));
-    let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(names, *uid)), used));
+    let pools = totals.pools.iter().map(|(uid, used)| (format!("pool {}", name_of(state, *uid)), used));
     for (meter, used) in stacks.chain(pools).filter(|(_, used)| used.is_over()).take(MAX_ROWS) {
         let excess = at_least(over_bytes(used));
         let total = at_least(used.used_bytes);
@@ -212,14 +213,14 @@ fn closed_day(explanation: &mut Explanation, closed: &DayClosed, before: &State,
     let licenses = licenses.filter(|license| license.meters().any(|meter| totals.stacks.contains_key(&meter.stack)));
     explanation.table("licenses", licenses, |license| tables::license(license, before));
 
-    let is_over = |uid: &PoolUid| {
+    let is_pool_or_stack_over = |uid: &PoolUid| {
         let stack = stack_of(uid).and_then(|stack| totals.stacks.get(stack));
         totals.pools.get(uid).into_iter().chain(stack).any(|used| used.is_over())
     };
     let mut slaves = Vec::new();
     for slave in before.slaves.values().filter(|slave| slave.used.day == closed.day) {
         for (pool, bytes) in &slave.by_pool {
-            if let Some(pool) = pool.filter(is_over) {
+            if let Some(pool) = pool.filter(is_pool_or_stack_over) {
                 slaves.push((slave, pool, *bytes));
             }
         }

@@ -22,7 +22,8 @@ use crate::native::views::seat::{shown_order, shown_reason};
 /// Maximum number of names in one cell.
 const MAX_NAMES: usize = 20;
 
-/// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have ended them.
+/// Adds the type of each seat and the stack of each pool. Both states are searched, since the record may have freed the
+/// seat or deleted the pool.
 pub(super) fn resolve(mut subjects: Vec<Subject>, before: &State, after: &State) -> Vec<Subject> {
     for subject in subjects.clone() {
         let container = match container_of(&subject, after).or_else(|| container_of(&subject, before)) {
@@ -186,16 +187,17 @@ fn seats(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &Sta
     });
 }
 
-/// Adds the waiting jobs in order, and the limits in tokens.
+/// Adds the waiting jobs in order, and the limits on how many tokens (units of a license) a user or group may hold.
 fn queues(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
     let seats = &*state.seats;
     let seat_types = || seats.types.keys().filter(|seat_type| relevant.seat_type(seat_type));
 
     let matches = relevant.seat_filter();
+    let is_borrowed = false;
     let waiting = seat_types().flat_map(|seat_type| queue::in_order(seats, seat_type));
     explanation.table(
         "queue",
-        waiting.filter(|one| matches(&one.seat_type, &one.user, &one.address, false)),
+        waiting.filter(|one| matches(&one.seat_type, &one.user, &one.address, is_borrowed)),
         |entry| {
             let reason = shown_reason(state, &entry.seat_type, &queue::wait_reason(seats, entry, state.now));
             json!({
@@ -245,8 +247,9 @@ fn volumes(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &S
     if let Some(Subject::Gauge(gauge)) = relevant.0.first() {
         let slaves = state.usage.slaves_with_gauges.iter().filter_map(|id| state.slaves.get(id));
         let levels = slaves.flat_map(|slave| slave.levels.iter().map(move |level| (slave, level)));
-        // A gauge, stored as a `level`, is a current value that a slave reports. Gauges of other features are left out.
-        // Those that count something, such as shards, are all shown, because a limit may apply to their sum.
+        // A gauge, stored as a `level`, is a current value that a slave reports. One that reports the use of a feature
+        // is shown only if that feature is the subject. All others, such as shard counts, are always shown, because a
+        // limit may apply to their sum.
         let levels = levels.filter(|(_, level)| feature_of(&level.name).is_none_or(|feature| feature == &**gauge));
         explanation.table("gauges", levels, |(slave, level)| {
             let reported = slave.last_report.to_string();

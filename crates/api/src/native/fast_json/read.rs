@@ -10,7 +10,7 @@ use quartermaster_core::domain::usage::report::{ReportRef, RowRef, RowRefs};
 
 use crate::native::schema::moment;
 
-/// The minimum size of a typical report, so that memory is allocated once.
+/// A low estimate of a report's size in JSON. It is used to guess the number of reports, and allocate memory only once.
 const REPORT_BYTES: usize = 128;
 
 /// Reads the reports of a body: one report, or `{"reports":[…]}`.
@@ -119,7 +119,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads this byte and the whitespace before it. Usually there is none.
+    /// Reads this byte, after any whitespace. The byte is tried first, because most bodies have no whitespace.
     fn take(&mut self, expected: u8) -> Option<()> {
         if !self.eat(expected) {
             self.skip_whitespace();
@@ -226,7 +226,8 @@ impl<'a> Parser<'a> {
 /// high bits    00 00 80 00    the length is 2
 /// ```
 ///
-/// A borrow can mark a later byte by mistake, but the first mark is always right.
+/// A byte that wraps around borrows from the next one (hence the last `3f`). That can set a later high bit by mistake,
+/// but the first high bit is always right.
 pub(in crate::native) fn plain_length(text: &[u8]) -> usize {
     const ONES: u64 = u64::from_ne_bytes([1; 8]);
     const HIGH: u64 = ONES << 7;

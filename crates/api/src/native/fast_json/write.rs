@@ -18,7 +18,7 @@ pub(in crate::native) fn usage_reply(answer: &UsageAnswer<'_>) -> Response {
     response(|out| usage(out, answer), answer)
 }
 
-/// Returns the reply with a slave.
+/// Returns the response that describes one slave.
 pub(in crate::native) fn slave_reply(value: &QuickSlave) -> Response {
     response(|out| slave(out, value), value)
 }
@@ -31,11 +31,11 @@ fn response(write: impl FnOnce(&mut JsonWriter<'_>) -> Option<()>, value: &impl 
 /// Writes a line of JSON to a reused buffer, and returns the copy that `copy` makes of it.
 fn write_line<R>(write: impl FnOnce(&mut JsonWriter<'_>) -> Option<()>, copy: impl FnOnce(&[u8]) -> R) -> Option<R> {
     let mut succeeded = None;
-    let write = |out: &mut Vec<u8>| {
+    let write_with_newline = |out: &mut Vec<u8>| {
         succeeded = write(&mut JsonWriter(out));
         out.push(b'\n');
     };
-    let line = codec::with_written(write, copy);
+    let line = codec::with_written(write_with_newline, copy);
     succeeded.map(|()| line)
 }
 

@@ -230,7 +230,7 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let name = &request.name;
     let roles = &request.roles;
     let slave = &request.slave;
-    let scope = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
+    let idempotency_text = format!("user {name} {roles:?} {slave:?}{}", source.as_deref().unwrap_or_default());
 
     // To ask for an account without a password, the command line sends a random one with this prefix. A cluster that
     // has not been upgraded to support such accounts stores it like any other.
@@ -243,7 +243,7 @@ pub(in crate::native) async fn create_user(call: &mut Call) -> Result {
     let roles = names(request.roles);
     let slave = request.slave.map(Name::from);
     let command = UserCommand::CreateUser { name: user, password, roles, slave, source };
-    let reply = call.submit(Command::User(command), scope.as_bytes()).await?;
+    let reply = call.submit(Command::User(command), idempotency_text.as_bytes()).await?;
     one_user(&reply.view.state, &name, StatusCode::CREATED)
 }
 
@@ -268,6 +268,7 @@ pub(in crate::native) async fn set_password(call: &mut Call) -> Result {
     check_password(&request.password.0)?;
     let password = call.cx.access.hash(request.password.0).await?;
     let command = UserCommand::ChangePassword { name: name.into(), password };
+    // A fixed text stands in for the body when retries are compared, so that no fast hash of the password is stored.
     let reply = call.submit(Command::User(command), b"password").await?;
     Ok(ended_seats::warn(done(), &reply.outcome))
 }
@@ -336,11 +337,11 @@ pub(in crate::native) fn list_tokens(call: &Call) -> Result {
     let search = list::search(call);
     let total = (owner.is_none() && search.is_empty()).then(|| call.view().state.accounts.tokens.len());
     list::response(call, total, move |view, after, limit| {
-        let after = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
-        let tokens = view.state.accounts.tokens.by_id().range(after..);
+        let first_id = after.and_then(|after| after.parse().ok()).map_or(0, |after: u64| after.saturating_add(1));
+        let tokens = view.state.accounts.tokens.by_id().range(first_id..);
         let visible = |candidate: &Token| {
-            let is_owners = owner.as_ref().is_none_or(|user| *user == candidate.user);
-            (is_owners && (search.is_in(&candidate.label) || search.is_in(&candidate.user)))
+            let matches_owner = owner.as_ref().is_none_or(|user| *user == candidate.user);
+            (matches_owner && (search.is_in(&candidate.label) || search.is_in(&candidate.user)))
                 .then(|| token(candidate, token_use::last_used(&view.state, candidate)))
         };
         Rows::collect(tokens.map(|(id, token)| (*id, visible(token))), limit)
@@ -360,7 +361,7 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);
     let personal_ttl_ms = max_days.map_or(MAX_PERSONAL_TOKEN_MS, |days| days * 24 * 3_600_000);
     if let Some(days) = max_days
-        && request.ttl_ms > Some(personal_ttl_ms)
+        && request.ttl_ms.is_some_and(|ttl_ms| ttl_ms > personal_ttl_ms)
     {
         return Err(bad_body(format!("the tokens of this provider's people are valid for at most {days}d")));
     }

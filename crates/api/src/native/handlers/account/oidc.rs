@@ -81,12 +81,13 @@ fn check_breadth(call: &Call, user: &str, rules: &Set<TrustRule>, intended: &Set
     Ok(())
 }
 
-/// Returns the provider that an account is to be attached or moved to.
+/// Returns the named provider, which must be one that signs in people rather than jobs.
 fn target_provider<'a>(call: &'a Call, name: &str) -> Result<&'a Provider> {
     let provider = call.cx.oidc.named(name).filter(|provider| provider.settings.is_for_people());
     provider.ok_or_else(|| missing("provider for people", name))
 }
 
+/// Links an existing account to a person's identity at a provider.
 pub(in crate::native) async fn attach(call: &mut Call) -> Result {
     let user = Name::from(call.path_param(0));
     let (request, body) = call.json::<schema::NewIdentity>().await?;
@@ -95,6 +96,7 @@ pub(in crate::native) async fn attach(call: &mut Call) -> Result {
     account::one_user(&reply.view.state, &user, StatusCode::OK)
 }
 
+/// Moves the identities of all people from one issuer to the given provider and its issuer.
 pub(in crate::native) async fn move_people(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::PeopleMove>().await?;
     let issuer = target_provider(call, &request.provider)?.settings.issuer.clone();
@@ -123,6 +125,7 @@ pub(in crate::native) async fn set_links(call: &mut Call) -> Result {
     let stored = state.accounts.user_groups.get(&group).ok_or_else(|| missing("user group", &group))?;
     let with_members = true;
     let mut response = user_group::group(state, &group, stored, with_members);
+    // List the users who have left the group as a result of the change.
     for event in reply.outcome.events().iter() {
         if let Event::UserGroupMembers { left, .. } = event {
             response.left.extend(left.iter().map(ToString::to_string));
@@ -135,7 +138,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     Ok(Response::ok(&status(call, call.cx.oidc.iter().map(|provider| provider.problem()).collect())))
 }
 
-/// Reads the keys of all providers, or explains what would become of a job's ID token.
+/// Without a body, checks that the keys of all providers can be read. Given a job's ID token, reports which user it
+/// would sign in as, or why it would be rejected.
 pub(in crate::native) async fn check(call: &mut Call) -> Result {
     let (request, _) = call.json_or_none::<schema::IdTokenRequest>().await?;
     let Some(request) = request else {
@@ -156,7 +160,7 @@ pub(in crate::native) async fn check(call: &mut Call) -> Result {
     Ok(Response::ok(&schema::OidcStatus { token: Some(token), ..status }))
 }
 
-/// Describes this node's providers, given the problem of each.
+/// Describes this node's providers, given each one's error, if any, in the order of `call.cx.oidc`.
 fn status(call: &Call, problems: Vec<Option<String>>) -> schema::OidcStatus {
     let providers = call.cx.oidc.iter().zip(problems).map(|(provider, problem)| schema::OidcProvider {
         name: provider.settings.name.clone(),

@@ -32,7 +32,8 @@ pub(in crate::native) fn bounds(call: &Call) -> Result<(Option<Day>, Option<Day>
     Ok((Some(from), Some(to)))
 }
 
-/// Returns the period of a request that must name its first day, unless it uses the default.
+/// Returns the period that a request selects, or `default` if it selects none. `to` defaults to today, and is only
+/// allowed together with `from`.
 pub(in crate::native) fn requested(call: &Call, default: PeriodPreset) -> Result<Period> {
     let today = call.view().state.calendar.today;
     match bounds(call)? {
@@ -116,18 +117,20 @@ impl<'a> CoverageNotes<'a> {
     /// Returns the coverage of the time for which seats, or their workers, were held.
     pub(in crate::native) fn of_seats(&mut self, measured: &SeatDays, unit: Unit) -> PeriodCoverage {
         let state = self.state;
-        let (measure, is_measured, rules) = match unit {
+        let (measure, is_measured, required_version) = match unit {
             Unit::Seats => ("Seat time", state.rules.keeps_accounting(), 8),
             Unit::Workers => ("Worker time", state.rules.records_demand(), 9),
         };
 
         let partial = measured.partial_day();
-        let coverage = self
-            .coverage(measure, &measured.days(), &[], |day| day_state::of_measured(state, day, Some(day) != partial));
+        let was_measured_all_day = |day: Day| Some(day) != partial;
+        let coverage = self.coverage(measure, &measured.days(), &[], |day| {
+            day_state::of_measured(state, day, was_measured_all_day(day))
+        });
         if !is_measured {
             let remedy = "Run `quartermaster cluster upgrade`.";
             self.notes.push(format!(
-                "{measure} is only measured once the cluster has adopted rules version {rules}. {remedy}"
+                "{measure} is only measured once the cluster has adopted rules version {required_version}. {remedy}"
             ));
         }
         coverage
@@ -157,10 +160,10 @@ impl<'a> CoverageNotes<'a> {
             let since_first = Period { from: first, ..period };
             let unknown = since_first.recent_days(state).filter(|day| state_of(*day) == DayState::Unknown);
             let unexplained: Vec<Date> = unknown.map(Date::from).filter(|day| !explained.contains(day)).collect();
-            let unknown = days_text(&unexplained);
-            if !unknown.is_empty() {
+            let dates = days_text(&unexplained);
+            if !dates.is_empty() {
                 self.notes.push(format!(
-                    "{measure} is incomplete or missing for {unknown}, because of an outage, a restore or an upgrade."
+                    "{measure} is incomplete or missing for {dates}, because of an outage, a restore or an upgrade."
                 ));
             }
         } else {

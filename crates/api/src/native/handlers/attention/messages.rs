@@ -93,7 +93,8 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
     AttentionItem { due_at: deadline(state, message).map(Into::into), ..attention }
 }
 
-/// Returns the time until which serious harm can be prevented.
+/// Returns the time by which an operator should act: a license's expiry, or midnight for an exceeded quota. Returns
+/// `None` if the message has no such deadline.
 fn deadline(state: &State, message: &MessageView) -> Option<Moment> {
     match message.category {
         Category::LicenseExpiring => Some(state.licensing.licenses.get(&message.license?)?.expires),
@@ -122,7 +123,7 @@ const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
     }
 }
 
-/// Summarizes `count` messages that are not listed, of which this one is the worst.
+/// Summarizes `count` messages that are not listed, of which `worst` is the most severe.
 fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
     let kind = worst.category.name();
     let plural = match worst.category {

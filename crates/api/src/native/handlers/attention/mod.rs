@@ -29,7 +29,7 @@ use crate::native::as_of;
 use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
 use crate::response::Response;
 
-/// Maximum number of items of each kind, which are the worst ones. One extra item summarizes the rest.
+/// Maximum number of items of each kind. The worst ones are listed, and one extra item summarizes the rest.
 const MAX_PER_KIND: usize = 3;
 /// How long a silent slave stays listed. After that it has probably been retired.
 const SILENT_MS: u64 = 3 * 86_400_000;
@@ -49,7 +49,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect()));
         items.extend(shortlist::of_each_kind(super::account::oidc::broad_rule_attention(call).collect()));
         if let Some(item) = no_backup_folder(call, state) {
-            // These would advise setting a schedule, which is not what is missing.
+            // Drop the items that advise scheduling backups, because there already is a schedule.
             items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));
             items.push(item);
         }
@@ -109,7 +109,8 @@ fn no_backup_folder(call: &Call, state: &State) -> Option<AttentionItem> {
     Some(item(Severity::Warn, Topic::Cluster, "no_backup_folder", text).next(step, ""))
 }
 
-/// Returns a warning if the only valid licenses are the built-in ones that every cluster starts with.
+/// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license
+/// group.
 fn no_license(state: &State) -> Option<AttentionItem> {
     let mut valid =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) == LicenseStatus::Valid);

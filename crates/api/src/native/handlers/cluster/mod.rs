@@ -33,7 +33,7 @@ use crate::response::Response;
 
 /// The default lifetime of a ticket.
 const DEFAULT_TICKET_TTL_MS: u64 = 3_600_000;
-/// A smaller offset between cluster time and the nodes' clocks corrects itself.
+/// Cluster time is only set if it differs from the nodes' clocks by more than this. A smaller offset corrects itself.
 const MIN_TIME_STEP_MS: u64 = 1_000;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
@@ -53,11 +53,11 @@ pub(in crate::native) async fn promote(call: &mut Call) -> Result {
     call.no_body().await?;
     if call.head.dry_run {
         check_member(call, node, |_role| true, "the node is not a learner; it must join the cluster first")?;
-        check_syncs(call, node)?;
+        check_responsive(call, node)?;
     } else {
         call.cx.replica.promote(node, call.head.deadline).await?;
     }
-    after_change(call).await
+    current_cluster_response(call).await
 }
 
 pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
@@ -98,21 +98,22 @@ pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
     } else {
         call.cx.replica.update(node, peer, api, call.head.deadline).await?;
     }
-    after_change(call).await
+    current_cluster_response(call).await
 }
 
 pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
     let (request, _) = call.json::<schema::NewLeader>().await?;
     if call.head.dry_run {
         check_member(call, request.node, |role| role != MemberRole::Learner, "not a voter")?;
-        check_syncs(call, request.node)?;
+        check_responsive(call, request.node)?;
     } else {
         call.cx.replica.transfer(request.node, call.head.deadline).await?;
     }
-    after_change(call).await
+    current_cluster_response(call).await
 }
 
-/// Checks, for a dry run, that the node is a member with a suitable role.
+/// Checks, for a dry run, that the node is a member whose role `matches`. `otherwise` completes the error message "node
+/// N is ...".
 fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwise: &str) -> Result<()> {
     let status = call.cx.replica.status();
     let is_suitable = status.members.iter().any(|member| member.id == node && matches(member.role));
@@ -120,7 +121,7 @@ fn check_member(call: &Call, node: u64, matches: fn(MemberRole) -> bool, otherwi
 }
 
 /// Checks, for a dry run, that a member is up and its disk responds.
-fn check_syncs(call: &Call, node: u64) -> Result<()> {
+fn check_responsive(call: &Call, node: u64) -> Result<()> {
     if call.cx.replica.status().members.iter().any(|member| member.id == node && member.can_sync()) {
         return Ok(());
     }
@@ -132,7 +133,8 @@ fn check_remaining_quorum(members: &[MemberStatus], node: u64) -> Result<()> {
     let (removed, rest): (Vec<_>, Vec<_>) =
         members.iter().filter(|member| member.role != MemberRole::Learner).partition(|member| member.id == node);
     let up = rest.iter().filter(|member| member.can_sync()).count();
-    if removed.is_empty() || up * 2 > rest.len() {
+    let removes_voter = !removed.is_empty();
+    if !removes_voter || up * 2 > rest.len() {
         return Ok(());
     }
 
@@ -156,16 +158,16 @@ pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
     let is_accurate =
         call.cx.replica.status().clocks_ahead_ms.is_some_and(|ahead| ahead.unsigned_abs() <= MIN_TIME_STEP_MS);
     if !is_accurate {
-        let set = call.cx.replica.right_time()?;
-        let reply = call.submit(Command::SetTime(set), b"").await?;
+        let majority_time = call.cx.replica.right_time()?;
+        let reply = call.submit(Command::SetTime(majority_time), b"").await?;
         if call.head.dry_run {
             return Ok(Response::ok(&cluster(call, &reply.view.state)));
         }
     }
-    after_change(call).await
+    current_cluster_response(call).await
 }
 
-async fn after_change(call: &Call) -> Result {
+async fn current_cluster_response(call: &Call) -> Result {
     let view = call.cx.replica.view(quartermaster_replica::Consistency::Stale, call.head.deadline).await?;
     Ok(Response::ok(&cluster(call, &view.state)))
 }

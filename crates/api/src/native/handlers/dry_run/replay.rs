@@ -46,7 +46,7 @@ pub(in crate::native) fn days(call: &Call) -> Result<Option<u32>> {
     }
 
     let bad = |what: String| ApiError::from(BadRequest::BadQuery { name: REPLAY, what });
-    // `replay` does not imply a dry run, because a 0.1 node would ignore it and apply the change.
+    // `replay` does not imply a dry run, because a node of version 0.1 would ignore the parameter and apply the change.
     if !call.head.dry_run || !call.route.takes(REPLAY) {
         return Err(bad("only supported for pool and license changes under /api/v1/dry-run/".to_owned()));
     }
@@ -130,7 +130,7 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
         };
         notes.push(format!(
             "The {kind} {name} would have been over its quota on {}, {comparison}.",
-            in_words(days_over)
+            day_count_text(days_over)
         ));
         if let Some(day) = violation {
             notes.push(format!("The pool {name} would have been in violation from the end of {day}."));
@@ -160,8 +160,9 @@ fn of_volume(before: &View, after: &State, from: Day) -> Replay {
     }
     let old = &before.state.pools;
     let new = &after.pools;
-    if replayed.days_without_slaves > 0 && (old.by_slave != new.by_slave || old.catch_all != new.catch_all) {
-        let days = in_words(replayed.days_without_slaves as usize);
+    let moves_slaves = || old.by_slave != new.by_slave || old.catch_all != new.catch_all;
+    if replayed.days_without_slaves > 0 && moves_slaves() {
+        let days = day_count_text(replayed.days_without_slaves as usize);
         notes.push(format!(
             "Per-slave usage is unavailable for {days}, so the replay ignores slave moves for that period."
         ));
@@ -220,7 +221,7 @@ fn not_replayed(before: &State, after: &State) -> Vec<String> {
     notes
 }
 
-fn in_words(days: usize) -> String {
+fn day_count_text(days: usize) -> String {
     match days {
         1 => "1 day".to_owned(),
         _ => format!("{days} days"),

@@ -22,9 +22,10 @@ use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
 use crate::native::schema::{AttentionItem, OLD_AGENTS_WARNING, Severity, Topic};
 
-/// Maximum time since a team's last report. After that, its agent may have been upgraded without reporting for it again.
+/// The search for outdated agents skips slaves that have not reported for this long, because their agents may have been
+/// upgraded since.
 const MAX_IDLE_MS: u64 = 86_400_000;
-/// Maximum number of slaves that are examined, because every page of the console asks for the attention items.
+/// Maximum number of slaves that the search for outdated agents examines. It runs for every page of the console.
 const MAX_EXAMINED: usize = 50_000;
 
 pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
@@ -40,7 +41,7 @@ pub(in crate::native) async fn check_in(call: &mut Call) -> Result {
         },
         gates: request.gates.into_iter().map(reported_gate).collect::<Result<_>>()?,
     };
-    // This keeps oversized requests out of the log.
+    // Validate the request before submitting it, so that an oversized one never reaches the Raft log.
     check_in.check(call.view().state.rules)?;
 
     let command = Command::Gate(GateCommand::CheckIn(check_in));

@@ -61,8 +61,9 @@ impl Filter {
         let is_audit_kind = kind.as_deref().is_some_and(|kind| {
             !CommandKind::ALL.iter().any(|known| known.name() == kind && known.class() == Class::Bulk)
         });
-        // A query for a kind of audit record reads only audit records by default. That misses refusals that were stored
-        // as bulk records because there were too many. `audit=false` finds those too, but reads all usage reports.
+        // If `kind` names a command that produces audit records, only those are read by default. However, when there
+        // are too many refusals, further ones are stored as bulk records. `audit=false` finds those too, at the cost of
+        // reading all usage reports.
         let is_audit_only = if call.head.param("audit").is_some() { call.head.flag("audit")? } else { is_audit_kind };
         let is_brief = call.head.flag("brief")?;
 
@@ -127,8 +128,8 @@ fn is_sign_in(record: &Record) -> bool {
 /// Returns true if a refusal names the object, such as the seat type of a checkout that accepted any type.
 fn is_in_refusal(object: &Subject, record: &Record) -> bool {
     let Outcome::Refused(refusal) = &record.outcome else { return false };
-    let Value::Object(numbers) = refusal_messages::refusal(refusal).numbers.numbers() else { return false };
-    numbers.values().filter_map(Value::as_str).any(|text| object.is(text))
+    let Value::Object(details) = refusal_messages::refusal(refusal).numbers.numbers() else { return false };
+    details.values().filter_map(Value::as_str).any(|text| object.is(text))
 }
 
 /// Parses a parameter with a date or a time into its first and last moment.

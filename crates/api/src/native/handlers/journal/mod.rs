@@ -95,8 +95,8 @@ impl PageBuilder {
     }
 }
 
-/// Returns a page of the journal, up to its end when the caller was authenticated, or waits for the next record. With
-/// `before`, returns the newest records before that position instead.
+/// Returns a page of the matching records after the position `after`. If there are none, waits up to `wait_ms` for one.
+/// With `before`, returns the newest records before that position instead.
 pub(in crate::native) async fn list(call: &mut Call) -> Result {
     let after = call.head.number("after")?.unwrap_or(0);
     let limit = match call.head.number("limit")?.unwrap_or(DEFAULT_PAGE_SIZE) {
@@ -126,7 +126,7 @@ pub(in crate::native) async fn list(call: &mut Call) -> Result {
         return newest(call, &filter, page).await;
     }
 
-    // Read forwards, and wait for new records only while the page is empty. The past never gets new records.
+    // Read forwards, and wait for new records only while the page is empty. A query of the past (`?at=`) never waits.
     let until = Instant::now() + Duration::from_millis(if filter.past_state.is_some() { 0 } else { wait_ms });
     loop {
         let wait =
@@ -174,7 +174,7 @@ fn refuse_position(call: &Call, after: u64) -> Result<Option<Response>> {
 /// Returns the newest records up to `page.next`, in order. After about [`MAX_SCANNED_RECORDS`] records,
 /// `previous` continues the scan.
 async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
-    let describes = call.head.flag("describe")?;
+    let wants_changes = call.head.flag("describe")?;
     let mut changes = Changes::default();
     let first = filter.positions.start;
     let mut previous = filter.positions.end.min(page.next + 1);
@@ -191,9 +191,9 @@ async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
                 break;
             }
             previous = stored.seq;
-            let listed = page.records.len();
+            let count_before = page.records.len();
             page.offer(stored, filter, &view.state)?;
-            if describes && page.records.len() > listed {
+            if wants_changes && page.records.len() > count_before {
                 changes.add(stored)?;
             }
         }
@@ -251,10 +251,13 @@ fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Opt
     let show = |record: &Record| journal_view::record(stored, record, filter.past_state.as_deref().unwrap_or(state));
 
     // Try to decide about a large record without decoding its events.
-    let brief = if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
-    match &brief {
-        Some(brief) if !filter.matches_header(brief) => return Ok(None),
-        Some(brief) if filter.is_brief && filter.matches(brief, state) => return Ok(Some(show(brief))),
+    let without_events =
+        if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
+    match &without_events {
+        Some(without_events) if !filter.matches_header(without_events) => return Ok(None),
+        Some(without_events) if filter.is_brief && filter.matches(without_events, state) => {
+            return Ok(Some(show(without_events)));
+        }
         Some(_) | None => {}
     }
 
@@ -263,10 +266,11 @@ fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Opt
         return Ok(None);
     }
 
-    // A brief list also omits the events of a large record that describes a monitored license server.
+    // With `brief=true`, large records are shown without their events. The description of a monitored license server
+    // may only be decodable in full, so its events are removed afterwards.
     let is_description = record.kind == CommandKind::DescribeSource;
-    let mut converted = match &brief {
-        Some(brief) if filter.is_brief => show(brief),
+    let mut converted = match &without_events {
+        Some(without_events) if filter.is_brief => show(without_events),
         _ => show(&record),
     };
     if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
@@ -293,6 +297,7 @@ pub(in crate::native) async fn digest(call: &Call) -> Result {
     }
 }
 
+/// Verifies the checksums of this node's next few database files. Here, `after` and `next` identify files, not records.
 pub(in crate::native) async fn checksums(call: &mut Call) -> Result {
     // Holding the view would force the state machine to copy whatever it modifies.
     call.view = None;

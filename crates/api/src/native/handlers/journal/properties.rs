@@ -1,4 +1,4 @@
-//! The values that an event gives to an object, and how they differ from earlier ones, in words.
+//! Describes in words what a journal event changed, by comparing the values that it sets with the previous ones.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +31,7 @@ pub(super) enum Kind {
     Role,
     UserGroup,
     Settings,
-    /// Values that are not compared, because the previous event of their kind may no longer have been in effect.
+    /// Values that are shown without a comparison, because the previous ones may have expired or been removed since.
     Standalone,
 }
 
@@ -65,7 +65,8 @@ impl Properties {
         self
     }
 
-    /// Returns the values that an event sets, or `None` if the command and the name of its object say enough.
+    /// Returns the values that an event sets, or `None` for an event that needs no description beyond its command and
+    /// its object's name.
     pub(super) fn set_by(event: &Event) -> Option<Properties> {
         Some(match event {
             Event::PoolCreated { name, quota, members, description, .. }
@@ -113,7 +114,8 @@ impl Properties {
         })
     }
 
-    /// Returns the values that an object starts with after an event. They hide those of an earlier object of that name.
+    /// If an event creates or deletes an object, returns the default or empty values that the next change is compared
+    /// with. This prevents a comparison with an earlier object of the same name.
     pub(super) fn reset_by(event: &Event) -> Option<Properties> {
         Some(match event {
             Event::ClusterInitialized { settings: all, .. } => settings(all),

@@ -24,8 +24,8 @@ use super::{PastDemand, daily_percentiles, known_bytes};
 use crate::native::handlers::source::watched;
 use crate::native::schema::{ExpiringContract, ExpiringLicense, ExpiryLoss, Sufficiency, Verdict};
 
-/// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only while something
-/// that it granted is still missing.
+/// Returns the licenses that expire by `horizon`, soonest first. An expired license is included only if it still has a
+/// loss, which means that no renewal has made up for it.
 pub(super) fn expiring(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let mut all = of_cluster(past, horizon);
     all.extend(of_sources(past, horizon));
@@ -38,6 +38,7 @@ pub(super) fn contracts(past: &PastDemand<'_>, licenses: &[ExpiringLicense]) -> 
     let waited_ms = |seat_type: &Name| {
         past.seats.get(seat_type).into_iter().flatten().map(|day| day.waited_ms).fold(0, u64::saturating_add)
     };
+    // Waiting times are known only for the features that a seat type is bound to, whose jobs queue in this cluster.
     let bound = past.state.seats.bindings.types.iter();
     let waits: BTreeMap<(&str, &str), u64> =
         bound.map(|(name, bound)| ((&*bound.binding.source, &*bound.binding.feature), waited_ms(name))).collect();
@@ -119,10 +120,10 @@ fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) 
             let days = past.stacks.get(stack).map_or(&[][..], Vec::as_slice);
             loss.unit = "bytes".to_owned();
             loss.daily = daily_percentiles(&known_bytes(days));
-            compare(&mut loss, &days.iter().map(|day| day.bytes).collect::<Vec<_>>());
+            set_peak_and_days_above(&mut loss, &days.iter().map(|day| day.bytes).collect::<Vec<_>>());
         }
-        Allowance::Seats(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_held)),
-        Allowance::Workers(_) => compare(&mut loss, &past.peaks(name, |day| day.peak_workers)),
+        Allowance::Seats(_) => set_peak_and_days_above(&mut loss, &past.peaks(name, |day| day.peak_held)),
+        Allowance::Workers(_) => set_peak_and_days_above(&mut loss, &past.peaks(name, |day| day.peak_workers)),
         Allowance::Accounts => loss.current = Some(past.state.accounts.seats_taken),
         Allowance::Level(name) => loss.current = Some(level(name)),
         _not_measured => {}
@@ -149,7 +150,8 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         let lost = copies.iter().filter(|(name, _, copy)| lowering_ids[name].contains(&copy.id));
         let losses = lost.map(|&(name, source, copy)| {
             let loss = source_loss(past, name, source, copy, &by_meter[name][&copy.meter]);
-            let verdict = verdict::of_meter(past, (name, source, copy), loss.after, copies.len() > 1);
+            let is_shared = copies.len() > 1;
+            let verdict = verdict::of_meter(past, (name, source, copy), loss.after, is_shared);
             ExpiryLoss { verdict: Some(verdict), ..loss }
         });
         let losses: Vec<_> = losses.collect();
@@ -192,7 +194,7 @@ fn source_loss(
         daily: daily_percentiles(&days),
         ..new_loss("meter", &license.meter, format!("{} on {name}", license.meter), before, after)
     };
-    compare(&mut loss, &days);
+    set_peak_and_days_above(&mut loss, &days);
     loss
 }
 
@@ -214,7 +216,7 @@ fn new_loss(kind: &str, name: &str, what: String, before: u64, after: u64) -> Ex
 }
 
 /// Compares the daily use with the limit that remains.
-fn compare(loss: &mut ExpiryLoss, days: &[u64]) {
+fn set_peak_and_days_above(loss: &mut ExpiryLoss, days: &[u64]) {
     loss.peak = days.iter().copied().max();
     loss.days_above = loss.peak.map(|_| count(days.iter().filter(|used| **used > loss.after).count()));
 }

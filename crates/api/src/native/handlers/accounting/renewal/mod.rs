@@ -139,7 +139,7 @@ fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> Sea
     let never_used = count.saturating_sub(peak_used);
     let percentiles = percentiles(levels);
 
-    let spare = match never_used {
+    let peak_text = match never_used {
         0 => format!("the peak was {peak_used}, and {count} {} licensed", if count == 1 { "is" } else { "are" }),
         1 => format!("1 of {count} was never used"),
         _ => format!("{never_used} of {count} were never used"),
@@ -156,10 +156,10 @@ fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> Sea
             verdict.reason.clone()
         }
         None if peak.is_none() => "No use was recorded in this period.".to_owned(),
-        None => format!("Seat time was not measured; {spare}."),
-        Some(0) => format!("All seats were idle for at least 99% of the time; {spare}."),
-        Some(1) => format!("1 seat covers 99% of the time; {spare}."),
-        Some(seats) => format!("{seats} seats cover 99% of the time; {spare}."),
+        None => format!("Seat time was not measured; {peak_text}."),
+        Some(0) => format!("All seats were idle for at least 99% of the time; {peak_text}."),
+        Some(1) => format!("1 seat covers 99% of the time; {peak_text}."),
+        Some(seats) => format!("{seats} seats cover 99% of the time; {peak_text}."),
     };
 
     SeatDemand {

@@ -62,7 +62,8 @@ fn charge(kind: &str, name: &str, share_ppm: u64, cost_cents: Option<u64>) -> [C
 struct Caveats<'a> {
     missing_by_pool: BTreeMap<Option<&'a str>, Vec<&'a MissingData>>,
     overlap_by_pool: BTreeMap<Option<&'a str>, u64>,
-    /// The entries whose pool has no row. They appear in every row, so that the file cannot look complete.
+    /// The missing data of pools that have no row. It appears in the row of every other pool, so that the file cannot
+    /// look complete.
     unassigned: Vec<&'a MissingData>,
     /// The caveats of all pools together. Every row of an index gets these, because any slave may have written to it.
     common_cells: [Cell; 2],

@@ -44,7 +44,8 @@ impl PoolFilter<'_> {
     }
 }
 
-/// Adds the rows of the pools or indexes, and everything that qualifies their figures. The seats must be added first.
+/// Adds the rows of the pools or indexes, and everything that qualifies their figures. `statement.seat_types` must
+/// already be filled, because the notes and the coverage depend on it.
 pub(super) fn add(
     statement: &mut Statement,
     call: &Call,
@@ -80,7 +81,9 @@ pub(super) fn add(
     // Say which days have volume data, unless the statement has only seats.
     if !rows.is_empty() || statement.seat_types.is_empty() {
         let mut coverage = gaps.of_volume(period.from);
-        coverage.is_final &= statement.excluded_adjustments.is_empty();
+        if !statement.excluded_adjustments.is_empty() {
+            coverage.is_final = false;
+        }
         statement.volume_coverage = Some(coverage);
     }
 
@@ -116,7 +119,8 @@ fn pools(state: &State, query: &Query<'_>, owned: Option<&BTreeSet<Name>>) -> Re
     let mut rows = Vec::new();
     for (sum, (share_ppm, cost_cents)) in sums.into_iter().zip(shares) {
         let current = if sum.exists { sum.name.as_ref() } else { None };
-        if owned.is_some_and(|owned| !current.is_some_and(|name| owned.contains(name))) {
+        let is_visible = owned.is_none_or(|owned| current.is_some_and(|name| owned.contains(name)));
+        if !is_visible {
             continue;
         }
 
