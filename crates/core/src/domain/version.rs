@@ -214,7 +214,8 @@ fn user_version(state: &State, name: &str) -> Option<Version> {
     };
 
     let version = with_optional(version, accounts.oidc.trust.get(name));
-    Some(with_list(state, version, &Vec::from_iter(accounts.oidc.intended_of(name))))
+    let deliberately_broad_rules = Vec::from_iter(accounts.oidc.intended_of(name));
+    Some(with_list(state, version, &deliberately_broad_rules))
 }
 
 fn seat_type_version(state: &State, name: &str) -> Option<Version> {
@@ -256,7 +257,8 @@ fn hash(fields: &impl Serialize) -> Version {
 }
 
 impl Conditional {
-    /// Returns `decided` if the condition holds, and a refusal otherwise. As in HTTP, "not found" takes precedence.
+    /// Returns `decided`, the result of the inner command, if the condition holds, and a refusal otherwise. If the
+    /// object does not exist, the command's own refusal takes precedence, as 404 does over 412 in HTTP.
     pub(super) fn check<T>(&self, state: &State, decided: Result<T, Refusal>) -> Result<T, Refusal> {
         let Some(object) = VersionedObject::of(&self.command) else {
             return Err(Refusal::RuleBroken { what: "this command takes no condition".into() });

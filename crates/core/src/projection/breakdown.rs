@@ -207,8 +207,8 @@ impl<'a> Breakdown<'a> {
         rows.filter(|row| row.used_bytes.0 > 0)
     }
 
-    /// Returns the rows of a day with these totals, in no order. A closed day with too many slaves has one row for
-    /// all.
+    /// Returns the unsorted rows of a day, given its totals. If a past day had too many slaves to store them
+    /// individually, grouping by slave yields a single `OTHER` row.
     #[must_use]
     pub fn rows(self, day: Day, totals: &'a DayTotals) -> Box<dyn Iterator<Item = Row<'a>> + 'a> {
         if let Some(pools) = self.split_pools() {

@@ -18,7 +18,7 @@ pub enum Value<'a> {
     Number(u64),
     /// Yes or no.
     Flag(bool),
-    /// Whether a license counts.
+    /// The status of a license, such as valid or expired.
     LicenseStatus(LicenseStatus),
     /// The slaves of a pool.
     Members(&'a Members),
@@ -142,9 +142,9 @@ fn features(state: &State) -> BTreeSet<&Name> {
 }
 
 fn pools(state: &State) -> Objects<'_, 4> {
-    let sized = pool::sized_sums(state);
+    let fixed_quota_sums = pool::sized_sums(state);
     let pools = state.pools.by_name.values().map(|pool| {
-        let quota = pool::effective_quota(state, pool, &sized);
+        let quota = pool::effective_quota(state, pool, &fixed_quota_sums);
         let values = [
             Value::Number(quota),
             Value::Members(&pool.members),

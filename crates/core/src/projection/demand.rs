@@ -176,7 +176,8 @@ fn creation_day(state: &State, stack: &Name) -> Option<Day> {
 
     // The calendar only knows when the last few days began, so earlier ones are taken to have 24 hours.
     let calendar = &state.calendar;
-    let days_ago = calendar.starts[0].0.saturating_sub(created.0).div_ceil(DAY_MS);
+    let start_of_today = calendar.starts[0];
+    let days_ago = start_of_today.0.saturating_sub(created.0).div_ceil(DAY_MS);
     Some(calendar.day_of(created).unwrap_or_else(|| calendar.today.back(u32::try_from(days_ago).unwrap_or(u32::MAX))))
 }
 

@@ -57,7 +57,8 @@ pub struct Coverage<'a> {
 #[derive(Default)]
 struct Timeline {
     grants: Vec<Grant>,
-    /// Each start date so far, with the sum of all grants at that time. The sum can only increase at these times.
+    /// Each grant's start time that is not in the future, with the sum of all grants at that time. The sum can only
+    /// increase at these times.
     starts: OnceCell<Vec<(Moment, u64)>>,
 }
 
@@ -124,6 +125,7 @@ impl<'a> Coverage<'a> {
     /// use is `POOLABLE_GROUP`; in any other group, the largest license counts.
     fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
         let grants = self.timelines.get(&allowance).map_or(&[][..], |timeline| &timeline.grants);
+        // Summing a single grant yields its amount if it is valid at that time, and 0 otherwise.
         let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
         match allowance {
             Allowance::Feature(_) => amounts.any(|amount| amount > 0).into(),

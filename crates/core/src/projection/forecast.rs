@@ -68,7 +68,7 @@ pub enum Basis<'a> {
         limit: u32,
         /// The days on which the pool is assumed to exceed its quota.
         trend: Trend,
-        /// The day that brings the last warning.
+        /// The day whose warning reaches `limit`.
         last_day: Day,
         /// The pool's quota of today.
         quota: Quota,
@@ -151,7 +151,7 @@ pub fn forecast<'a>(state: &'a State, usage: &UsageHistory) -> Vec<Item<'a>> {
 #[must_use]
 pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5] {
     let stacks = stack_quotas(state, &usage.hours);
-    let sized = pool::sized_sums(state);
+    let fixed_quota_sums = pool::sized_sums(state);
     let pools = state.pools.by_name.values().filter_map(|pool| {
         let (stack, stack_quota) = stacks.get(&pool.stack)?;
         let used_bytes = pool.used.on(state.calendar.today);
@@ -162,7 +162,7 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
             // Without hourly data, the pool gets its share of the stack's rate.
             None => scaled(stack_quota.bytes_per_hour, used_bytes, stack_quota.used_bytes).unwrap_or_default(),
         };
-        let quota_bytes = pool::effective_quota(state, pool, &sized);
+        let quota_bytes = pool::effective_quota(state, pool, &fixed_quota_sums);
         Some((pool, *stack, Quota { quota_bytes, used_bytes, bytes_per_hour }))
     });
     let pools: Vec<_> = pools.collect();
@@ -192,7 +192,10 @@ pub fn by_kind<'a>(state: &'a State, usage: &UsageHistory) -> [Vec<Item<'a>>; 5]
 /// unavailable.
 fn stack_quotas<'a>(state: &'a State, hours: &Hours) -> BTreeMap<&'a Name, (&'a Stack, Quota)> {
     let recent = hours.last(2, state);
-    let since = recent.first().map(|(start, _)| *start).max(hours.since()).unwrap_or(state.calendar.starts[0]);
+    let start_of_recent = recent.first().map(|(start, _)| *start);
+    let start_of_today = state.calendar.starts[0];
+    // Hourly counting may have begun partway through these hours.
+    let since = start_of_recent.max(hours.since()).unwrap_or(start_of_today);
 
     let active = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
     let quotas = active.map(|stack| {

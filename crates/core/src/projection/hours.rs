@@ -87,7 +87,7 @@ struct Samples {
     open: Interval,
     /// The day's counters when that interval began.
     reading: Volume,
-    /// The usage before that sample, by the start of its hour.
+    /// The usage of all earlier intervals, keyed by the start of the hour.
     hours: Map<Moment, Volume>,
 }
 

@@ -31,7 +31,7 @@ const MAX_OPEN_NAMES: usize = 20_000;
 const MAX_NAMES_PER_POOL: usize = 100;
 /// Like [`MAX_NAMES_PER_POOL`], for all pools together. With many pools, each keeps fewer names.
 const MAX_NAMES_OF_ALL_POOLS: usize = 20_000;
-/// Maximum number of known slaves that are searched for the largest ones, because the search delays the end of a day.
+/// With more slaves than this, a closed day keeps none, because finding the largest would delay the end of the day.
 const MAX_SEARCHED_SLAVES: usize = 250_000;
 
 /// Bytes by pool and name.
@@ -56,7 +56,7 @@ struct ClosedDay {
 pub struct PoolUsage {
     /// The first day that was counted from its start; `None` until counting begins.
     since: Option<Day>,
-    /// The sourcetypes of the current day. Its slaves are in the state.
+    /// The sourcetypes of the current day. That day's usage by slave is read from the slaves' own counters.
     open: Bytes,
     /// Number of those sourcetypes in each pool.
     counts: Map<PoolUid, usize>,

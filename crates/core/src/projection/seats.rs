@@ -21,7 +21,7 @@ use crate::domain::time::Day;
 /// A seat type and how much of it is in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TypeView<'a> {
-    /// The sums of its licenses.
+    /// The type, with the seats and workers that all of its licenses grant together.
     pub seat_type: &'a SeatType,
     /// The current use.
     pub tally: Tally,
@@ -29,7 +29,7 @@ pub struct TypeView<'a> {
     pub bound: Option<&'a BoundType>,
     /// Seats that sessions hold. A session of a bound type holds one for each of its workers.
     pub used: u64,
-    /// Seats that nobody holds. Free and held seats are all seats, unless licenses now grant fewer than are held. For a
+    /// Seats that nobody holds. This is the licensed count minus the held seats, but at least 0. For a
     /// bound type, these are the seats that can be granted now.
     pub free: u64,
     /// Seats that a new job could get now; see [`available`].
@@ -48,7 +48,7 @@ pub enum SeatView<'a> {
     /// A queue entry, and its expected wait.
     QueueEntry {
         entry: &'a QueueEntry,
-        /// 1 is next.
+        /// The position in the queue, starting at 1.
         position: u64,
         /// The estimated wait, if known.
         estimate_ms: Option<u64>,
@@ -56,7 +56,7 @@ pub enum SeatView<'a> {
     },
 }
 
-/// Returns all types, by name: in this order, a checkout without a name looks for a free seat.
+/// Returns all types, sorted by name. A checkout that names no type tries them in the same order.
 pub fn types(state: &State) -> impl Iterator<Item = TypeView<'_>> {
     state.seats.types.values().map(move |seat_type| view(state, seat_type))
 }

@@ -106,7 +106,7 @@ pub fn slaves<'a>(state: &'a State, after: Option<&str>) -> impl Iterator<Item =
     state.slaves.range(from, Bound::Unbounded).map(|slave| view(state, slave))
 }
 
-/// Returns the slave with this GUID, in any spelling.
+/// Returns the slave with this GUID, which must be spelled as it is stored.
 #[must_use]
 pub fn slave<'a>(state: &'a State, id: &str) -> Option<SlaveView<'a>> {
     state.slaves.get(id).map(|slave| view(state, slave))
@@ -178,7 +178,8 @@ pub fn local(state: &State, slave: Option<&Slave>) -> LocalView {
     }
 
     let id = master_id(state);
-    let pool = placement::pool_of(state, &id, "");
+    let no_requested_pool = "";
+    let pool = placement::pool_of(state, &id, no_requested_pool);
     let warnings = pool.map_or(0, |pool| warning::pool_days(state, pool.uid).len());
     let stack = pool.and_then(|pool| state.licensing.stacks.get(&pool.stack));
     let violating =

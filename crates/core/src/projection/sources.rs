@@ -51,7 +51,7 @@ pub fn is_unlicensed(source: &Source, now: Moment) -> bool {
     source.verdict.unlicensed || (is_known && !licenses.iter().any(is_valid))
 }
 
-/// Returns the state of a source. A state that describes the server is only returned while its readings succeed.
+/// Returns the state of a source. `Silent` and `Failing` take precedence, because the others need a current reading.
 #[must_use]
 pub fn state_of(source: &Source, now: Moment) -> SourceState {
     if is_silent(source, now) {
@@ -68,8 +68,8 @@ pub fn state_of(source: &Source, now: Moment) -> SourceState {
 }
 
 /// Returns a predicate for the meters that need no alert of their own, because another alert about the source has the
-/// same cause. That is true of all meters if the server is unlicensed or in violation. It is also true of a part, such
-/// as a pool, while a licensed meter that can contain it is near or over its limit in the same way.
+/// same cause. That is true of all meters if the server is unlicensed or in violation. It is also true of a meter with
+/// no license, such as a pool, if a licensed meter of the same unit has at least as much usage and as severe an alert.
 ///
 /// For example, a stack at 95 of 100 GB covers a pool at 48 of 50 GB. It does not cover a pool at 55 of 50 GB, because
 /// that pool is over its limit and the stack is not.
@@ -95,8 +95,8 @@ pub fn is_covered(source: &Source, now: Moment) -> impl Fn(&Meter) -> bool {
         }
         let Some(part) = high_reading(source, meter, now) else { return false };
 
-        let highest_over = highest.get(&(meter.unit.as_str(), true)).copied();
-        let highest_near = highest.get(&(meter.unit.as_str(), false)).copied();
+        let [highest_over, highest_near] =
+            [true, false].map(|is_over| highest.get(&(meter.unit.as_str(), is_over)).copied());
         let whole = if part.is_over { highest_over } else { highest_over.max(highest_near) };
         whole.is_some_and(|whole| whole >= part.used)
     }

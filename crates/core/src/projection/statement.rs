@@ -34,8 +34,8 @@ pub struct Period {
 }
 
 impl Period {
-    /// Returns the year before today, without the days before the first observed one if there is any. Later gaps
-    /// remain, because starting after one could hide the peak.
+    /// Returns the period from the first observed day of the past year to yesterday, or the whole year if no day was
+    /// observed. The period can contain unobserved days, because starting after them could hide an earlier peak.
     #[must_use]
     pub fn observed(state: &State) -> Period {
         let today = state.calendar.today;
@@ -116,8 +116,8 @@ impl PoolSum {
     }
 }
 
-/// Returns the pools that exist or were used in the period, largest first. A deleted pool shares the row of its
-/// successor only if `merges_deleted` is true.
+/// Returns the pools that exist or were used in the period, largest first. A deleted pool shares the row of an
+/// existing pool with the same name and stack only if `merges_deleted` is true.
 #[must_use]
 pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum> {
     // A row is an index into `sums`. `row_of` finds a pool's row by its name and stack, and adds one if there is none.
@@ -148,7 +148,8 @@ pub fn pools(state: &State, period: Period, merges_deleted: bool) -> Vec<PoolSum
         let mut volume = reported.clone();
         adjustment::apply(state, day, &mut volume);
 
-        unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, false);
+        let is_unpooled_over_quota = false;
+        unpooled.add(day, volume.unpooled_bytes, reported.unpooled_bytes, is_unpooled_over_quota);
         for used in &volume.pools {
             let row = *rows.entry(used.pool).or_insert_with(|| row_of(&mut sums, used.pool));
             sums[row].add(day, used.bytes, reported.bytes_of(Some(used.pool)), used.is_over);

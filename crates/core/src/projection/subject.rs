@@ -86,7 +86,8 @@ impl Subject {
         self.session == Some(id)
     }
 
-    /// Matches the objects of a usage report without listing them, because reports make up most of the journal.
+    /// Returns true if the subject is a usage report's slave, pool or stack. This avoids building the list of
+    /// `Event::objects`, because reports make up most of the journal.
     fn is_in_report(&self, slave: &str, pool: Option<PoolUid>, stack: &str) -> bool {
         self.is(slave) || self.is(stack) || pool.is_some_and(|uid| self.pools.contains(&uid))
     }

@@ -88,7 +88,8 @@ pub struct UsageHistory {
     retention_days: u32,
     /// Bytes of other days by day and dimension, then by name.
     days: Map<(Day, Dimension), Map<Name, u64>>,
-    /// Bytes of the current day, in the order of [`Dimension::ALL`], by name: what nearly every report adds to.
+    /// Bytes of the current day by name, with a map for each of [`Dimension::ALL`]. They are kept apart from `days` to
+    /// save a lookup, because nearly every report adds to them.
     open: [Map<Name, u64>; Dimension::ALL.len()],
     /// Bytes of closed days by slave. A checkpoint has them in chunks of their own.
     pub slaves: SlaveDays,
@@ -193,6 +194,7 @@ impl UsageHistory {
         let Outcome::Done(events) = &record.outcome else { return };
         self.pools.follow(events, state);
         if state.rules.records_demand() {
+            // Creating the empty archive turns archiving on.
             self.archived_indexes.get_or_insert_default();
         }
 
@@ -334,7 +336,7 @@ struct NameSums {
     names: Vec<(Name, u64)>,
     /// The lookup cache. For each hash: the index of the last name that had it.
     slots: Vec<u16>,
-    /// Maps each index in this record's dictionary to the index of its name plus one, or to 0.
+    /// For each number in this record's dictionary, the name's index in `names` plus one, or 0 if it is not cached.
     numbers: Vec<u16>,
 }
 

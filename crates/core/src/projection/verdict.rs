@@ -1,7 +1,7 @@
 //! Decides whether an amount would have been enough for the demand of a period.
 //!
-//! Granted use is only a lower bound of demand. One day above the amount therefore proves that it is short, but it is
-//! enough only if every day was observed, and nothing suggests that demand was held back.
+//! Recorded use is only a lower bound of demand. One day above the amount proves it too small (*short*). The amount is
+//! *enough* only if every day was observed, and nothing suggests that demand was held back.
 //!
 //! Anything that does suggest it is called a *doubt*, and turns "enough" into "unknown". Examples are a job that had to
 //! wait, or a closed *gate*, with which agents stop the logs of a pool that has spent its budget. With a peak of 80 GB,
@@ -35,10 +35,10 @@ const MAX_NAMED_POOLS: usize = 5;
 #[derive(Default)]
 struct Findings {
     observed_days: u32,
-    /// The days that were observed before the subject existed. They are neither evidence nor a gap.
+    /// The days that were observed before the stack existed. They say nothing about demand, but are not missing data.
     earlier_days: u32,
     short_days: u64,
-    /// The highest demand that was seen, as a sentence without its period.
+    /// The highest demand that was seen, as a sentence without final punctuation.
     peak: String,
     /// Why the demand may have been higher.
     doubt: Option<String>,

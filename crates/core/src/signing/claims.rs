@@ -2,7 +2,7 @@
 //! that a misspelled limit never results in an unlimited license.
 //!
 //! A *claim* is a field of a license, such as `quota` or `expires`. An issuer writes them in a [`ClaimsFile`], and
-//! every reader of [`Fields`] that returns an `Option` returns `None` for a claim that is absent.
+//! every method of [`Fields`] that returns an `Option` returns `None` for a claim that is absent.
 
 use quartermaster_types::{quantity, text};
 use serde_json::{Map, Value};

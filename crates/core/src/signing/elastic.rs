@@ -180,8 +180,9 @@ impl Envelope {
     }
 }
 
-/// Returns true if a signature is well-formed, but was made by the product's vendor or its tools. We identify a key by
-/// its hash, or before version 4 by the key itself. The vendor uses the hash of its own key, or an encrypted key.
+/// Returns true if a signature is well-formed, but was made by the product's vendor or its tools. Their fingerprint is
+/// either `VENDOR_FINGERPRINT` or an encrypted key, which is longer than a hash. Before version 4, our own fingerprint
+/// is also longer than a hash, but it is an unencrypted public key in base64.
 pub(super) fn is_vendor_signature(encoded: &str) -> bool {
     let bytes = STANDARD.decode(encoded).unwrap_or_default();
     let Some((version, rest)) = bytes.split_first_chunk::<4>() else { return false };

@@ -70,8 +70,7 @@ impl Spec {
     /// Parses the fields of a license. A start date that the version does not sign is treated as absent.
     pub(super) fn parse(map: Map<String, Value>, version: u32) -> Result<Spec, LicenseError> {
         let fields = Fields(map);
-        // The last argument of `date` is true only for the expiry, where a plain date means the end of that day.
-        let start_ms = match fields.date("start_date", "start", false)? {
+        let start_ms = match fields.date("start_date", "start")? {
             Some(ms) if version >= START_DATE_VERSION => ms,
             _ => ABSENT,
         };
@@ -80,8 +79,8 @@ impl Spec {
             version,
             uid: fields.text("uid")?.unwrap_or_default(),
             kind: fields.text("type")?.unwrap_or_default(),
-            issue_ms: fields.date("issue_date", "issue", false)?.unwrap_or(ABSENT),
-            expiry_ms: fields.date("expiry_date", "expiration", true)?.filter(|ms| *ms != ABSENT),
+            issue_ms: fields.date("issue_date", "issue")?.unwrap_or(ABSENT),
+            expiry_ms: fields.date("expiry_date", "expiration")?.filter(|ms| *ms != ABSENT),
             start_ms,
             max_nodes: fields.number("max_nodes")?.filter(|number| *number != ABSENT),
             max_resource_units: fields.number("max_resource_units")?.filter(|number| *number != ABSENT),
@@ -269,7 +268,7 @@ fn check_claims(map: &Map<String, Value>) -> Result<(), LicenseError> {
     for date in ["issue_date", "start_date", "expiry_date"] {
         let parse_alone = |field: &str| {
             let entry = map.get(field).map(|value| (field.to_owned(), value.clone()));
-            Fields(entry.into_iter().collect()).date(date, date, date == "expiry_date")
+            Fields(entry.into_iter().collect()).date(date, date)
         };
         if let Some(ms) = parse_alone(&format!("{date}_in_millis"))?
             && parse_alone(date)?.is_some_and(|other| other != ms)
@@ -345,9 +344,9 @@ impl Fields {
         number.map(Some).ok_or_else(invalid)
     }
 
-    /// Returns a date: in milliseconds, as a date-time, or as a day. A day means its first millisecond, or with
-    /// `end_of_day` its last.
-    fn date(&self, field: &str, name: &str, end_of_day: bool) -> Result<Option<i64>, LicenseError> {
+    /// Reads a time that is given in milliseconds, as a date-time, or as a day. A day means its last millisecond for
+    /// the expiry, and otherwise its first. `name` is what error messages call the field.
+    fn date(&self, field: &str, name: &str) -> Result<Option<i64>, LicenseError> {
         if let Some(ms) = self.number(&format!("{field}_in_millis"))? {
             return Ok(Some(ms));
         }
@@ -361,7 +360,7 @@ impl Fields {
 
         let day = || {
             let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?.and_hms_opt(0, 0, 0)?;
-            Some(day.and_utc().timestamp_millis() + if end_of_day { DAY_MS - 1 } else { 0 })
+            Some(day.and_utc().timestamp_millis() + if field == "expiry_date" { DAY_MS - 1 } else { 0 })
         };
         let local = || {
             let time = NaiveDateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.f").ok()?;

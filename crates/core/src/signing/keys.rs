@@ -235,7 +235,7 @@ impl PublicKey {
         }
     }
 
-    /// Returns the entry that makes a cluster trust the key; `decide` sets the time.
+    /// Returns the entry that makes a cluster trust the key. The cluster fills in `since` when it accepts the entry.
     #[must_use]
     pub fn trusted(&self, label: Name) -> TrustedKey {
         TrustedKey {

@@ -262,8 +262,8 @@ pub fn inspect(text: &str, keys: &Map<Name, TrustedKey>) -> Result<Verdict, Lice
         Err(LicenseError::UnknownKey { key }) => {
             // A document that names no key has been tried with every key of its algorithm.
             let tried = |kind| keys.values().any(|key| key.algorithm == kind);
-            let wrong = matches!(document.signer(), Signer::Any(kind) if tried(kind));
-            (key, if wrong { Signature::Invalid } else { Signature::NotChecked })
+            let failed_with_all_keys = matches!(document.signer(), Signer::Any(kind) if tried(kind));
+            (key, if failed_with_all_keys { Signature::Invalid } else { Signature::NotChecked })
         }
         Err(LicenseError::DistrustedKey { key } | LicenseError::BadSignature { key }) => (key, Signature::Invalid),
         Err(_) => (document.signer().id(), Signature::Invalid),

@@ -44,9 +44,9 @@ pub(super) const END_MARK: &str = "END QUARTERMASTER LICENSE";
 /// Characters of a signature in base64.
 const SIGNATURE_CHARS: usize = 88;
 
-/// Maximum volume of one license, in bytes a day: an exabyte, so that thousands of them still add up in 64 bits.
+/// Maximum volume of one license, in bytes a day (1 EiB).
 pub(super) const MAX_QUOTA_BYTES: u64 = 1 << 60;
-/// Maximum `max_violations`: more than there are days in the largest window means "never".
+/// Maximum `max_violations`. It exceeds the days of the longest window, so a license can rule out violations.
 pub(super) const MAX_VIOLATIONS: u32 = 1_000;
 /// Maximum `window_period`, in days: the journal's day totals are kept this long.
 const MAX_WINDOW_DAYS: u32 = 366;
@@ -219,10 +219,11 @@ pub(super) fn sign(key: &SigningKey, file: ClaimsFile, now: Moment) -> Result<St
     map.entry("id").or_insert_with(|| Value::String(uuid::Uuid::new_v4().to_string()));
     map.entry("issued").or_insert_with(|| Value::String(rfc3339(now)));
 
-    // Parsing consumes the map, so look for such a claim now, but let a parse error take precedence.
-    let unused = VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
+    // Parsing consumes the map, so look for a volume claim without `quota` first. A parse error takes precedence.
+    let ineffective_claim =
+        VOLUME_CLAIMS.into_iter().find(|claim| map.contains_key(*claim) && !map.contains_key("quota"));
     let payload = Claims::parse(map)?.payload();
-    if let Some(claim) = unused {
+    if let Some(claim) = ineffective_claim {
         return Err(bad(claim, "has no effect without `quota`; add a quota or remove this claim").into());
     }
 

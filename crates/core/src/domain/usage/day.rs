@@ -24,7 +24,7 @@ use crate::domain::time::{Calendar, Day};
 /// Usage by day.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Slaves that report gauges.
+    /// Slaves that report current counts, such as a number of shards.
     pub slaves_with_gauges: Set<SlaveId>,
     /// Today's usage, excluding the counters of existing pools and stacks, which [`totals`] adds.
     pub today: DayTotals,
@@ -47,12 +47,12 @@ pub fn first_kept(state: &State) -> Day {
 #[must_use]
 pub fn totals(state: &State) -> DayTotals {
     let today = state.calendar.today;
-    let sized = pool::sized_sums(state);
+    let fixed_quota_sums = pool::sized_sums(state);
     let mut totals = state.usage.today.clone();
     for pool in state.pools.by_name.values() {
         let used_bytes = pool.used.on(today);
         if used_bytes > 0 {
-            let quota_bytes = pool::effective_quota(state, pool, &sized);
+            let quota_bytes = pool::effective_quota(state, pool, &fixed_quota_sums);
             totals.pools.insert(pool.uid, DayUse { used_bytes, quota_bytes });
         }
     }
@@ -65,11 +65,12 @@ pub fn totals(state: &State) -> DayTotals {
     totals
 }
 
-/// Closes the current day.
+/// Returns the event that closes the current day. `calendar` is that of the day which follows.
 pub(in crate::domain) fn close(state: &State, calendar: &Calendar) -> Event {
     let mut at_end = state.clone();
     if state.rules.covers_last_day() && calendar.today > state.calendar.today {
-        // Recompute the quotas: after an outage, there may be more license start dates than one batch can process.
+        // Recompute the quotas as of midnight. After an outage, the stored ones may still lack licenses that have
+        // started, because a batch processes only a limited number of those.
         at_end.now = state.calendar.ends;
         stack::refresh_quotas(&mut at_end);
     }
@@ -123,6 +124,7 @@ pub(in crate::domain) fn closed(state: &mut State, closed: &DayClosed) {
     }
 
     if state.rules.keeps_deleted_pools() {
+        // Remember a deleted pool only while a retained or archived day can refer to it.
         let first = state.accounting.volume.first().into_iter().fold(first_kept(state), Day::min);
         state.pools.deleted_on = state.pools.deleted_on.clone().into_iter().filter(|(_, day)| *day >= first).collect();
     }

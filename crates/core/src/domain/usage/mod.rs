@@ -168,10 +168,11 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
     #[inline]
     fn new(state: &'s State, actor: &Actor, reports: usize) -> BatchCounter<'s, 'a> {
         let own_slave = scope::own_slave(state, &actor.user);
+        let is_single_slave = !scope::is_fleet(own_slave.as_ref());
         BatchCounter {
             state,
             default_pool: placement::pool_for_all(state).map(|pool| CountingPool::of_pool(state, pool)),
-            admission: Admission::new(state, &actor.user, !scope::is_fleet(own_slave.as_ref()), reports),
+            admission: Admission::new(state, &actor.user, is_single_slave, reports),
             own_slave,
             pending: PendingCounts::new(reports),
             has_several_reports: reports > 1,
@@ -316,6 +317,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         }
 
         let max = if state.rules.has_account_limits() { MAX_IDS } else { MAX_REPORT_IDS_BEFORE_RULES_8 };
+        // A full table still has room if its oldest id has expired.
         if state.report_ids.len() + self.ids.len() >= max && !state.report_ids.has_stale(state.now) {
             return Err(ReportRefusal::TooManyReportIds);
         }
@@ -364,6 +366,9 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
         };
 
         let before = self.pending.get(slave, lookup.slot);
+
+        // `UpTo(n)` means that this intent has so far only continued the latest epoch, up to number n. After any other
+        // change, `Epochs` holds an updated copy of all epochs.
         if let Some(latest) = lookup.slave.and_then(|stored_slave| stored_slave.epochs.last())
             && latest.is(&report.epoch)
             && let Some(highest) = match before {
@@ -460,8 +465,8 @@ fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = 
     slaves.iter().filter_map(|id| state.slaves.get(id)).filter(|slave| !is_silent(state, slave))
 }
 
-/// Returns true if the time since the slave's last report exceeds the configured limit. A transient slave is
-/// never silent.
+/// Returns true if the time since the slave's last report exceeds the configured limit. A transient slave,
+/// which is expected to disappear, is never silent.
 #[must_use]
 pub fn is_silent(state: &State, slave: &Slave) -> bool {
     // If the last report appears to be in the future, it was received before cluster time was corrected.

@@ -38,6 +38,7 @@ pub struct Placements {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histories {
     by_number: Map<u64, Placement>,
+    /// The reverse index, which finds a history's number by its steps.
     numbers: Map<Vec<(Day, Option<PoolUid>)>, u64>,
     next: u64,
 }
@@ -213,7 +214,8 @@ impl Histories {
         }
     }
 
-    /// Returns true if the index has at most one entry per history. Identical histories share an entry.
+    /// Returns true if the reverse index has no more entries than there are histories. It can have fewer, because
+    /// `redate` can make two histories equal.
     #[must_use]
     pub fn is_consistent(&self) -> bool {
         self.numbers.len() <= self.by_number.len()
@@ -227,7 +229,8 @@ pub fn pool_on(state: &State, slave: &str, day: Day) -> Option<Option<PoolUid>> 
     state.placements.histories.get(slave.placement)?.on(day)
 }
 
-/// Returns the pool that a slave's usage on a day belongs to. This is its current pool, unless the history has that day.
+/// Returns the pool that a slave was in on a day. Falls back to its current pool if its history begins later, or names
+/// a pool that had been deleted before that day.
 #[must_use]
 pub(super) fn billed_pool(state: &State, slave: &str, requested: &str, day: Day) -> Option<PoolUid> {
     let existed = |uid: PoolUid| {
@@ -296,7 +299,8 @@ fn affected_slaves(state: &State, before: &Members, after: &Members) -> BTreeSet
     slaves
 }
 
-/// Returns true if a history ends in another pool than this one because of [`members_changed`].
+/// Returns true if a history's last pool differs from `pool`, in which a report has just been counted. This can happen
+/// because [`members_changed`] extends histories between reports.
 pub(super) fn is_outdated(state: &State, history: Option<u64>, pool: Option<PoolUid>) -> bool {
     let history = history.and_then(|number| state.placements.histories.get(number));
     state.rules.dates_moves_by_edit() && history.is_some_and(|history| history.last() != pool)

@@ -74,7 +74,7 @@ pub struct ReportRef<'a> {
     pub slave: &'a str,
     /// The report's number within its epoch.
     pub sequence: Option<u64>,
-    /// The slave's epoch.
+    /// The name of the series in which the slave numbers its reports. Numbering starts again in each epoch.
     pub epoch: CodedText<'a>,
     /// The id that the slave gave the report.
     pub report_id: CodedText<'a>,
@@ -84,7 +84,7 @@ pub struct ReportRef<'a> {
     pub time: Option<Moment>,
     /// The volume of indexed data. Empty in the result of a report that was not counted.
     pub rows: RowRefs<'a>,
-    /// Gauges by name.
+    /// Current counts by name, such as a number of shards.
     pub levels: Vec<(CodedText<'a>, u64)>,
 }
 
@@ -120,7 +120,7 @@ impl Default for CountedReport<'_> {
     }
 }
 
-/// The reports in an intent or a record. There is often only one, which is stored inline.
+/// The reports in a write request or a journal record. There is often only one, which is stored inline.
 pub type CountedReports<'a> = SmallVec<[CountedReport<'a>; 1]>;
 
 impl<'a> From<&'a Row> for RowRef<'a> {

@@ -55,6 +55,8 @@ pub fn status(epochs: &[Epoch], closed: &[u64], name: &str, sequence: u64) -> Se
         return SequenceStatus::New;
     };
 
+    // Only the latest closed gaps are listed in `epoch.closed`. Older ones are summarized by `closed_to`, up to which
+    // counted numbers can no longer be told from closed ones.
     let has_sequence = |range: &Range| (range.first..=range.last).contains(&sequence);
     if sequence > epoch.highest || epoch.missing.iter().any(has_sequence) {
         SequenceStatus::New

@@ -143,7 +143,8 @@ pub fn messages_after<'a>(
 ) -> impl Iterator<Item = MessageView> + use<'a> {
     let mut causes = causes(state, categories);
     if let Some(after) = after.map(from_hex) {
-        // Messages have no index, so those of earlier pages are skipped one by one.
+        // Messages have no index, so those of earlier pages are skipped one by one. `find` consumes the causes up to
+        // and including `after`, or all of them if that id is invalid or unknown.
         causes.find(|cause| after.is_some_and(|after| cause.id(state) == after));
     }
     causes.map(|cause| cause.view(state))
@@ -267,11 +268,11 @@ impl<'a> Cause<'a> {
                 (day_start, format!("This stack has exceeded its quota of {} bytes", stack.quota_bytes))
             }
             Cause::Expiring(license, ref losses) => (
-                ends_soon(license).max(license.installed),
-                expiry_text(license, &format!("ends at {}", license.expires), losses, false),
+                expiry_notice_start(license).max(license.installed),
+                self.expiry_text(license, &format!("ends at {}", license.expires), losses),
             ),
             Cause::Expired(license, ref losses) => {
-                (license.expires, expiry_text(license, &format!("ended at {}", license.expires), losses, true))
+                (license.expires, self.expiry_text(license, &format!("ended at {}", license.expires), losses))
             }
             Cause::Exceeded(Excess { allowance, used, limit }) => (
                 day_start,
@@ -318,24 +319,26 @@ impl<'a> Cause<'a> {
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
             Cause::Expiring(license, losses) => {
-                expiry_text(license, &format!("expires in {}", distance(license)), losses, false)
+                self.expiry_text(license, &format!("expires in {}", distance(license)), losses)
             }
             Cause::Expired(license, losses) => {
-                expiry_text(license, &format!("expired {} ago", distance(license)), losses, true)
+                self.expiry_text(license, &format!("expired {} ago", distance(license)), losses)
             }
             Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) | Cause::GateClosed(_) => return None,
         })
     }
-}
 
-fn expiry_text(license: &License, when: &str, losses: &[Loss<'_>], is_past: bool) -> String {
-    let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
-    format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
+    fn expiry_text(&self, license: &License, when: &str, losses: &[Loss<'_>]) -> String {
+        let is_past = matches!(self, Cause::Expired(..));
+        let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
+        format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
+    }
 }
 
 /// Returns when a closed day ended: exact for the last days, and estimated in days of 24 hours before those.
 fn end_of(state: &State, day: Day) -> Moment {
     let calendar = &state.calendar;
+    // A day ends when the next one starts, and `starts[n]` is the start of the day n days before today.
     let back = calendar.today.0.saturating_sub(day.0).saturating_sub(1);
     let known = usize::try_from(back).ok().and_then(|back| calendar.starts.get(back));
     known.copied().unwrap_or_else(|| calendar.starts[0].minus_ms(u64::from(back) * DAY_MS))
@@ -354,11 +357,11 @@ fn closed_days(state: &State) -> impl Iterator<Item = Cause<'_>> {
 fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let today = state.calendar.today;
     let pools: Vec<&Pool> = state.pools.by_name.values().collect();
-    let sized = pool::sized_sums(state);
+    let fixed_quota_sums = pool::sized_sums(state);
     let warnings = warning::of_pools(state, &pools);
 
     let pools = pools.into_iter().zip(warnings).flat_map(move |(pool, warnings)| {
-        let quota = pool::effective_quota(state, pool, &sized);
+        let quota = pool::effective_quota(state, pool, &fixed_quota_sums);
         let over = (pool.used.on(today) > quota).then_some(Cause::PoolOver { pool, quota });
         let warned = (warnings.most > 0).then_some(Cause::Warnings { pool, warnings: warnings.most });
         let violated = (warnings.violating > 0).then_some(Cause::Violating { pool, slaves: warnings.violating });
@@ -371,14 +374,14 @@ fn open_day(state: &State) -> impl Iterator<Item = Cause<'_>> {
 }
 
 /// Returns the time from which a license's expiry causes a message.
-const fn ends_soon(license: &License) -> Moment {
+const fn expiry_notice_start(license: &License) -> Moment {
     license.expires.minus_ms(EXPIRY_DAYS * DAY_MS)
 }
 
 /// Returns the licenses of all products that have ended or are about to, unless others take their place.
 fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
     let all = state.licensing.licenses.values();
-    let ending = all.filter(|license| license.expires != NEVER && ends_soon(license) <= state.now);
+    let ending = all.filter(|license| license.expires != NEVER && expiry_notice_start(license) <= state.now);
     let coverage = LazyCell::new(|| Coverage::new(state));
     ending.filter_map(move |license| {
         let cause = if license.ends(state) <= state.now { Cause::Expired } else { Cause::Expiring };

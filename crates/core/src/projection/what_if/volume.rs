@@ -170,7 +170,8 @@ struct Sums {
 /// The indexes of a pool and its stack among the meters; `None` for one that the change removes.
 type MeterIndexes = [Option<usize>; 2];
 
-/// Counts bytes before and after the change. Each array of two has the value before it, and then the value after it.
+/// Counts bytes before and after the change. `states`, each value of `places` and the result of `sums` are all
+/// `[before, after]`.
 struct Counter<'a> {
     states: [&'a State; 2],
     /// The stacks and pools after the change, sorted.

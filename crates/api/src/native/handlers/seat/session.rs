@@ -462,7 +462,7 @@ fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &Ap
     let types = &state.seats.types;
     let seat_type = match seat_type {
         Some(seat_type) => types.get(seat_type).map(|kind| &kind.name),
-        // A checkout that names no type asks for the first one by name.
+        // A checkout that names no type is counted under the first type by name.
         None => types.get_min().map(|(name, _)| name),
     };
     count_checkout(head, seat_type.map_or("unknown", |name| name), result, reason);
