@@ -117,9 +117,10 @@ const SYSTEM_ALIASES: &[(&str, &str)] = &[
     ("quartermaster_server::node::systemd", "quartermaster_system::systemd"),
 ];
 
-/// The module that contained the HTTP APIs in 0.5, and those of its submodules that log. A filter for it must not
-/// select the rest of the crate, or turning it off would also hide failed logins.
+/// The module that contained the HTTP APIs in 0.5. Its submodules are now at the crate's root. A filter for it maps to
+/// `API_MODULES` rather than to the whole crate, or turning it off would also hide failed logins.
 const FORMER_API_MODULE: &str = "quartermaster_api::api";
+/// The former submodules of `FORMER_API_MODULE` that log.
 const API_MODULES: [&str; 4] = ["error", "native", "nuix", "splunk"];
 
 /// Maps former paths below [`FORMER_API_MODULE`] to their current paths.

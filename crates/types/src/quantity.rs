@@ -103,7 +103,8 @@ pub fn bytes(text: &str) -> Result<u64, QuantityError> {
         return Err(malformed());
     }
 
-    // In some locales, 500.000 means 500,000. Without a unit, a point cannot be meant as a decimal point either.
+    // In some locales, 500.000 means 500,000. A point in a number without a unit is also suspect, because there are no
+    // fractions of a byte.
     let has_unit = number != lower;
     if number.contains('.') && (decimals.len() == 3 || !has_unit) {
         return Err(QuantityError::Ambiguous(text.to_owned()));
@@ -178,7 +179,7 @@ pub fn exact(amount: u64) -> String {
 fn exact_power(amount: u64) -> usize {
     for power in (1..=largest_power(amount)).rev() {
         let hundredths = to_hundredths(amount, power);
-        // A long number with decimals matches only by chance, and is no easier to read than bytes.
+        // From 10,000 on, only whole numbers are used. A size such as 12345.67 MB is no easier to read than bytes.
         let is_readable = hundredths < 1_000_000 || hundredths.is_multiple_of(100);
         if is_readable && bytes(&format_hundredths(hundredths, power)) == Ok(amount) {
             return power;
@@ -188,11 +189,11 @@ fn exact_power(amount: u64) -> usize {
 }
 
 /// Formats usage against a quota in the quota's unit, such as `14438 GB of 32798 GB`. Usage is rounded away from the
-/// quota, so that a small difference stays visible: one byte more than 400 GB is `400.1 GB of 400 GB`. It gets a
-/// smaller unit only if it would otherwise have fewer than two digits.
+/// quota, so that a small difference stays visible: one byte more than 400 GB is `400.1 GB of 400 GB`. Usage below a
+/// tenth of the quota's unit is shown in a smaller unit.
 #[must_use]
 pub fn used_of(used: u64, quota: u64) -> String {
-    // A long number of bytes is not readable, so such a quota is rounded.
+    // Power 0 means that the quota is exact only in bytes. If that number is long, it is rounded to a larger unit.
     let power = match exact_power(quota) {
         0 if quota == 0 => largest_power(used),
         0 if quota >= MIN_PLAUSIBLE_BYTES => largest_power(quota),

@@ -35,6 +35,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes).map(Cow::Owned),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes).map(Cow::Owned),
+        // In UTF-16, every other byte of ASCII text is zero.
         [0, 1..=255, 0, ..] | [1..=255, 0, 1..=255, 0, ..] => {
             Err(EncodingError("UTF-16 without a byte-order mark; save it as UTF-8".into()))
         }

@@ -29,7 +29,8 @@ const FINISHED: &str = "checkpoint-";
 const UNFINISHED: &str = "unfinished-checkpoint";
 /// Marks the end of the file. It takes the place of a chunk length, and is followed by the number of chunks.
 const END: u32 = u32::MAX;
-/// The file is synced after this many bytes: the log syncs to the same disk, and must not wait for the whole file.
+/// The file is synced after this many bytes. One large sync at the end would delay the Raft log's syncs to the same
+/// disk.
 const SYNC_BYTES: usize = 8 << 20;
 
 /// A finished checkpoint.
@@ -95,7 +96,8 @@ impl<'a> CheckpointWriter<'a> {
         Ok(())
     }
 
-    /// Makes the checkpoint and every row up to it durable, and gives the file its final name.
+    /// Makes the checkpoint and every row up to it durable, and gives the file its final name. The rename waits for any
+    /// snapshot that is linking to the finished checkpoints.
     ///
     /// # Errors
     /// Fails if a file cannot be written or renamed.

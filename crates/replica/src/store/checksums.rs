@@ -54,12 +54,14 @@ enum Part {
 
 impl Checksums {
     fn open(dir: &Path) -> Result<Checksums, StoreError> {
-        let mut options = tuning::state(false);
+        let create_if_missing = false;
+        let mut options = tuning::state(create_if_missing);
         // A damaged table should fail when it is read, not when the database is opened.
         options.set_paranoid_checks(false);
         options.set_skip_stats_update_on_db_open(true);
         let families = FAMILIES.map(|name| (name, options.clone()));
-        let db = DB::open_cf_with_opts_for_read_only(&options, dir, families, false);
+        let fail_if_wal_exists = false;
+        let db = DB::open_cf_with_opts_for_read_only(&options, dir, families, fail_if_wal_exists);
         db.map(Checksums).map_err(|error| StoreError::rocks(WHAT, dir, "check", &error))
     }
 
@@ -84,7 +86,7 @@ impl Checksums {
     /// Reads and discards the rows of a column family, which makes RocksDB verify the checksums of their blocks.
     fn read(&self, family: &str, mut options: ReadOptions) -> Result<(), rocksdb::Error> {
         options.fill_cache(false);
-        #[expect(deprecated, reason = "nothing else reads the dropped rows, which a compaction may read")]
+        #[expect(deprecated, reason = "a compaction may read deleted rows, and only this option lets us verify them")]
         options.set_ignore_range_deletions(true);
 
         let mut rows = self.0.raw_iterator_cf_opt(self.0.cf_handle(family).expect("it was opened"), options);
@@ -176,8 +178,8 @@ impl StateDb {
         remove_copy(self.dir()).and(result)
     }
 
-    /// Returns true if these tables can be read. A failure may also be caused by a later table that RocksDB accesses
-    /// during the read.
+    /// Returns true if these tables can be read, and updates the list of damaged files. The result can also be false
+    /// because of damage in a later table that RocksDB accesses during the read.
     pub(super) fn is_intact(&self, checksums: &Checksums, run: &Run) -> Result<bool, StoreError> {
         match checksums.read_tables(run) {
             Ok(()) => {

@@ -77,7 +77,8 @@ impl StateDb {
     pub(crate) fn free_dropped(&self, space: Space) -> Result<(), StoreError> {
         let _no_rows_are_dropped = self.compacting.lock();
         let [_audit, bulk] = runs(&self.db).map_err(|error| self.error("list the tables of", &error))?;
-        // The table of a deletion overlaps all tables with dropped rows, and those are the oldest.
+        // Only the oldest rows are dropped. Their tables all overlap the one with the deletion marker, so together they
+        // form the first run.
         let Some(oldest) = bulk.first().filter(|run| run.files.len() > 1) else { return Ok(()) };
         if self.room_to_merge(oldest, space) <= space.free
             && self.with_checksums(|checksums| self.is_intact(checksums, oldest))?
@@ -112,7 +113,7 @@ impl StateDb {
 /// that must be left alone because it is full or damaged. The last, incomplete group waits for [`NEWEST_TABLES`] runs.
 ///
 /// For example, take tables of 20, 12, 12, 12 and 1 MiB, of which the first is the result of an earlier merge. That one
-/// is full, the next three reach [`MERGE_BYTES`] and are merged, and the last one waits.
+/// is full (16 MiB or more), the next three reach [`MERGE_BYTES`] (32 MiB) and are merged, and the last one waits.
 fn due_merges(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     let is_left_alone = |run: &Run| is_damaged(run) || (run.bytes >= FULL_BYTES && run.files.len() == 1 && !run.is_new);
 
@@ -150,8 +151,8 @@ fn due_merges(runs: &[Run], is_damaged: impl Fn(&Run) -> bool) -> Vec<Run> {
     merges
 }
 
-/// Returns smaller merges to try if there is no space for a merge that is due. Both kinds free space: tables overlap
-/// where rows were dropped, and each new table takes at least one disk block.
+/// Returns smaller merges to try if there is no space for a merge that is due. Merging a run with several files frees
+/// its dropped rows. Merging the newest tables also frees space, because even a tiny one takes a whole disk block.
 fn fallback_merges(runs: &[Run]) -> impl Iterator<Item = Run> {
     let newest = runs.last_chunk::<NEWEST_TABLES>().filter(|newest| newest.iter().all(|run| run.is_new));
     runs.iter().filter(|run| run.files.len() > 1).cloned().chain(newest.and_then(|newest| joined(newest)))

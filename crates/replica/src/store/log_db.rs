@@ -25,6 +25,13 @@ const META: u8 = b'm';
 /// Column family of the named values.
 const VALUES: &str = "values";
 
+/// Whether a write goes to RocksDB's own write-ahead log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RocksWal {
+    Use,
+    Skip,
+}
+
 /// The `log` database of one node.
 pub struct LogDb {
     db: DB,
@@ -72,7 +79,8 @@ impl LogDb {
         if dir.join("CURRENT").exists() {
             return Err(StoreError::Exists { what: WHAT, path: dir.to_owned() });
         }
-        Self::open_with(dir, true)
+        let create = true;
+        Self::open_with(dir, create)
     }
 
     /// Opens an existing database.
@@ -83,8 +91,9 @@ impl LogDb {
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir.to_owned() });
         }
-        let db = Self::open_with(dir, false)?;
-        if db.is_unreleased() {
+        let create = false;
+        let db = Self::open_with(dir, create)?;
+        if db.predates_first_release() {
             return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
         }
         Ok(db)
@@ -98,7 +107,7 @@ impl LogDb {
     }
 
     /// Builds from before the first release stored the values in the column family of the entries.
-    fn is_unreleased(&self) -> bool {
+    fn predates_first_release(&self) -> bool {
         self.db.iterator(IteratorMode::From(&[META], Direction::Forward)).next().is_some()
     }
 
@@ -124,17 +133,17 @@ impl LogDb {
             values.put_cf(self.family(VALUES), key, bytes);
         }
 
-        self.write_batch(entries, false)?;
-        self.write_batch(values, true)
+        self.write_batch(entries, RocksWal::Skip)?;
+        self.write_batch(values, RocksWal::Use)
     }
 
-    fn write_batch(&self, batch: WriteBatch, in_rocksdb_wal: bool) -> Result<(), StoreError> {
+    fn write_batch(&self, batch: WriteBatch, wal: RocksWal) -> Result<(), StoreError> {
         if batch.is_empty() {
             return Ok(());
         }
 
         let mut options = WriteOptions::default();
-        options.disable_wal(!in_rocksdb_wal);
+        options.disable_wal(wal == RocksWal::Skip);
         self.db.write_opt(batch, &options).map_err(|error| self.error("write", &error))
     }
 
@@ -143,7 +152,8 @@ impl LogDb {
     /// # Errors
     /// Fails if the flush fails. It is then unknown what is durable.
     pub fn flush(&self) -> Result<(), StoreError> {
-        self.flush_families(true)
+        let wait = true;
+        self.flush_families(wait)
     }
 
     /// Begins a [flush](LogDb::flush) and does not wait for it. It has ended when [`LogDb::is_flushing`] returns false.
@@ -151,7 +161,9 @@ impl LogDb {
     /// # Errors
     /// Fails if the flush cannot begin.
     pub fn begin_flush(&self) -> Result<(), StoreError> {
-        self.flush_families(!host::allows_background_work())
+        // A simulated node may do no work in the background, so it does wait.
+        let wait = !host::allows_background_work();
+        self.flush_families(wait)
     }
 
     fn flush_families(&self, wait: bool) -> Result<(), StoreError> {

@@ -74,8 +74,8 @@ pub struct Row<'a> {
     pub seq: u64,
     /// The row's retention class.
     pub retention: Retention,
-    /// The heads of the hash chains before this row, whose parts must then be a digest and a record. With them, a bulk
-    /// row takes less space.
+    /// The latest hashes of the journal's hash chains before this row. If this is set, `parts` must be the row's digest
+    /// and its record. A bulk row is then stored without most of its digest, which readers recompute.
     pub follows: Option<Heads>,
     /// The row's bytes in two parts, which are stored concatenated.
     pub parts: [&'a [u8]; 2],
@@ -141,7 +141,7 @@ impl StateDb {
         }
 
         let db = Self::open_with(dir, Access::Change)?;
-        if db.is_unreleased() {
+        if db.predates_first_release() {
             return Err(StoreError::Unreleased { what: WHAT, path: dir.to_owned() });
         }
         Checkpoint::clear_unfinished(dir)?;
@@ -162,12 +162,13 @@ impl StateDb {
     /// # Errors
     /// See [`StateDb::open`].
     pub fn open_read_only(dir: &Path) -> Result<Self, StoreError> {
+        // If a replacement by a snapshot was interrupted, the database may be in another directory.
         let dir = replacement::present(dir);
         if !dir.join("CURRENT").exists() {
             return Err(StoreError::Missing { what: WHAT, path: dir });
         }
         let db = Self::open_with(&dir, Access::Read)?;
-        if db.is_unreleased() { Err(StoreError::Unreleased { what: WHAT, path: dir }) } else { Ok(db) }
+        if db.predates_first_release() { Err(StoreError::Unreleased { what: WHAT, path: dir }) } else { Ok(db) }
     }
 
     fn open_with(dir: &Path, access: Access) -> Result<Self, StoreError> {
@@ -178,7 +179,10 @@ impl StateDb {
 
         let db = match access {
             Access::Create | Access::Change => DB::open_cf_with_opts(&options, dir, families),
-            Access::Read => DB::open_cf_with_opts_for_read_only(&options, dir, families, false),
+            Access::Read => {
+                let fail_if_wal_exists = false;
+                DB::open_cf_with_opts_for_read_only(&options, dir, families, fail_if_wal_exists)
+            }
         };
         let db = db.map_err(|error| StoreError::rocks(WHAT, dir, if create { "make" } else { "open" }, &error))?;
 
@@ -195,7 +199,7 @@ impl StateDb {
     }
 
     /// Builds from before the first release stored other keys in the column families of the rows.
-    fn is_unreleased(&self) -> bool {
+    fn predates_first_release(&self) -> bool {
         let ends = [
             (Retention::Audit, IteratorMode::Start),
             (Retention::Audit, IteratorMode::End),
@@ -229,8 +233,9 @@ impl StateDb {
             && !self.has_appended.swap(true, Ordering::Relaxed)
             && self.items(Retention::Bulk, first.seq, ReadOptions::default()).next().is_some()
         {
-            // Delete any rows left over from a crash first. They may be grouped into different blocks than the rows
-            // written now, and would then be stored twice.
+            // This is the first append since the database was opened, and a crash has left bulk rows at these
+            // positions. Delete them, because the new rows may be grouped into different blocks, and would then be
+            // stored twice.
             self.write(self.deletion(Retention::Bulk, first.seq, u64::MAX)?)?;
         }
         self.put(rows, meta)
@@ -320,10 +325,10 @@ impl StateDb {
     /// Fails if a row cannot be read.
     pub fn range(&self, after: u64, limit: usize, max_bytes: usize) -> Result<Vec<StoredRow>, StoreError> {
         let Some(first) = after.checked_add(1) else { return Ok(Vec::new()) };
-        let snapshot = self.db.snapshot();
+        let consistent_view = self.db.snapshot();
         let options = || {
             let mut options = ReadOptions::default();
-            options.set_snapshot(&snapshot);
+            options.set_snapshot(&consistent_view);
             options
         };
 

@@ -249,8 +249,8 @@ impl Wal {
         let mut found = scan(&file, shape, mark).map_err(error)?;
         uncache(&file).map_err(error)?;
 
-        let highest = found.iter().map(|found| found.highest).max().unwrap_or_default();
-        found.sort_by_key(|found| found.last);
+        let highest = found.iter().map(|scan| scan.highest).max().unwrap_or_default();
+        found.sort_by_key(|scan| scan.last);
         let Some(newest) = found.last().filter(|newest| newest.used > 0) else {
             return Err(damaged("none of its segments begins with a complete record".to_owned()));
         };
@@ -407,8 +407,8 @@ fn parent_dir(path: &Path) -> &Path {
     path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Drops the file from the page cache. The kernel caches a large read as one piece, and would then scan megabytes for
-/// each sync of a few pages, which accounts for about 10 µs of a 50 µs sync.
+/// Drops the file from the page cache. After a large read, the kernel caches megabytes as one unit, and scans all of it
+/// whenever a few of its pages are synced. That would take about 10 µs of a 50 µs sync.
 #[cfg(target_os = "linux")]
 fn uncache(file: &File) -> io::Result<()> {
     Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?)

@@ -1,7 +1,7 @@
 //! The report that each node gives its peers about itself.
 //!
 //! A report is sent as JSON, so [`NodeReport`] and [`CertificateStatus`] can gain fields, but none may be renamed. The
-//! other types cannot change at all, because most are also part of the positional messages in `peers::compat`.
+//! other types cannot change at all, because `peers::compat` also sends most of them without field names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -49,6 +49,7 @@ pub struct NodeReport {
 
     /// The file system that holds the node's data; `None` if its size is unknown.
     pub disk: Option<Disk>,
+    /// The problems that a lack of disk space causes.
     pub room: Room,
     /// Set if the node retains fewer days than configured.
     pub short_past: Option<ShortPast>,
@@ -129,12 +130,12 @@ pub struct FillsUp {
     pub drops_records: bool,
 }
 
-/// Describes a node that has dropped days within its retention period.
+/// Describes a node that has deleted the usage records of some days before their retention period ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShortPast {
-    /// Number of closed days that the node still has.
+    /// Number of past license days whose records the node still has.
     pub days: u32,
-    /// The part of the size limit that is taken by audit records, which are never dropped.
+    /// The part of the journal's size limit that is taken by audit records, which are never dropped.
     pub audit_bytes: u64,
 }
 
@@ -151,7 +152,7 @@ pub struct SnapshotTransfer {
 pub struct CertificateStatus {
     /// The earliest expiry of the certificates from the cluster's CA, in Unix seconds; 0 if unknown.
     pub end: u64,
-    /// The site id of the CA that issued them, if the node trusts that CA.
+    /// The site id (the hash of the public key) of the CA that issued the certificates, if the node trusts that CA.
     pub site: Option<[u8; 32]>,
     /// The reason why the node could not work with its current files after a restart.
     pub error: Option<String>,

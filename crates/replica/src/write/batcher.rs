@@ -156,6 +156,7 @@ impl PendingBatch {
     /// Adds an item to the batch, or gives the item back if it does not fit. `None` means that the item was consumed:
     /// added, rejected, or skipped.
     fn add(&mut self, item: Item, shared: &Shared, time: TimeStatus) -> Option<Item> {
+        // Until an administrator has approved a step of cluster time, commands that depend on the time are rejected.
         let is_rejected = |intent: &Bytes| time == TimeStatus::MustBeSet && clock_sync::needs_correct_time(intent);
         match item {
             Item::Own(number) => {
@@ -185,7 +186,8 @@ impl PendingBatch {
                 intents.retain(|intent| !is_rejected(intent));
                 match intents.len() {
                     0 => forwarder.reply(Attempt::NotProposed),
-                    left if left < count => forwarder.reply(Attempt::Unclear),
+                    // The reply covers the whole batch, and only a part of it may be committed.
+                    accepted if accepted < count => forwarder.reply(Attempt::Unclear),
                     _all => self.forwarded.push(forwarder),
                 }
 
@@ -296,6 +298,7 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     let Some(raft) = shared.raft() else { return Attempt::NotProposed };
     let Some(zone_name) = shared.zone() else { return Attempt::NotProposed };
     let Some(zone) = shared.zone_cache.get(&zone_name).await else { return Attempt::NotProposed };
+    // Propose only if a majority has responded recently. A new leader may have to wait a moment for that.
     if !election::has_lease(shared, raft) {
         // This is rare, so boxing keeps the future of every other batch small.
         ignore(Box::pin(timeout(RETRY_DELAY, election::wait_for_first_response(shared, raft))).await);
@@ -309,8 +312,9 @@ async fn propose_as_leader(shared: &Shared, intents: &[Bytes], time: TimeStatus)
     let before = shared.clock.now();
     let mut stamp = shared.clock.stamp(&zone_name, &zone, today);
 
-    // Clients cannot renew their leases during an outage, so the stamp tells the ledger to extend them.
-    if time == TimeStatus::MustBeSet || Duration::from_millis(stamp.at.0.saturating_sub(before.0)) >= OUTAGE {
+    // Clients cannot renew their seats during an outage, so the stamp tells the ledger to extend their leases.
+    let time_step = Duration::from_millis(stamp.at.0.saturating_sub(before.0));
+    if time == TimeStatus::MustBeSet || time_step >= OUTAGE {
         shared.outages.note();
     }
     let outage = shared.outages.unrecorded();

@@ -108,7 +108,8 @@ fn propose<'a>(
         return Err(Unavailable::TooLarge { bytes: intent.len(), most: MAX_INTENT_BYTES });
     }
 
-    // Applied records stay in memory until the flusher has written them, so new writes must not outrun it.
+    // Reject the write if too many applied records are still waiting in memory to be written to disk. A client's write
+    // is also rejected while the node is busy, which means that it has a leader but gets nothing committed.
     if shared.journal.tail_bytes() > MAX_TAIL_BYTES || (when == SubmitWhen::Serving && shared.busy.get()) {
         return Err(Unavailable::Busy);
     }
@@ -133,7 +134,10 @@ impl Proposal<'_> {
             Ok(Err(_)) => return Err(Unavailable::Unknown),
             Err(_) => match guard.give_up() {
                 Some(ProposalProgress::NotProposed) if shared.busy.get() => return Err(Unavailable::Busy),
-                Some(progress) => return Err(timeout_error(progress, shared.counters.log_bytes() > applied_bytes)),
+                Some(progress) => {
+                    let others_done = shared.counters.log_bytes() > applied_bytes;
+                    return Err(timeout_error(progress, others_done));
+                }
                 // The waiter was removed just as the deadline passed, so its result may have arrived after all.
                 None => receiver.try_recv().map_err(|_gone| Unavailable::Unknown)?,
             },

@@ -207,7 +207,7 @@ pub struct NodeConfig {
     pub initial_retention_bytes: Option<u64>,
     /// Maximum number of API connections.
     pub connections: usize,
-    /// Maximum number of API connections from one address, unless it follows from the total.
+    /// Maximum number of API connections from one address. If `None`, it is derived from `connections`.
     pub connections_per_address: Option<usize>,
     /// Proxies whose `X-Forwarded-For` header names the client.
     pub trusted_proxy: Vec<Network>,
@@ -217,9 +217,9 @@ pub struct NodeConfig {
     pub request_timeout: Duration,
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Minimum time without a heartbeat before an election.
+    /// Minimum election timeout, which starts when the leader's lease has run out.
     pub election_min: Duration,
-    /// Maximum time without a heartbeat before an election.
+    /// Maximum election timeout, and also the length of the leader's lease.
     pub election_max: Duration,
     /// How long a stopping node reports that it is not ready before it closes its listeners.
     pub shutdown_delay: Duration,

@@ -80,8 +80,8 @@ pub(super) fn routes(kind: ListenerKind) -> BoxedFilter<(warp::reply::Response,)
     }
 }
 
-/// Matches a path by its first segment and by whether it has further segments. Unlike `warp::path`, this decodes the
-/// segment and skips empty ones, as the dialects do: a base URL with a trailing slash produces `//readyz`.
+/// Matches a path if `matches(first_segment, is_last_segment)` is true. Unlike `warp::path`, this decodes the segment
+/// and skips empty ones, as the dialects do: a base URL with a trailing slash produces `//readyz`.
 fn path(matches: fn(&str, bool) -> bool) -> impl Filter<Extract = (), Error = Rejection> + Copy {
     let check = move |path: FullPath| {
         let mut segments = path.as_str().split('/').filter(|segment| !segment.is_empty());

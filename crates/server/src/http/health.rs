@@ -64,7 +64,8 @@ impl Health {
     /// Runs all checks of one kind. `local` omits those that depend on other nodes.
     pub async fn checks(&self, probe: Probe, local: bool, stopping: bool) -> Vec<Check> {
         let status = self.replica.status();
-        // A failed liveness check causes a restart, so it must not report problems that a restart cannot solve.
+        // A failed liveness check causes a restart, so it only reports a permanent `failure` of the replica. Readiness
+        // reports any `problem` that keeps the node from serving, such as that it is still starting.
         let failure = if probe == Probe::Live { status.failure.clone() } else { status.problem.clone() };
         let mut checks = vec![Check {
             name: "replica",

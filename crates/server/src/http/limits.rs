@@ -1,10 +1,10 @@
 //! Limits for connections and requests. The connection limits, the request timeout and the drain timeout are
 //! configurable; the others are fixed.
 //!
-//! The [`Load`] says how many of the allowed connections are in use. The higher it is, the more timeouts of a new
-//! connection are shortened. With a limit of 800, the node is *crowded* from 400 connections on. Those from 600 on are
-//! the *reserve*, and serve one request each. Those from 700 on are the *last reserve*, which the API keeps for
-//! existing seats and administrators.
+//! The [`Load`] says how many of the allowed connections are in use. Each level shortens more of a new connection's
+//! timeouts. The node is *crowded* at half of its limit. The last quarter of the connections is the *reserve*, where
+//! each serves one request. The last eighth is the *last reserve*, which the API keeps for existing seats and
+//! administrators.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -62,8 +62,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Returns the limits of a connection that was accepted under this load. Connections that do nothing can then not
-    /// hold the capacity that new arrivals need.
+    /// Returns the limits of a connection that was accepted under this load. Shorter timeouts keep idle connections
+    /// from occupying the slots that new clients need.
     pub(super) fn for_load(&self, load: Load) -> Limits {
         let mut limits = self.clone();
         if load >= Load::Crowded {

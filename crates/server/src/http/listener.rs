@@ -85,8 +85,8 @@ impl Listener {
         let address = listener.local_addr()?;
 
         let (stop, stopping) = watch::channel(false);
-        // Batching only helps if all connections share one thread. That is the case if there is an `offload` runtime, a
-        // second thread for slow work.
+        // Batching only helps if all connections share one thread. Only such a node has an `offload` runtime, to which
+        // it moves slow work.
         let batcher = state.context.offload.is_some().then(Arc::default);
         let task = runtime.spawn(run(Acceptor { state, kind, tls, stopping, batcher, backlogged_at: None }, listener));
         Ok(Listener { address, task: Some(task), stop })
@@ -126,21 +126,21 @@ struct Acceptor {
 }
 
 /// Runs the accept loop and the write batcher's tasks. If one of them ends or panics, so does this function.
-async fn run(acceptor: Acceptor, listener: Backlog) {
+async fn run(acceptor: Acceptor, backlog: Backlog) {
     let Some((batcher, offload)) = acceptor.batcher.clone().zip(acceptor.state.context.offload.clone()) else {
-        return accept(acceptor, listener).await;
+        return accept(acceptor, backlog).await;
     };
 
     let helper = offload.run(Arc::clone(&batcher).run_helper());
     let sender = AbortOnDropHandle::new(tokio::spawn(batcher.run()));
     tokio::select! {
-        () = accept(acceptor, listener) => {}
+        () = accept(acceptor, backlog) => {}
         () = helper => {}
         sent = sender => sent.expect("the write batcher failed"),
     }
 }
 
-async fn accept(mut acceptor: Acceptor, mut listener: Backlog) {
+async fn accept(mut acceptor: Acceptor, mut backlog: Backlog) {
     let mut stopping = acceptor.stopping.clone();
     let limiter = match acceptor.kind {
         ListenerKind::Api => acceptor.state.connections.clone(),
@@ -153,12 +153,12 @@ async fn accept(mut acceptor: Acceptor, mut listener: Backlog) {
         let free_slots = acceptor.state.limits.connections.saturating_sub(limiter.count());
         let accepted = tokio::select! {
             () = stop_requested(&mut stopping) => break,
-            accepted = listener.accept(free_slots) => accepted,
+            accepted = backlog.accept(free_slots) => accepted,
         };
         // Finished tasks would otherwise accumulate in the set.
         while connections.try_join_next().is_some() {}
 
-        if acceptor.kind == ListenerKind::Api && listener.is_persistent() {
+        if acceptor.kind == ListenerKind::Api && backlog.is_persistent() {
             acceptor.backlogged_at = Some(Instant::now());
             let replica = &acceptor.state.context.replica;
             replica.record_overload(format_args!("connections are arriving faster than its CPU can serve them"));
@@ -174,7 +174,7 @@ async fn accept(mut acceptor: Acceptor, mut listener: Backlog) {
     }
 
     // Refuse new connections, and give the open ones time to finish.
-    drop(listener);
+    drop(backlog);
     let drained = async { while connections.join_next().await.is_some() {} };
     if timeout(acceptor.state.limits.drain, drained).await.is_err() {
         connections.shutdown().await;

@@ -195,6 +195,7 @@ fn licenses(text: &mut Exposition, state: &State) {
         };
         *counts.entry((dialect, status)).or_default() += 1;
 
+        // Despite its name, the `stack` label holds the seat type or the kind of a license that grants no volume.
         let stack = match license.terms.first() {
             Some(Term::Meter(meter)) => meter.stack.to_string(),
             Some(Term::Seats(grant)) => grant.seat_type.to_string(),
@@ -308,7 +309,8 @@ fn volumes(text: &mut Exposition, state: &State) {
     pool_gauge(metrics::POOL_WARNINGS_LIMIT, &limit);
     pool_gauge(metrics::POOL_VIOLATION, &|view| u64::from(view.in_violation));
 
-    text.one(metrics::DAY_ROLLOVER, value(state.calendar.starts[0].seconds()));
+    let start_of_today = state.calendar.starts[0];
+    text.one(metrics::DAY_ROLLOVER, value(start_of_today.seconds()));
     text.one(metrics::DAY_ENDS, value(state.calendar.ends.seconds()));
 }
 

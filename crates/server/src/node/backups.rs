@@ -197,8 +197,8 @@ impl BackupTask {
 
 /// Returns the time at which this node should start the next backup, or `None` if none is scheduled or one is running.
 ///
-/// For example, if node 2 of the nodes 1, 2 and 3 made the last backup, node 3 starts as soon as the next one is due.
-/// Node 1 steps in one turn later, and node 2 after three turns.
+/// For example, if node 2 of the nodes 1, 2 and 3 made the last backup, node 3 starts as soon as the next one is due,
+/// and node 1 steps in one turn later. Node 2 waits one turn for each member, which makes three.
 fn due(state: &State, node: u64, members: &[u64]) -> Option<Moment> {
     let backups = &state.backups;
     if backups.every_ms == 0 || !state.rules.has_backups() || backups.running(state.now).is_some() {
@@ -239,8 +239,8 @@ fn write_part(head: &Head, files: &BackupFiles, signer: &Signer, path: &Path) ->
     file.sync_all()
 }
 
-/// Returns the directory in which a backup is verified if it does not fit next to its file. This is not /tmp unless
-/// TMPDIR points to it: it may be in memory, or on the same disk as the node's data.
+/// Returns the fallback directory for verifying a backup if there is no room next to its file. Without TMPDIR, this is
+/// the file's own directory again. /tmp is no default, because it may be in memory or on the node's data disk.
 fn temporary_dir(file: &Path) -> PathBuf {
     std::env::var_os("TMPDIR").map_or_else(|| file.with_file_name(""), PathBuf::from)
 }

@@ -168,8 +168,8 @@ impl Certificates {
             earliest_expiry = earliest_expiry.min(api);
         }
 
-        // The site is the hash of the key of the CA that issued `node.pem`, or `None` if `ca.pem` lacks that CA. Report
-        // that now: open connections keep working, so it might otherwise go unnoticed until the next restart.
+        // The site is the hash of the key of the CA that issued `node.pem`, or `None` if `ca.pem` lacks that CA. A
+        // missing CA is reported now, because open connections keep working and would hide it until the next restart.
         let site = self.signer.site();
         let error = site.is_none().then(|| "node.pem was not issued by any CA in ca.pem".to_owned());
 
@@ -265,7 +265,7 @@ fn copy_if_new(path: &Path, dir: &Path, node: u64) -> Result<(), ReloadError> {
 
     let name = new.name()?;
     let old = NodeIdentity::load(dir).ok();
-    if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old| old != name) {
+    if name.node != node || old.as_ref().and_then(|old| old.name().ok()).is_some_and(|old_name| old_name != name) {
         return Err(ReloadError::OtherPreparedNode { node: name.node, cluster: name.cluster });
     }
     if old.is_some_and(|old| old.ca != new.ca && is_older_authority(&new.ca, &old.ca).unwrap_or(true)) {

@@ -80,7 +80,7 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
 }
 
 /// Recomputes both hash chains of a stopped node's journal. `progress` is called with the number of records read so far
-/// and the total number of records.
+/// and the total number of records. The result includes the hashes as of the record `requested_seq`, if that is given.
 ///
 /// # Errors
 /// Fails if the node is running, a record cannot be read, or a chain does not match.
@@ -373,15 +373,15 @@ fn options(config: &NodeConfig, file: &NodeFile, certificates: &Certificates, re
         readers,
         is_upgraded: file.needs_a_quartermaster_that_knows_rules.is_some_and(|rules| rules > FIRST_RULES),
         on_sync: Some(Arc::new(move |took: Duration| synced.record(took))),
-        on_rules: Some(Arc::new(need_rules(config.data_dir.clone()))),
+        on_rules: Some(Arc::new(rules_version_recorder(config.data_dir.clone()))),
         certificates: Arc::clone(&certificates.status),
         peer_address: config.peer_address.clone(),
     }
 }
 
-/// Records the rules version in `node.toml` if it is newer than the first release's, so that the first release does not
-/// start in this directory.
-fn need_rules(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<()> {
+/// Returns a callback that records an upgraded cluster's rules version in `node.toml`, so that builds that lack this
+/// version refuse to start in the directory.
+fn rules_version_recorder(data_dir: std::path::PathBuf) -> impl Fn(u32) -> std::io::Result<()> {
     move |rules| {
         if rules <= FIRST_RULES {
             return Ok(());

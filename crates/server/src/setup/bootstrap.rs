@@ -123,8 +123,8 @@ async fn become_member(
     }
 }
 
-/// Joins through the nodes that have data. An empty first node would mistake the request for a sign of an existing
-/// cluster, and never create one.
+/// Sends a join request, but only to nodes that have data. If the first node got one while it is still empty, it would
+/// conclude that a cluster already exists, and would never create one.
 async fn join(prepared: &PreparedNode, address: &NodeAddress) -> Result<(), JoinError> {
     let mut ticket = Ticket { members: Vec::new(), ..prepared.ticket.clone() };
     let mut reasons = Vec::new();

@@ -78,7 +78,7 @@ impl Form {
         let mut others = members(&self.expect, config)?;
         let position = others.iter().position(|member| member.name == name);
         let position = position.ok_or_else(|| SetupError::invalid(format!("--node-name {name} is not in --expect")))?;
-        let own = others.remove(position);
+        let own_member = others.remove(position);
         check_name("--cluster-name", &self.cluster_name)?;
 
         let shared_dir = SharedDir(dir);
@@ -88,8 +88,8 @@ impl Form {
             name: self.cluster_name,
             zone: self.zone,
             admin: "admin".to_owned(),
-            hosts: certificate_hosts(Vec::new(), &own.api)?,
-            node: own,
+            hosts: certificate_hosts(Vec::new(), &own_member.api)?,
+            node: own_member,
         };
         own.check()?;
 
@@ -304,7 +304,8 @@ impl Plan {
         let classify = |error: SetupError| self.classify(error);
         let authority = self.authority()?;
         let client = self.client(&authority)?;
-        // A learner with this name is left over from an interrupted join, but a voter has lost its disk.
+        // A learner with this name is only left over from an interrupted join. If a voter has this name, this node was
+        // a full member and has lost its disk.
         if self.own_roles(&read_cluster(&client).await.map_err(classify)?).any(|role| role != MemberRole::Learner) {
             return Err(self.lost_disk().into());
         }

@@ -1,5 +1,5 @@
-//! Messages that a node signs with its own key. Anyone who has the authority's certificate can check them without the
-//! cluster. Node keys are the only signing keys in a cluster, because license issuers never share their private keys.
+//! Messages that a node signs with its own key. Anyone who has the CA's certificate can check them without the cluster.
+//! A node cannot sign with a license issuer's key, because issuers never share their private keys.
 
 use std::sync::Arc;
 use std::time::Duration;

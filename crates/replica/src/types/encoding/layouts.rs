@@ -158,7 +158,8 @@ impl Encodable for raft::AppendError<TypeConfig> {
 
     fn to_layout(&self) -> AppendError {
         match self {
-            // The released layout has no room for the hint, which only shortens the leader's search.
+            // The layout cannot gain a field for `hint`. Without it, the leader only takes longer to find the last
+            // entry that it shares with the follower.
             Self::Conflict { log_id, hint: _ } => AppendError::Conflict(log_id.to_layout()),
             Self::HigherVote(vote) => AppendError::HigherVote(vote.to_layout()),
         }
