@@ -113,7 +113,7 @@ impl ServerCommand for Backup {
 impl Save {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let file = &self.file;
-        let mut part = Part::create(file, 0o600)?;
+        let mut partial_file = Part::create(file, 0o600)?;
         let client = context.client.connect()?;
         let authority = context.client.ca_text()?;
         // With `--stale`, the operator wants the state of this very node, so the client must not fail over to others
@@ -123,11 +123,11 @@ impl Save {
         let request = Request::backup().maybe("consistency", self.stale.then_some("stale"));
         let download = client.download(request.waiting(TIMEOUT)).await?;
         let expected = download.number("quartermaster-backup-bytes");
-        part.check_room_for_backup(expected.unwrap_or(0))?;
-        let bytes = part.fill(expected, download).await?;
+        partial_file.check_room_for_backup(expected.unwrap_or(0))?;
+        let bytes = partial_file.fill(expected, download).await?;
 
-        let VerifiedBackup { head, loaded } = verify(&part.path, file, authority).await?;
-        part.keep()?;
+        let VerifiedBackup { head, loaded } = verify(&partial_file.path, file, authority).await?;
+        partial_file.keep()?;
         if let Err(error) = &loaded {
             print::say(&print::plain(&format!(
                 "warning: the checksums are correct, but the state and the journal were not verified: {error}; \
@@ -256,8 +256,8 @@ pub(super) fn load(dir: &Path, head: &Head) -> Result<State, BackupError> {
     loaded
 }
 
-/// Unpacks a backup with a progress bar. Stops as soon as the rest would leave less free space than `keep`, which is
-/// what a node on the same disk needs.
+/// Unpacks a backup with a progress bar. Fails early if the remaining bytes would use up the free space that a node on
+/// the same disk needs. `keep` selects how much space that is.
 pub(super) fn unpack(file: fs::File, to: &Path, authority: Option<&str>, keep: Keep) -> Result<Contents, BackupError> {
     let disk = fs::File::open(files::parent(to)).map_err(BackupError::Write)?;
     let bar = print::bar(u64::MAX, "unpacking");

@@ -94,13 +94,13 @@ impl NewNode<'_> {
 
         // A setting can be omitted if the packaged configuration covers it. That listens on the default ports of all
         // IPv4 addresses, which includes loopback. Without TLS, however, the node must listen on loopback only.
-        let is_packaged = |setting: &Setting| {
+        let is_covered_by_package = |setting: &Setting| {
             let Some(address) = setting.address else { return false };
             let ip_suits = address.ip() == Ipv4Addr::UNSPECIFIED || (address.is_ipv4() && !is_plain);
             ip_suits && PORTS.contains(&(setting.key, address.port()))
         };
         let missing: Vec<String> =
-            settings.iter().filter(|setting| !is_packaged(setting)).map(Setting::to_string).collect();
+            settings.iter().filter(|setting| !is_covered_by_package(setting)).map(Setting::to_string).collect();
 
         let first_step = if missing.is_empty() {
             "now".to_owned()
@@ -121,7 +121,8 @@ impl NewNode<'_> {
         let mut settings = vec![Setting::listener("listen", api), Setting::listener("peer_listen", peer)];
 
         // A node on loopback with an address or ports other than the default probably shares its machine with other
-        // nodes. Their default metrics addresses would collide, so it gets the port after its other two.
+        // nodes. Their default metrics addresses would collide, so its metrics port is one above the higher of its API
+        // and peer ports.
         let metrics_ip = if api.is_ipv4() { api.ip() } else { Ipv4Addr::LOCALHOST.into() };
         let is_default = metrics_ip == Ipv4Addr::LOCALHOST && (api.port(), peer.port()) == (API_PORT, PEER_PORT);
         if api.ip().is_loopback() && peer.ip().is_loopback() && !is_default {
@@ -166,8 +167,8 @@ pub(super) fn serve_prepared(file: &Path, prepared: &PreparedNode) -> String {
 
 /// Quotes a word for the shell, if necessary.
 fn quoted(word: &str) -> String {
-    let is_plain = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
-    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+    let is_shell_safe = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
+    if word.chars().all(is_shell_safe) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl ServerCommand for Prepare {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let members = self.members()?;
         dirs::create(&self.out_dir).map_err(failure)?;
-        // The directory may have existed, and a node must not be removed if its new file cannot be written.
+        // Check now that the directory is writable, because `--replace` removes a member before it writes the new file.
         tempfile::tempfile_in(&self.out_dir).map_err(|error| files::cannot_write(&self.out_dir, &error))?;
 
         let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
@@ -130,14 +130,15 @@ impl Prepare {
         for (host, id) in hosts.zip(1..) {
             let host = host.trim().to_lowercase();
             let api = format!("https://{host}:{}", self.api_port.unwrap_or(DEFAULT_API_PORT));
-            let is_plain = host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
+            let has_valid_characters =
+                host.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
             let is_address = host.parse::<std::net::Ipv4Addr>().is_ok();
             let name = match host.split_once('.') {
                 Some((first_label, _)) if !is_address => first_label.to_owned(),
                 _ => host.clone(),
             };
 
-            if !is_plain || !is_name(&name) || !host_of(&api).is_ok_and(|read| read == host) {
+            if !has_valid_characters || !is_name(&name) || !host_of(&api).is_ok_and(|parsed| parsed == host) {
                 return Err(Failure::usage(format!("`{host}` is not a host name or IPv4 address"))
                     .hint("omit the scheme and the port"));
             }
@@ -292,7 +293,8 @@ impl Prepare {
         Ok(rows)
     }
 
-    /// Adds a hint for an operator who meant to create a new cluster. Any other cause keeps its own hint.
+    /// Adds a hint for an operator who meant to create a new cluster. That is likely if no node is reachable or the
+    /// operator is not signed in. Other failures are returned unchanged.
     fn explain_existing_ca(&self, failure: Failure) -> Failure {
         if self.replace || !failure.lacks_cluster_or_login() {
             return failure;
@@ -372,6 +374,7 @@ impl Prepare {
         let mut earlier = [recorded, in_file.unwrap_or_default(), in_use.unwrap_or_default()].concat();
 
         if earlier.is_empty() {
+            // Fall back to the names that all running nodes have in common, such as a load balancer's.
             earlier = hosts::shared(served, members);
             if let Some(member) = member {
                 hosts::warn_of_unknown(name);
@@ -408,7 +411,7 @@ fn say_how_to_start(context: &Context, rows: &[Value]) -> Result<(), Failure> {
         let prepared = PreparedNode::read(file)?;
         let name = &prepared.own().name;
 
-        // A file with new certificates has no secret to join with, and its node already has a command.
+        // A file with new certificates has no secret to join with, and its node keeps its current start command.
         context.out.say(&if prepared.ticket.secret.reveal().is_empty() {
             format!("without systemd, replace the file that {name} was given with `serve --prepared FILE`")
         } else {

@@ -73,7 +73,8 @@ impl ServerCommand for Rescue {
         let dir = self.data_dir.clone();
         let runtime = Handle::current();
         let survivor = blocking(move || runtime.block_on(load_survivor(&dir)).map_err(failed)).await;
-        // Opening the log creates files. If root runs this, they must go back to the node's user even after a failure.
+        // Opening the log creates files. If root runs this, their owner must be changed to that of the data directory,
+        // even if loading has failed.
         give_to_owner_of(&self.data_dir, &self.data_dir)?;
         let survivor = survivor?;
         let state = survivor.state;

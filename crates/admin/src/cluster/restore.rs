@@ -145,12 +145,12 @@ impl Restore {
 
         // The new log starts with a command that gives the restored state its new cluster id and its only member.
         let cluster = uuid::Uuid::new_v4().to_string();
-        let id = state.nodes.next;
+        let node_id = state.nodes.next;
         let first_command = RestoreCluster {
             from: state.cluster_id.clone(),
             seq: head.seq,
             cluster_id: cluster.as_str().into(),
-            node: id,
+            node: node_id,
             address: NodeAddress {
                 name: self.node_name.as_str().into(),
                 peer: self.peer.as_str().into(),
@@ -162,7 +162,7 @@ impl Restore {
         };
 
         let failed = |error: StartError| Failure::failed(error.to_string());
-        Handle::current().block_on(make_log(dir, id)).map_err(failed)?;
+        Handle::current().block_on(make_log(dir, node_id)).map_err(failed)?;
         write_first_command(dir, &first_command).map_err(failed)?;
 
         // Old nodes that still respond only cause a warning, because the restore may be a test.
@@ -183,14 +183,14 @@ impl Restore {
             hosts::warn_of_unknown(&self.node_name);
         }
         let hosts = with_loopback([hosts.to_vec(), earlier].concat());
-        let identity = certify(&authority, id, &hosts).map_err(failure)?;
+        let identity = certify(&authority, node_id, &hosts).map_err(failure)?;
         authority.add_cluster(&self.operator_dir, &cluster)?;
-        hosts::record(&self.operator_dir, &authority, NodeRef::new(id, &self.node_name), &hosts);
-        let file = write_node(dir, &identity, &cluster, id, &first_command.address).map_err(failure)?;
+        hosts::record(&self.operator_dir, &authority, NodeRef::new(node_id, &self.node_name), &hosts);
+        let node_file = write_node(dir, &identity, &cluster, node_id, &first_command.address).map_err(failure)?;
 
         Ok(json!({
-            "cluster_id": file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
-            "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": id,
+            "cluster_id": node_file.cluster, "restored_from": head.cluster_id, "seq": head.seq, "digest": head.digest,
+            "time": head.time, "days_old": crate::now().seconds().saturating_sub(head.made) / 86_400, "node": node_id,
             "data_dir": dir, "answering": answering, "hosts": hosts,
         }))
     }

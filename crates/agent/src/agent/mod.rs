@@ -40,8 +40,8 @@ use crate::spool::disk::Disk;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks for a new credential while the cluster rejects the current one.
 const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Maximum number of immediate retries with `once`. A report can be resent as late usage, without its time, and in a
-/// new epoch.
+/// Maximum number of immediate retries with `once`. A refused report may need one for each remedy: submitting it for a
+/// day that is already closed, counting it toward today instead, and giving it a new sequence number.
 const MAX_ONCE_RETRIES: u32 = 3;
 
 /// An agent with its state directory open.
@@ -150,14 +150,14 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
         let last_round = async {
             self.scrape_all().await?;
-            let counted = self.count_all().await;
+            let delivered = self.count_all().await;
             if self.identity.ephemeral {
                 self.last_check_in().await?;
             }
-            if counted.is_ok() {
+            if delivered.is_ok() {
                 Box::pin(self.send_notices()).await?;
             }
-            counted
+            delivered
         };
         match timeout(STOP_TIMEOUT, last_round).await {
             Ok(Ok(())) => tracing::info!("agent stopped; all reports were counted"),
@@ -181,25 +181,26 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         };
 
         // Every step runs even if an earlier one has failed, and the first error is returned.
-        let counted = Box::pin(self.count_once()).await;
+        let delivered = Box::pin(self.count_once()).await;
         let quotas_checked = Box::pin(self.check_quotas_once()).await;
         self.last_check_in().await?;
         let sources_read = watch::once(&self.sources, &self.disk, &self.connection).await;
-        counted.and(scraped).and(quotas_checked).and(sources_read)
+        delivered.and(scraped).and(quotas_checked).and(sources_read)
     }
 
-    /// Counts everything. Then shows that an idle slave is alive, and tells the cluster what is missing.
+    /// Measures and reports all usage. If that made no report, tells the cluster that the slave is still alive. Then
+    /// sends the notices about missing data.
     async fn count_once(&self) -> Result<(), AgentError> {
         let first_sequence = with_lock(&self.meter, |meter| meter.state().next).await?;
-        let counted = self.count_all().await;
+        let delivered = self.count_all().await;
 
         let is_idle =
             with_lock(&self.meter, move |meter| meter.is_slave && meter.state().next == first_sequence).await?;
-        if counted.is_ok() && is_idle {
+        if delivered.is_ok() && is_idle {
             self.show_sign_of_life().await?;
         }
         self.send_notices_once().await?;
-        counted
+        delivered
     }
 
     /// Measures everything, and sends reports until the cluster has counted them all.
@@ -219,10 +220,13 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             let batch = self.with_meter(Meter::begin_sending).await?;
             match self.send(batch).await? {
                 Ok(_) => self.send_all().await?,
-                Err(error) if self.with_meter(|meter| Ok(meter.kept.to_resend().is_some())).await? => {
-                    return Err(AgentError::Client(error));
+                Err(error) => {
+                    let must_resend = self.with_meter(|meter| Ok(meter.kept.to_resend().is_some())).await?;
+                    if must_resend {
+                        return Err(AgentError::Client(error));
+                    }
+                    tracing::debug!(%error, "cannot check whether the cluster was restored");
                 }
-                Err(error) => tracing::debug!(%error, "cannot check whether the cluster was restored"),
             }
         }
         Ok(())
@@ -239,8 +243,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 batch = self.resent_batch().await?.map_err(AgentError::Client)?;
             }
             if batch.reports.is_empty() {
-                let done = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
-                return if done { Ok(()) } else { Err(AgentError::new("cannot write to the spool")) };
+                let has_no_pending = self.with_meter(|meter| Ok(meter.state().is_settled())).await?;
+                return if has_no_pending { Ok(()) } else { Err(AgentError::new("cannot write to the spool")) };
             }
 
             let (_, outcome) = self.send(batch).await?.map_err(AgentError::Client)?;
@@ -299,13 +303,16 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             .await?;
 
             let sent = match self.pending_batch().await? {
-                Ok(batch)
-                    if batch.reports.is_empty() && !self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await? =>
-                {
-                    self.pause(pace.failed(None)).await;
-                    continue;
+                Ok(batch) => {
+                    let is_worth_sending =
+                        !batch.reports.is_empty() || self.with_meter(|meter| Ok(meter.has_reason_to_ask())).await?;
+                    if !is_worth_sending {
+                        // Nothing has failed, but the backoff for failures also paces these idle rounds.
+                        self.pause(pace.failed(None)).await;
+                        continue;
+                    }
+                    self.send(batch).await?
                 }
-                Ok(batch) => self.send(batch).await?,
                 Err(error) => Err(error),
             };
 
@@ -331,7 +338,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                     if login::is_refused(&error) {
                         continue;
                     }
-                    // An early report must not shorten a delay that the cluster asked for.
+                    // A gate can interrupt `pause` below, so the delay that the cluster asked for is spent here.
                     let wait = pace.failed(error.retry_after());
                     let required_wait = error.retry_after().unwrap_or_default().min(wait);
                     sleep(required_wait).await;

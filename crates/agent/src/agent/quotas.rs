@@ -23,7 +23,7 @@ use crate::meter::Meter;
 
 /// Minimum interval between checks for an agent without a gate.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// The same, if the cluster is too old to respond.
+/// Interval between such checks if the cluster's version has no headroom route. It also caps `Retry-After`.
 const UNSUPPORTED_CHECK_INTERVAL: Duration = Duration::from_mins(10);
 /// Interval at which the file and the command catch up with the states. The wall clock is polled because it may jump.
 const TICK: Duration = Duration::from_millis(500);
@@ -45,8 +45,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// Checks the quotas after each report, or periodically if the agent has counters.
     async fn check_loop_without_gate(&self) -> Result<(), AgentError> {
         loop {
-            // An agent with Prometheus counters does not wait for a report. If they fail, there is none, and only this
-            // response tells the agent that the cluster accepts the check-in in which it would report the failure.
+            // An agent with Prometheus counters does not wait for a report. If its scrapes fail, it has no usage to
+            // report, and can only describe the failure in a check-in, its health message. It needs the headroom to
+            // learn whether the cluster supports check-ins.
             if self.counters.is_empty() {
                 self.reported.notified().await;
             }
@@ -95,7 +96,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             };
             let headroom = with_lock(&self.meter, learn).await?;
 
-            // Before a team is closed only because it matches a pool's pattern, ask for the pool of its actual slave.
+            // A pattern such as `shop@*` may point to a full pool, while `shop@HOST` is assigned to another. Ask for
+            // that slave's pool before closing the team's gate.
             let unconfirmed = with_lock(&self.budget, move |budget| budget.unconfirmed(&headroom)).await?;
             if !unconfirmed.is_empty() {
                 response = self.headroom(pending.clone(), unconfirmed).await?;
@@ -118,10 +120,11 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     async fn headroom(
         &self,
-        known: Vec<(String, u64)>,
+        pending_by_slave: Vec<(String, u64)>,
         unconfirmed: Vec<String>,
     ) -> Result<Result<Headroom, ClientError>, AgentError> {
-        let slaves = with_lock(&self.budget, move |budget| budget.slaves_to_check(&known, &unconfirmed)).await?;
+        let slaves =
+            with_lock(&self.budget, move |budget| budget.slaves_to_check(&pending_by_slave, &unconfirmed)).await?;
         Ok(self.connection.lock().await.headroom(&slaves).await)
     }
 

@@ -111,7 +111,7 @@ impl Budget {
 
         let mut gates = Vec::new();
         let mut pools = BTreeSet::new();
-        // Closed gates come first, so that they are the last to be cut off.
+        // Closed gates come first, so that truncating the list to `MAX_GATES` drops the near ones first.
         for (wanted, state) in [(GateState::Closed, api::GateState::Closed), (GateState::Near, api::GateState::Near)] {
             for (team, entry) in entries.iter().filter(|(_, entry)| entry.state == wanted) {
                 if let Some((pool, slave)) = self.record.teams.get(team).zip(self.record.slaves.get(team))
@@ -134,12 +134,14 @@ impl Budget {
         let closed = closed.filter_map(|(team, _)| self.record.slaves.get(team));
 
         let known = known.iter().map(|(slave, _)| slave);
+        // `known` is chained twice: its most active slaves come first, and the rest last. Duplicates are dropped below.
         let ranked = known.clone().take(MAX_TEAMS).chain(unconfirmed).chain(closed).chain(known);
         let mut seen = BTreeSet::new();
         ranked.filter(|slave| seen.insert(*slave)).take(MAX_HEADROOM_SLAVES).cloned().collect()
     }
 
-    /// Returns the slaves that would be closed only because of a pattern. On this host, they may be in another pool.
+    /// Returns the slaves that the cluster has not looked up yet, but whose pattern `TEAM@*` belongs to a pool with a
+    /// closed gate. They must be looked up, because `TEAM@HOST` may be assigned to another pool.
     pub(crate) fn unconfirmed(&self, headroom: &Headroom) -> Vec<String> {
         let closed =
             self.pattern_slaves(headroom).filter(|(_, pool)| self.state_of(headroom, pool) == GateState::Closed);
@@ -226,7 +228,8 @@ impl Budget {
         let announced = &self.record.announced;
         let mut changes = Entries::new();
         for team in self.published.keys().chain(announced.keys()) {
-            // A team that is not listed is open. An announcement of `None` has failed, and must be repeated.
+            // A team that is not listed is open. `None` in `announced` means that the command has started but not
+            // succeeded, so it must run again.
             let entry = self.published.get(team).copied().unwrap_or_default();
             let announcement = announced.get(team).copied().unwrap_or(Some(Default::default()));
             if announcement != Some(entry) {
@@ -339,7 +342,7 @@ impl Budget {
         }
 
         let bytes = serde_json::to_vec(&self.record).unwrap_or_default();
-        // Without a gate, the record only serves `agent status`.
+        // Without a gate, the record only serves `agent status`, so it need not be synced to disk.
         let written = match self.gate {
             Some(_) => self.disk.replace(record::NAME, &bytes).map(drop),
             None => self.disk.replace_unsynced(record::NAME, &bytes),

@@ -61,10 +61,12 @@ impl GateState {
 /// Returns the budget that currently limits a pool, if any.
 pub(super) fn budget(name: &str, pool: &PoolHeadroom) -> Option<u64> {
     match pool.gate {
-        // An operator has opened the gate. That lasts until the cluster stops reporting it, even during an outage.
+        // An operator has opened the gate. The agent does not check `open_until` against its clock, so the gate stays
+        // open until a response no longer has that field.
         Some(gate) if gate.open_until.is_some() => None,
         Some(gate) => gate.budget_bytes,
-        // Version 0.4 reports only the effective quota. In these two cases, it is unlikely that anybody set it.
+        // A cluster of version 0.4 sends no gate settings, so the quota serves as the budget. A quota of zero, or that
+        // of an automatically created pool, was probably not meant as one.
         None if pool.quota_bytes == 0 || name.starts_with(AUTOMATIC_PREFIX) => None,
         None => Some(pool.quota_bytes),
     }

@@ -78,11 +78,13 @@ impl LabelMatch {
 /// A validated counter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CounterConfig {
-    /// Identifies the counter in the agent's state. It includes every setting that selects series, because a series
-    /// that is newly selected under an old key would count in full.
+    /// Identifies the counter in the agent's state. It includes every setting that selects series, so that a changed
+    /// selection starts afresh. Otherwise, a newly selected series would look new, and its whole value would count as
+    /// usage.
     pub(crate) key: String,
     pub(crate) url: Url,
-    /// The label of a series without a sourcetype of its own.
+    /// The sourcetype, source, host and index under which usage is reported; this is not a Prometheus label. A series
+    /// can override the sourcetype.
     pub(crate) label: Label,
     pub(crate) settings: CounterSettings,
 }

@@ -129,7 +129,8 @@ pub(crate) enum Scheme {
 }
 
 impl ConnectionKeys {
-    /// Validates the keys, together with those that differ between the tables.
+    /// Validates the connection settings. `urls` and `api_key_file` are passed separately, because `[[source]]` and
+    /// `[[counter]]` do not declare them alike.
     pub(super) fn decide(&self, urls: &[String], api_key_file: Option<PathBuf>) -> Result<EndpointConfig, String> {
         if !(1..=MAX_URLS).contains(&urls.len()) {
             return Err(format!("invalid url: expected 1 to {MAX_URLS} URLs"));

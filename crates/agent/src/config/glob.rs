@@ -24,7 +24,7 @@ pub(crate) enum PatternError {
 /// A pattern for one name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Glob {
-    /// The pattern with brackets and braces taken literally.
+    /// The pattern with brackets and braces taken literally. Only `as_expanded` puts character classes here.
     written: Vec<Token>,
     /// The shell expansion of the brackets and braces; empty if there are none.
     expanded: Vec<Vec<Token>>,
@@ -62,7 +62,7 @@ impl Glob {
         Glob { written: text.bytes().map(token).collect(), expanded: Vec::new() }
     }
 
-    /// Returns a pattern without alternatives, as [`expand`] yields them.
+    /// Parses one result of [`expand`]. Brackets are character classes, and any remaining braces are literal.
     pub(crate) fn as_expanded(text: &str) -> Glob {
         Glob { written: tokens(text), expanded: Vec::new() }
     }
@@ -131,7 +131,7 @@ fn braces(text: &str) -> Option<Braces> {
     None
 }
 
-/// Returns the alternatives in the braces that begin at `from`, and where these end.
+/// Returns the alternatives in the braces that begin at `from`, preceded by the offset after the closing brace.
 fn alternatives(text: &str, from: usize) -> Option<(usize, Vec<String>)> {
     let bytes = text.as_bytes();
     let mut depth = 0_usize;

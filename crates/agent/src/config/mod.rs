@@ -184,7 +184,7 @@ pub struct Watch {
     /// The pattern without the suffixes that a license usage log gets when it is rotated or copied.
     pub(crate) unrotated: Pattern,
     label: Label,
-    /// Sourcetypes by name; the first pattern that matches counts.
+    /// File name patterns with their sourcetypes. The first match wins.
     sourcetypes: Vec<(Glob, String)>,
     exclude: Vec<Exclusion>,
     has_default_exclude: bool,
@@ -255,7 +255,8 @@ impl AgentSettings {
         Ok(settings)
     }
 
-    /// Merges two sources: these settings take precedence over those in `fallback`; the watches of both are kept.
+    /// Merges two sets of settings: these settings take precedence over those in `fallback`; the watches of both are
+    /// kept.
     #[must_use]
     pub fn over(self, fallback: AgentSettings) -> AgentSettings {
         AgentSettings {
@@ -425,7 +426,8 @@ impl Watch {
         })
     }
 
-    /// Returns true if the `exclude` setting names a file. The default does not keep a rotated log from being unpacked.
+    /// Returns true if the `exclude` setting names a file. The default exclusions are ignored here, because they
+    /// include `*.gz`, and compressed rotated logs must still be read.
     pub(crate) fn excludes_explicitly(&self, path: &Path) -> bool {
         !self.has_default_exclude && self.excludes(path)
     }

@@ -106,6 +106,7 @@ impl SourceSettings {
             );
         }
 
+        // The kinds that report seats per licensed feature are those that are read by running a program.
         let runs_program = self.kind.has_features();
         let misplaced_key = if runs_program { self.http_key() } else { self.program_key() };
         if let Some(key) = misplaced_key {

@@ -78,8 +78,10 @@ fn sample(mut cursor: Cursor<'_>) -> Result<Sample<'_>, &'static str> {
             let label = cursor.name()?;
             if cursor.eat('=') {
                 labels.push((label, cursor.quoted()?));
-            } else if name.replace(label).is_some() {
-                // Only a metric's name, which is quoted if it has special characters, can stand alone in the braces.
+            } else if name.is_none() {
+                // A name without a value is the metric's name, as in `{"my.metric",team="shop"}`.
+                name = Some(label);
+            } else {
                 return Err("expected `=` after a label name");
             }
             if labels.len() > MAX_LABELS {

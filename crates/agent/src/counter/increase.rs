@@ -33,8 +33,8 @@ pub(crate) const MAX_MISSING_SERIES: usize = 10_000;
 /// How long a lower value is ignored after a series had conflicting samples. It may just be the other sample.
 const CONFLICT_MS: u64 = 3_600_000;
 
-/// Maximum age of a process whose empty response is a baseline. It has probably shipped nothing yet, and otherwise all of
-/// its bytes are recent.
+/// Maximum age of a process whose empty response is a baseline. Series that appear later then count from zero. Even if
+/// they existed already, that adds only the bytes of these few minutes.
 const MAX_FRESH_PROCESS_MS: i64 = 5 * 60_000;
 
 /// The relation between the process that responded and the one that responded before.
@@ -92,9 +92,9 @@ pub(crate) fn increase<'a>(
     }
     changed.extend(missing(stored, scrape, continuity, resets_when_missing, now_ms));
 
-    let is_same = changed.is_empty() && is_current(stored.previous, scrape.process, now_ms);
+    let has_nothing_to_store = changed.is_empty() && is_current(stored.previous, scrape.process, now_ms);
     let previous = PreviousScrape::Scraped { at_ms: Some(now_ms), process: scrape.process };
-    let change = (!is_same).then_some(CounterChange { previous, series: changed });
+    let change = (!has_nothing_to_store).then_some(CounterChange { previous, series: changed });
 
     let since_ms = growth_start_ms(stored.previous, scrape.process, continuity, now_ms);
     Increase { continuity, since_ms, change, bytes }
@@ -150,7 +150,7 @@ fn advance(old: SeriesState, series: &Series, now_ms: u64) -> (SeriesState, u64)
         return (new, 0);
     }
     if value >= counted {
-        // Subtracting whole numbers carries fractions over to later scrapes.
+        // Both values are rounded down first, so that fractions add up: 0.6 to 1.2 counts one byte.
         return (new, value as u64 - counted as u64);
     }
 
@@ -158,11 +158,12 @@ fn advance(old: SeriesState, series: &Series, now_ms: u64) -> (SeriesState, u64)
     match conflict_ms {
         None => (new, value as u64),
         Some(at_ms) if now_ms.abs_diff(at_ms) < CONFLICT_MS => (unchanged, 0),
+        // The conflict is old, so the lower value becomes a new baseline.
         Some(_) => (SeriesState { conflict_ms: None, ..new }, 0),
     }
 }
 
-/// Returns the changes to the stored series that are not in the response.
+/// Returns the changes to the stored series that are not in the response. `None` deletes a series.
 fn missing(
     stored: &CounterState,
     scrape: &Scrape,
@@ -193,21 +194,21 @@ fn missing(
 }
 
 /// Returns true if the stored scrape is from the same process and the same quarter of an hour, and so the same day.
-fn is_current(previous: Option<PreviousScrape>, now: Option<Process>, now_ms: u64) -> bool {
+fn is_current(previous: Option<PreviousScrape>, current: Option<Process>, now_ms: u64) -> bool {
     let Some(PreviousScrape::Scraped { at_ms: Some(at_ms), process }) = previous else { return false };
     let start = |process: Option<Process>| process.map(|process| process.started_ms);
-    start(process) == start(now) && at_ms / SLOT_MS == now_ms / SLOT_MS
+    start(process) == start(current) && at_ms / SLOT_MS == now_ms / SLOT_MS
 }
 
 fn continuity(previous: Option<PreviousScrape>, process: Option<Process>, now_ms: u64) -> Continuity {
     match (previous, process) {
-        (Some(PreviousScrape::Scraped { process: Some(before), .. }), Some(now)) => compare(before, now),
+        (Some(PreviousScrape::Scraped { process: Some(before), .. }), Some(current)) => compare(before, current),
         (Some(PreviousScrape::Scraped { .. }), _) => Continuity::Same,
-        (Some(PreviousScrape::Failed { at_ms, uptime_ms }), Some(now)) => {
+        (Some(PreviousScrape::Failed { at_ms, uptime_ms }), Some(current)) => {
             // Comparing durations works even if the two machines' clocks differ, or this one's was set forward.
-            let by_uptime = elapsed_ms(uptime_ms, now.uptime_ms);
+            let by_uptime = elapsed_ms(uptime_ms, current.uptime_ms);
             let watched_ms = now_ms.saturating_sub(at_ms).cast_signed().min(by_uptime.unwrap_or(i64::MAX));
-            let process_age_ms = now.scraped_ms - now.started_ms;
+            let process_age_ms = current.scraped_ms - current.started_ms;
             let is_new = (-MAX_JITTER_MS..=watched_ms + MAX_JITTER_MS).contains(&process_age_ms);
             if is_new { Continuity::Restarted } else { Continuity::First }
         }
@@ -222,15 +223,15 @@ fn elapsed_ms(before_ms: Option<i64>, now_ms: Option<i64>) -> Option<i64> {
 }
 
 /// Relates the processes of two scrapes by their start times.
-fn compare(before: Process, now: Process) -> Continuity {
-    let start_shift = now.started_ms - before.started_ms;
+fn compare(before: Process, current: Process) -> Continuity {
+    let start_shift = current.started_ms - before.started_ms;
     // Setting the clock also moves a start time that is derived from the boot time.
-    let elapsed = elapsed_ms(before.uptime_ms, now.uptime_ms);
-    let clock_step = elapsed.map_or(0, |elapsed| now.scraped_ms - before.scraped_ms - elapsed);
+    let elapsed = elapsed_ms(before.uptime_ms, current.uptime_ms);
+    let clock_step = elapsed.map_or(0, |elapsed| current.scraped_ms - before.scraped_ms - elapsed);
 
     if start_shift.abs() <= MAX_JITTER_MS || (start_shift - clock_step).abs() <= MAX_JITTER_MS {
         Continuity::Same
-    } else if start_shift > 0 && now.started_ms >= before.scraped_ms - MAX_JITTER_MS {
+    } else if start_shift > 0 && current.started_ms >= before.scraped_ms - MAX_JITTER_MS {
         Continuity::Restarted
     } else {
         Continuity::Switched

@@ -68,7 +68,8 @@ impl FileId {
         FileId { device: NO_DEVICE, inode: u64::from_le_bytes(*hash.first_chunk().expect("a SHA-256 has 32 bytes")) }
     }
 
-    /// Returns the id under which an archive is remembered once it has been dealt with. Renumbering does not change it.
+    /// Returns the id under which an archive is remembered once it has been dealt with. Renaming the archive, as from
+    /// `app.log.1.gz` to `app.log.2.gz`, does not change the id.
     pub(crate) fn of_archive(file: FileId, stamp: &Stamp) -> FileId {
         let parts = [file.inode, stamp.size, stamp.modified_ns()].map(u64::to_le_bytes);
         let hash = sha256(&[b"archive", parts.as_flattened()]);
@@ -244,11 +245,12 @@ pub(crate) struct Growth {
     pub(crate) is_stable: bool,
 }
 
-/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. This must be the last read
-/// before the mark is stored.
+/// Measures the data from an offset up to `mark`, in a file that had the mark `before`. It ends by checking that the
+/// file was not rewritten, so it must follow all other reads of the file.
 pub(crate) fn growth(file: &File, before: &Mark, from: u64, mark: &Mark) -> io::Result<Growth> {
     let bytes = holes::data_bytes(file, from, mark.offset)?;
-    let long = if before.is_long() && from == before.offset { None } else { mark.long(file)? };
+    let was_already_long = before.is_long() && from == before.offset;
+    let long = if was_already_long { None } else { mark.long(file)? };
     let stamp = Stamp::from_metadata(&file.metadata()?);
     let is_stable =
         mark.is_prefix_of(file, stamp.size)? && (before.offset == 0 || before.is_prefix_of(file, stamp.size)?);
@@ -357,7 +359,8 @@ pub(crate) fn common_length(one: &File, other: &File, known_length: u64) -> io::
 
     let mut low = known_length / HEAD_BYTES;
     let mut high = size.div_ceil(HEAD_BYTES);
-    // Unrelated logs can have equal blocks, such as the middle of a stack trace, so the search must not skip the first.
+    // Unrelated logs can have equal blocks, such as the middle of a stack trace, which would mislead the binary search.
+    // The first block is therefore checked on its own.
     if low < high && first_difference_in(low)?.is_some() {
         high = low;
     }
@@ -378,7 +381,8 @@ pub(crate) fn common_length(one: &File, other: &File, known_length: u64) -> io::
 /// Returns true if a file's content is older than the file's last change: it was copied or restored with its
 /// timestamps.
 pub(crate) fn is_restored(metadata: &Metadata) -> bool {
-    /// A file that is written has both times at once; renaming it right afterwards is no sign of a copy.
+    /// A write sets both the modification and the change time, and a rename only the latter. A difference of up to this
+    /// many seconds is taken for a rename after the last write, not for a copy.
     const APART_S: u64 = 60;
     let times = file_times(metadata);
     let modified = times.modified.as_secs();

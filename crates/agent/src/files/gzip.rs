@@ -17,7 +17,7 @@ use crate::files::watched::File;
 
 /// The number of bytes that are unpacked at a time.
 const CHUNK_BYTES: u64 = 256 << 10;
-/// The shortest run of NUL bytes after the beginning that was a hole in the packed file: one block of a file system.
+/// The shortest run of NUL bytes that counts as a hole, unless it starts the file. This is one file system block.
 const MIN_INNER_HOLE_BYTES: u64 = 4 << 10;
 
 /// Reads a watched file from its beginning.
@@ -61,7 +61,7 @@ pub(crate) struct Position {
     pub(crate) data_bytes: u64,
 }
 
-/// Unpacks a file piece by piece, and finds the longest of some counted contents that it begins with.
+/// Unpacks a file piece by piece, and compares it with marks to find how much of it has already been counted.
 #[derive(Debug)]
 pub(crate) struct Unpacker {
     decoder: MultiGzDecoder<Stream>,
@@ -105,7 +105,7 @@ impl Unpacker {
         let limit = self.marks.last().map_or(CHUNK_BYTES, |mark| (mark.offset - self.offset).clamp(1, CHUNK_BYTES));
         let start = self.recent.len();
         let length = self.decoder.by_ref().take(limit).read_to_end(&mut self.recent)?;
-        self.skip_holes(start);
+        self.advance_offset(start);
 
         let offset = self.offset;
         while let Some(mark) = self.marks.pop_if(|mark| mark.offset <= offset) {
@@ -118,7 +118,7 @@ impl Unpacker {
     }
 
     /// Moves the offset past the recent bytes from `start`, and adds up their holes.
-    fn skip_holes(&mut self, mut start: usize) {
+    fn advance_offset(&mut self, mut start: usize) {
         while start < self.recent.len() {
             let rest = &self.recent[start..];
             let nul_length = rest.iter().take_while(|byte| **byte == 0).count();
@@ -127,7 +127,7 @@ impl Unpacker {
             self.offset += nul_length as u64;
             self.nul_bytes += nul_length as u64;
             if data_length > 0 {
-                self.hole_bytes += self.open_hole_bytes();
+                self.hole_bytes += self.trailing_hole_bytes();
                 self.nul_bytes = 0;
                 self.offset += data_length as u64;
             }
@@ -136,13 +136,13 @@ impl Unpacker {
     }
 
     /// Returns the length of the hole that ends at the current offset.
-    const fn open_hole_bytes(&self) -> u64 {
+    const fn trailing_hole_bytes(&self) -> u64 {
         let min_bytes = if self.nul_bytes == self.offset { MIN_HOLE_BYTES } else { MIN_INNER_HOLE_BYTES };
         if self.nul_bytes >= min_bytes { self.nul_bytes } else { 0 }
     }
 
     pub(crate) const fn position(&self) -> Position {
-        Position { offset: self.offset, data_bytes: self.offset - self.hole_bytes - self.open_hole_bytes() }
+        Position { offset: self.offset, data_bytes: self.offset - self.hole_bytes - self.trailing_hole_bytes() }
     }
 
     /// Returns the mark of everything that has been unpacked.

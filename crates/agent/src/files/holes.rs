@@ -38,8 +38,10 @@ pub(crate) fn data_bytes(file: &File, from: u64, to: u64) -> io::Result<u64> {
             return Ok(sum + (last - first));
         }
 
-        let min_leading = min_hole_bytes(begin > at);
-        let min_trailing = if end < to { Some(1) } else { None };
+        let follows_hole = begin > at;
+        let min_leading = min_hole_bytes(follows_hole);
+        let precedes_hole = end < to;
+        let min_trailing = if precedes_hole { Some(1) } else { None };
         let (first, last) = trim(file, begin, end, min_leading, min_trailing)?;
         sum += last - first;
         at = end;
@@ -54,10 +56,12 @@ pub(crate) fn end_of_data(file: &File, from: u64, size: u64) -> io::Result<u64> 
     let mut data_end = from;
     while at < size {
         let (begin, end) = next_data(file, at, size)?;
-        let min_leading = min_hole_bytes(begin > at && begin < size);
+        let follows_hole = begin > at && begin < size;
+        let precedes_hole = end < size;
+        let min_leading = min_hole_bytes(follows_hole);
         // If only a hole follows, its end may be data that has not been flushed.
         let begin = if begin == size { at.max(size.saturating_sub(UNWRITTEN)) } else { begin };
-        let (first, last) = trim(file, begin, end, min_leading, Some(min_hole_bytes(end < size)))?;
+        let (first, last) = trim(file, begin, end, min_leading, Some(min_hole_bytes(precedes_hole)))?;
         if last > first {
             data_end = last;
         }
@@ -107,7 +111,8 @@ fn trim(file: &File, from: u64, to: u64, min_leading: u64, min_trailing: Option<
         }
         if first - from >= MAX_SEARCHED_BYTES {
             // The range is too large to read, so bound the data by the space that the file occupies on disk.
-            return Ok((to - (to - first).min(file.metadata()?.blocks().saturating_mul(512)), to));
+            let allocated_bytes = file.metadata()?.blocks().saturating_mul(512);
+            return Ok((to - (to - first).min(allocated_bytes), to));
         }
 
         let chunk = read(file, first, to.min(first + chunk_length(first - from)))?;

@@ -55,7 +55,7 @@ impl Clients {
 
 fn client(transport: &Transport) -> Result<reqwest::Client, String> {
     let builder = http::builder(transport.proxy.as_ref()).map_err(|error| error.to_string())?;
-    // A thousand idle connections would take all descriptors.
+    // Idle connections are closed, because an agent that polls a thousand servers would run out of file descriptors.
     let builder = builder.pool_max_idle_per_host(0).tls_backend_preconfigured(tls::config(transport)?);
     builder.build().map_err(|error| format!("cannot create an HTTP client: {error}"))
 }
@@ -79,6 +79,7 @@ impl Endpoint {
         let mut url = url.clone();
         for redirects in 0..=MAX_REDIRECTS {
             let request = self.authorized(self.client.get(url.clone()).header(ACCEPT, accept))?;
+            // Unless `succeed` is called, the next connection to this host starts with another of its IP addresses.
             let turn = AddressTurn::begin(&url);
             let response = request.send().await.map_err(HttpError::from).map_err(|error| {
                 let prefix =

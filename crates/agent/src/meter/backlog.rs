@@ -64,10 +64,11 @@ pub(crate) struct Backlog {
     /// The value of `stored` that is on disk.
     saved: BacklogFile,
     zone: Option<Zone>,
-    /// The answer for the next request.
+    /// Whether the cluster accepts late usage. The answer is valid for one request.
     answer: LateUsage,
-    /// True if the cluster has refused a report as too old that did not look old.
-    must_ask: bool,
+    /// True if the cluster has refused a report as too old before the agent had asked about late usage. The agent then
+    /// asks before its next request.
+    has_unexpected_refusal: bool,
     /// Reports that are sent without their time, so that they count toward the current day.
     redated: BTreeSet<String>,
 }
@@ -89,7 +90,7 @@ impl Backlog {
             saved: stored.clone(),
             stored,
             answer: LateUsage::NotAsked,
-            must_ask: false,
+            has_unexpected_refusal: false,
             redated: BTreeSet::new(),
         }
     }
@@ -114,7 +115,7 @@ impl Backlog {
 
     /// Records the answer for the next request. `headroom` is `None` if the node is too old to have that route.
     pub(crate) fn set_answer(&mut self, headroom: Option<&Headroom>, now_ms: u64) {
-        self.must_ask = false;
+        self.has_unexpected_refusal = false;
         self.answer = LateUsage::Unavailable;
         let Some(Headroom { late_usage: Some(terms), now, .. }) = headroom else { return };
 
@@ -190,7 +191,8 @@ pub(super) enum TooOld {
 }
 
 impl Meter {
-    /// Returns true if the next measurement may have to be divided into days that the agent does not know.
+    /// Returns true if the cluster's time zone is unknown, and the next measurement may need it to divide usage among
+    /// license days.
     pub(crate) fn needs_zone(&self) -> bool {
         self.backlog.zone.is_none() && (self.tailer.looks_back(self.state()) || !self.state().counters.is_empty())
     }
@@ -200,7 +202,7 @@ impl Meter {
         // A time of 0 stands for the current day.
         let late_times_ms = 1..now_ms.saturating_sub(MIN_LATE_AGE_MS);
         let mut pending = self.state().slaves().flat_map(|(_, slave)| &slave.sealed);
-        self.backlog.must_ask || pending.any(|report| late_times_ms.contains(&report.at_ms))
+        self.backlog.has_unexpected_refusal || pending.any(|report| late_times_ms.contains(&report.at_ms))
     }
 
     /// Decides what becomes of a report that the cluster has refused as too old. `late_usage` is what the agent knew
@@ -222,6 +224,7 @@ impl Meter {
                 tracing::warn!(slave, time, bytes, "the report's license day is closed; it is not counted");
                 return Ok(TooOld::SetAside);
             }
+            // `Requested` bytes predate their watch, but the operator has asked for them to be counted.
             (LateUsage::Unavailable, _) | (_, Origin::Requested) => {
                 tracing::warn!(
                     slave,
@@ -232,9 +235,9 @@ impl Meter {
                 let key = key(slave, report);
                 self.backlog.redated.insert(key);
             }
-            (LateUsage::NotAsked, _) => self.backlog.must_ask = true,
+            (LateUsage::NotAsked, _) => self.backlog.has_unexpected_refusal = true,
             (LateUsage::Accepted { .. }, Origin::Existing) => return Ok(TooOld::LeftOut { bytes }),
-            // The cluster does not keep this day at all.
+            // The report was refused even as late usage, so its day is older than any that the cluster stores.
             (LateUsage::Accepted { .. }, Origin::Watched) => {
                 return Ok(if self.set_aside(request, result)? { TooOld::SetAside } else { TooOld::Retry });
             }

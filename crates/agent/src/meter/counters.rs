@@ -135,8 +135,8 @@ impl Meter {
         now_ms: u64,
         uptime_ms: Option<i64>,
     ) -> Result<(), AgentError> {
-        // An older cluster cannot be told about the failure, and only notices slaves that fall silent. Idle teams in
-        // this list get empty reports as a sign of life, so clear it.
+        // An older cluster cannot be told about the failure, and only notices slaves that fall silent. Clearing
+        // `slaves` stops the empty reports that would make this counter's teams look alive.
         if let Some(latest) = self.scrapes.get_mut(&counter.key) {
             latest.slaves.clear();
         }

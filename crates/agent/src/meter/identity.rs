@@ -79,7 +79,7 @@ impl Meter {
         self.is_slave && self.state().slave != host && !is_chosen
     }
 
-    /// Returns true if this version took the id from the host name.
+    /// Returns true if the id is known to come from the host name. Older agent versions did not record that.
     pub(crate) fn is_named_after_host(&self) -> bool {
         matches!(&self.identity.source, IdSource::HostName { slave } if *slave == self.state().slave)
     }
@@ -94,8 +94,9 @@ impl Meter {
     fn set_slave(&mut self, slave: &str, source: IdSource) -> io::Result<()> {
         let old = self.state().slave.clone();
         if old != slave {
-            // If the agent also reports for an indexer with the old id, that id must not be retired. Otherwise, it is
-            // listed as former before the spool changes, because a crash in between then only leaves a harmless entry.
+            // The old id must not be retired if it also names one of the other slaves that the agent reports for.
+            // Otherwise, it is listed as former before the spool changes, because a crash in between then only leaves a
+            // harmless entry.
             if !self.state().others.contains_key(&old) {
                 self.update_identity(|identity| _ = identity.former.insert(old.clone()))?;
             }
@@ -105,7 +106,8 @@ impl Meter {
         self.update_identity(|identity| identity.source = source)
     }
 
-    /// Sends the last report of each former id that has no others pending, and forgets the id once that is counted.
+    /// Queues the final, empty report of each former id that has no pending reports. A later call forgets the id, once
+    /// the cluster has counted that report.
     pub(crate) fn retire_former_slaves(&mut self, now_ms: u64) -> Result<(), AgentError> {
         if self.identity.former.is_empty() {
             return Ok(());

@@ -130,7 +130,8 @@ impl Meter {
         self.spool.state()
     }
 
-    /// Returns the unreadable paths that have grown, and the recent gaps in rotated logs.
+    /// Returns the usage that could not be measured: unreadable paths that have grown, and recent periods whose rotated
+    /// logs were lost.
     pub(crate) fn missing_data(&self) -> Vec<MissingData> {
         self.tailer.missing.all()
     }
@@ -204,7 +205,7 @@ impl Meter {
         Ok(())
     }
 
-    /// Returns the steps that date usage, and add it to the reports of its slaves.
+    /// Returns the steps that assign usage to license days, and add it to the reports of its slaves.
     ///
     /// A report has one time and one [`Origin`]. The origins must not be mixed, because they are treated differently if
     /// the report's day is too old for the cluster to count it as usual:
@@ -292,7 +293,7 @@ impl Meter {
         // Sealing does not change the open report's time, so this step also suits a report from an earlier time.
         let seal = Step::Sealed { at_ms };
 
-        // These include the rows that the open report already has.
+        // These two totals cover the whole report, including the rows that it already has.
         let mut report_weight = 0;
         let mut report_row_count = 0;
         if let Some(open) = open {
@@ -312,6 +313,7 @@ impl Meter {
             // Later scans can add to the row, so it is weighed with the longest possible number.
             let row_weight = weight(&label, u64::MAX);
             if report_weight + row_weight > max_weight || report_row_count == MAX_REPORT_ROWS {
+                // Unless the origin is `Watched`, `mark` records it in an extra row of zero bytes.
                 let rows = origin.mark(std::mem::take(&mut new_rows));
                 steps.push(Step::Measured { at_ms, rows, weight: new_weight });
                 steps.push(seal.clone());

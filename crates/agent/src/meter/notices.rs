@@ -34,8 +34,8 @@ const MAX_SENT_AGE_MS: u64 = 35 * DAY_MS;
 const MAX_SEPARATE_PATHS: usize = 20;
 /// The interval at which a host name is repeated, so that it does not expire.
 const HOST_NAME_INTERVAL_MS: u64 = DAY_MS / 2;
-/// The interval at which notices that can be withdrawn are sent again. A clone inherits them, and withdraws those that
-/// do not apply to itself although they may still apply to the original.
+/// The interval at which notices that can be withdrawn are sent again. A cloned machine inherits them, and may withdraw
+/// some that still apply to this one. Repeating them undoes that.
 const REPEAT_INTERVAL_MS: u64 = 3_600_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -253,7 +253,8 @@ impl Meter {
             .collect()
     }
 
-    /// Notes the age of the existing content that a scan has found in a state directory of this version.
+    /// Records the age of the existing content that a scan has found. Does nothing if an older agent version created
+    /// the state directory, because its creation time is then unknown.
     pub(super) fn note_first_scans(&mut self, usage: &[Usage], now_ms: u64) {
         let notices = &mut self.notices;
         if notices.stored.created_ms.is_none() || usage.is_empty() {
@@ -274,7 +275,8 @@ impl Meter {
         notices.save();
     }
 
-    /// Notes a gap on the day of a report that was refused for good. Late usage needs none, because the cluster lists it.
+    /// Notes a gap on the day of a report that was refused for good. This is not needed for late usage (reports
+    /// submitted for a closed day), whose refusals the cluster records itself.
     pub(super) fn note_refusal(&mut self, owner: Option<&String>, request: &Report, reason: &str, now_ms: u64) {
         let Some(report) = self.pending(owner, request).filter(|report| report.bytes() > 0) else { return };
         let day_ms = day_start_ms(self.backlog.zone(), if request.time.is_some() { report.at_ms } else { now_ms });
@@ -289,7 +291,8 @@ impl Meter {
     pub(super) fn note_existing_content(&mut self, owner: Option<&String>, request: &Report, now_ms: u64) {
         let NoticesFile { created_ms: Some(created_ms), existing_since_ms, .. } = self.notices.stored else { return };
         let Some(report) = self.pending(owner, request) else { return };
-        if Origin::of(&report.rows) == Origin::Watched || report.at_ms > created_ms + SLOT_MS {
+        let predates_state_dir = Origin::of(&report.rows) != Origin::Watched && report.at_ms <= created_ms + SLOT_MS;
+        if !predates_state_dir {
             return;
         }
 
@@ -329,8 +332,9 @@ fn shortened(text: &str) -> String {
     one_line(text).chars().take(MAX_NOTICE_CHARS).collect()
 }
 
-/// Returns one notice for all paths of a kind that have been missing since the same scan. A few unreadable paths get one
-/// each, so that the days that were settled for one of them do not depend on the others.
+/// Returns one notice for all paths of a kind that have been missing since the same scan. Up to `MAX_SEPARATE_PATHS`
+/// unreadable paths get one each instead, so that what the cluster records about one path does not depend on the
+/// others.
 fn summarize(slave: &str, all: &[MissingData]) -> Vec<SlaveNotice> {
     let has_few_unreadable =
         all.iter().filter(|data| data.kind == MissingKind::Unreadable).count() <= MAX_SEPARATE_PATHS;
@@ -350,7 +354,8 @@ fn summarize(slave: &str, all: &[MissingData]) -> Vec<SlaveNotice> {
             others => format!("{} (and {}; see `agent status`)", first.reason, counted(others as u64, "other path")),
         };
 
-        // Only the day matters, so a file that keeps growing changes its notice only once per quarter of an hour.
+        // The cluster only needs the day, so the end is rounded down to a quarter of an hour. Otherwise, a growing file
+        // would change its notice with every scan.
         let to_ms = paths.iter().map(|data| data.to_ms).max().unwrap_or(from_ms);
         let notice = notice(slave, kind, &first.path, from_ms, (to_ms - to_ms % SLOT_MS).max(from_ms));
         notices.push(SlaveNotice { detail: shortened(&detail), ..notice });

@@ -69,7 +69,8 @@ impl Meter {
         Some(KeptReport { slave: counted.slave.clone(), report: SealedReport { at_ms, ..report.clone() } })
     }
 
-    /// Keeps counted reports until a backup covers them, if that is possible. Returns when they are on disk.
+    /// Keeps counted reports until a backup covers them, and waits until they are on disk. Does nothing if the response
+    /// did not identify its cluster.
     pub(crate) fn keep(&mut self, cluster: Option<&AnsweringCluster>, reports: Vec<KeptReport>, now_ms: u64) {
         if let Some(cluster) = cluster {
             self.make_room();
@@ -89,8 +90,8 @@ impl Meter {
         !self.kept.is_empty() && self.state().is_settled()
     }
 
-    /// Returns the oldest kept reports that a restored cluster may have lost, as many as fit into one request; none if
-    /// all are counted again.
+    /// Returns the oldest kept reports that a restored cluster may have lost, as many as fit into one request; the
+    /// batch is empty if nothing is left to resend.
     pub(crate) fn begin_resending(&mut self) -> Batch {
         let late_usage = self.backlog.take_answer();
 
@@ -121,8 +122,8 @@ impl Meter {
             batch.reports.push(self.request(slave, report));
         }
 
-        // Bytes from before a file was watched are normally not sent as late usage. These reports have all been counted
-        // before, so all of them belong on their days.
+        // Bytes from before a file was watched are normally not sent as late usage. That rule does not apply here,
+        // because the cluster had already counted these reports on their days before the restore.
         if matches!(late_usage, LateUsage::Accepted { .. }) {
             batch.backlog = batch.reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
         }
@@ -130,7 +131,7 @@ impl Meter {
     }
 
     /// Processes the response to reports that were sent again. They are kept again, until a new backup covers them.
-    /// Those that the cluster may count later do not hold up the others.
+    /// Reports that are refused for a temporary reason are saved for a later retry, and resending continues.
     pub(crate) fn handle_resent_response(
         &mut self,
         batch: &Batch,
@@ -148,18 +149,22 @@ impl Meter {
         let mut refusals_by_reason: BTreeMap<&str, u64> = BTreeMap::new();
         for ((kept, report), result) in resending.remaining.iter().zip(&batch.reports).zip(&delivery.response.results) {
             let is_first_attempt = false;
-            match verdict(result, report, is_first_attempt) {
+            let action = verdict(result, report, is_first_attempt);
+            match action {
                 Verdict::Counted => to_retain.push(kept.clone()),
                 Verdict::TooOld if batch.late_usage == LateUsage::Unavailable => too_old += 1,
-                Verdict::TooOld | Verdict::SetAside if self.set_aside(report, result)? => {
-                    // The cluster records refused late usage, and another restore could lose that record too.
-                    if batch.lists_refusals() {
+                Verdict::TooOld | Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
+                    let is_permanent = matches!(action, Verdict::TooOld | Verdict::SetAside);
+                    let is_set_aside = is_permanent && self.set_aside(report, result)?;
+                    if !is_set_aside {
+                        *refusals_by_reason
+                            .entry(result.reason.as_deref().unwrap_or("no reason given"))
+                            .or_insert(0) += 1;
+                        resending.refused.push(kept.clone());
+                    } else if batch.lists_refusals() {
+                        // The cluster records refused late usage, and another restore could lose that record too.
                         to_retain.push(kept.clone());
                     }
-                }
-                Verdict::TooOld | Verdict::SetAside | Verdict::Wait | Verdict::Renumber => {
-                    *refusals_by_reason.entry(result.reason.as_deref().unwrap_or("no reason given")).or_insert(0) += 1;
-                    resending.refused.push(kept.clone());
                 }
             }
         }

@@ -51,7 +51,7 @@ pub(crate) struct Batch {
     pub(crate) weight: u64,
     /// True if the reports were counted before the cluster was restored.
     pub(crate) is_resent: bool,
-    /// Previous clusters, whose nodes must not receive the reports.
+    /// The clusters that the agent has left, for example after a restore. Their nodes must not receive the reports.
     pub(crate) left: Arc<LeftClusters>,
 }
 
@@ -98,7 +98,8 @@ impl Meter {
         let mut steps = BTreeMap::new();
         let mut waiting = BTreeSet::new();
         for (owner, slave, report) in oldest_first(self.spool.state()).take(MAX_REQUEST_REPORTS) {
-            // Content that predates its watch is never late usage, so it needs its own request.
+            // `unsent_at` is set only if the report goes as late usage. Bytes that a file held before the agent began
+            // to watch it never do, so they need a separate request.
             let unsent_at = match batch.late_usage {
                 LateUsage::Accepted { unsent_at } if Origin::of(&report.rows) == Origin::Watched => Some(unsent_at),
                 _ => None,
@@ -201,9 +202,11 @@ impl Meter {
             let epoch = report.epoch.clone().unwrap_or_default();
             let sequence = report.sequence.unwrap_or_default();
             let is_current_epoch = self.state().slave_state(owner).is_some_and(|slave| slave.epoch == epoch);
-            let is_first = !*repeated && is_current_epoch && batch.is_first_with(owner, sequence);
+            let is_first_attempt = !*repeated && is_current_epoch && batch.is_first_with(owner, sequence);
 
-            match verdict(result, report, is_first) {
+            let action = verdict(result, report, is_first_attempt);
+            let is_set_aside = action == Verdict::SetAside && self.set_aside(report, result)?;
+            match action {
                 Verdict::Counted => {
                     self.note_existing_content(owner, report, now_ms);
                     kept.extend(self.to_keep(owner, report, now_ms));
@@ -218,7 +221,7 @@ impl Meter {
                         steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                     }
                 },
-                Verdict::SetAside if self.set_aside(report, result)? => {
+                Verdict::SetAside if is_set_aside => {
                     if batch.lists_refusals() {
                         kept.extend(self.to_keep(owner, report, now_ms));
                     } else {
@@ -226,7 +229,8 @@ impl Meter {
                     }
                     steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
-                // The account may no longer report for a former id, and an empty report is not worth waiting for.
+                // After the slave's id has changed, the agent's user may lack the permission to report for the old one.
+                // An empty report has no usage to lose, so it is dropped.
                 Verdict::Wait if report.rows.is_empty() && self.identity.is_former(&report.slave) => {
                     steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
@@ -237,9 +241,7 @@ impl Meter {
             }
         }
 
-        for (reason, reports) in refused {
-            tracing::error!(reports, reason, "the cluster rejected reports; will retry");
-        }
+        log_refusals(refused);
 
         // Reports that were not counted can be treated as never sent, unless the client had to repeat the request. In
         // that case, an earlier attempt may still be counted.
@@ -326,6 +328,12 @@ fn oldest_first(state: &AgentState) -> impl Iterator<Item = (Option<&String>, &A
     })
 }
 
+fn log_refusals(counts_by_reason: BTreeMap<&str, u64>) {
+    for (reason, reports) in counts_by_reason {
+        tracing::error!(reports, reason, "the cluster rejected reports; will retry");
+    }
+}
+
 fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
     tracing::warn!(
         slave = slave.slave,
@@ -336,21 +344,21 @@ fn log_copy(slave: &AgentState, taken: &BTreeSet<u64>) {
     );
 }
 
-/// Returns a new epoch for a slave, in which a transient slave stays transient.
+/// Returns a new epoch for a slave. It keeps any `EPOCH_PREFIX`, which tells the cluster not to expect regular reports.
 fn next_epoch(slave: &AgentState) -> String {
     let prefix = if slave.epoch.starts_with(EPOCH_PREFIX) { EPOCH_PREFIX } else { "" };
     format!("{prefix}{}", fresh_id())
 }
 
-/// Decides what to do with a report. If `is_first`, it was never sent before, so no result can refer to an earlier
-/// attempt.
-pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first: bool) -> Verdict {
+/// Decides what to do with a report. If `is_first_attempt`, it was never sent before, so no result can refer to an
+/// earlier attempt.
+pub(crate) fn verdict(result: &ReportResult, report: &Report, is_first_attempt: bool) -> Verdict {
     if result.sequence != report.sequence {
         return Verdict::Wait;
     }
     match (result.status.as_str(), result.reason.as_deref()) {
         // The cluster has seen a sequence number that this agent never sent.
-        ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed")) if is_first => Verdict::Renumber,
+        ("duplicate", _) | (_, Some("gap_closed" | "epoch_closed")) if is_first_attempt => Verdict::Renumber,
         _ if result.is_counted() => Verdict::Counted,
         (_, Some("too_old")) if report.time.is_some() => Verdict::TooOld,
         (_, Some("gap_closed" | "epoch_closed" | "forgotten" | "malformed" | "overflow")) => Verdict::SetAside,

@@ -42,7 +42,8 @@ const NAME: &str = "archives";
 const MAX_UNPACKED_BYTES: u64 = 64 << 30;
 /// Maximum number of bytes that one scan unpacks, so that the other files are not delayed.
 const MAX_BYTES_PER_SCAN: u64 = 64 << 20;
-/// The share of that amount that finishing an archive takes up, however small it is.
+/// The bytes that each finished archive is charged against that limit, in addition to its size. This bounds the number
+/// of tiny archives per scan.
 const MIN_BYTES_PER_ARCHIVE: u64 = 16 << 10;
 /// The time without a change after which an incomplete archive is taken to be damaged.
 const MAX_INCOMPLETE_MS: u64 = 3_600_000;
@@ -50,9 +51,10 @@ const MAX_INCOMPLETE_MS: u64 = 3_600_000;
 /// An archive's place in the sequence of its log's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Role {
-    /// It is older than the log of the previous scan, and counts only where it continues counted content.
+    /// It is older than the file that was the live log at the previous scan, and counts only where it continues counted
+    /// content.
     Earlier,
-    /// It begins like that log, which was counted up to this mark.
+    /// It appears to be the compressed form of that file, which was counted up to this mark.
     Successor(Mark),
     /// It is newer than the successor.
     Later,
@@ -205,7 +207,7 @@ impl ArchiveQueue {
 }
 
 /// One scan's share of the work.
-struct Turn<'a> {
+struct UnpackRound<'a> {
     listings: &'a mut Listings,
     /// The index of the counted contents, once an archive has needed it.
     contents: Option<Contents>,
@@ -216,7 +218,7 @@ impl Tailer {
     /// Works on the queue for a while. Returns true if there is more to do at once.
     pub(super) fn unpack_archives(&mut self, scan: &mut ScanResult<'_>, listings: &mut Listings) -> bool {
         self.archives.finished.clear();
-        let mut turn = Turn { listings, contents: None, remaining_bytes: self.archives.limits.per_scan };
+        let mut round = UnpackRound { listings, contents: None, remaining_bytes: self.archives.limits.per_scan };
 
         // The interrupted archive comes first, because only one is open at a time.
         let mut queue = self.archives.pending.clone();
@@ -224,13 +226,13 @@ impl Tailer {
         queue.sort_by_key(|archive| Some(archive.key()) != interrupted);
 
         for archive in queue {
-            if scan.is_full() || turn.remaining_bytes == 0 {
+            if scan.is_full() || round.remaining_bytes == 0 {
                 return true;
             }
-            match self.unpack(scan, &archive, &mut turn) {
+            match self.unpack(scan, &archive, &mut round) {
                 Progress::Finished => {
                     self.archives.finished.insert(archive.key());
-                    turn.remaining_bytes = turn.remaining_bytes.saturating_sub(MIN_BYTES_PER_ARCHIVE);
+                    round.remaining_bytes = round.remaining_bytes.saturating_sub(MIN_BYTES_PER_ARCHIVE);
                 }
                 Progress::Interrupted => return true,
                 Progress::Waiting => {}
@@ -239,10 +241,10 @@ impl Tailer {
         false
     }
 
-    fn unpack(&mut self, scan: &mut ScanResult<'_>, archive: &PendingArchive, turn: &mut Turn<'_>) -> Progress {
+    fn unpack(&mut self, scan: &mut ScanResult<'_>, archive: &PendingArchive, round: &mut UnpackRound<'_>) -> Progress {
         let mut work = match self.archives.work.take() {
             Some(work) if work.key == archive.key() => work,
-            Some(_) | None => match self.begin_unpacking(scan, archive, turn) {
+            Some(_) | None => match self.begin_unpacking(scan, archive, round) {
                 Ok(work) => work,
                 Err(progress) => return progress,
             },
@@ -252,21 +254,21 @@ impl Tailer {
         loop {
             match work.unpacker.unpack_piece() {
                 Ok(0) => break,
-                Ok(length) => turn.remaining_bytes = turn.remaining_bytes.saturating_sub(length),
+                Ok(length) => round.remaining_bytes = round.remaining_bytes.saturating_sub(length),
                 Err(error) => return self.wait_or_give_up(scan, archive, &work.path, work.stamp, &error),
             }
             if work.unpacker.position().offset > max_bytes {
-                self.give_up(archive, &work.path, &format!("unpacks to more than {max_bytes} bytes"));
+                self.report_gap(archive, &work.path, &format!("unpacks to more than {max_bytes} bytes"));
                 scan.pass_over_archive(archive.file, work.stamp, &work.path);
                 return Progress::Finished;
             }
-            if turn.remaining_bytes == 0 {
+            if round.remaining_bytes == 0 {
                 self.archives.work = Some(work);
                 return Progress::Interrupted;
             }
         }
 
-        self.count_archive(scan, archive, &work, turn);
+        self.count_archive(scan, archive, &work, round);
         Progress::Finished
     }
 
@@ -275,17 +277,17 @@ impl Tailer {
         &mut self,
         scan: &mut ScanResult<'_>,
         archive: &PendingArchive,
-        turn: &mut Turn<'_>,
+        round: &mut UnpackRound<'_>,
     ) -> Result<Work, Progress> {
         if self.watch_of(archive.source()).is_none() {
             return Err(Progress::Finished);
         }
-        let Some((path, stamp)) = locate(archive, turn.listings) else {
+        let Some((path, stamp)) = locate(archive, round.listings) else {
             // The directory may be on a disk that is not mounted.
             if archive.path().parent().is_some_and(|directory| watched::read_dir(directory).is_err()) {
                 return Err(Progress::Waiting);
             }
-            self.give_up(archive, archive.path(), "was deleted before the agent could read it");
+            self.report_gap(archive, archive.path(), "was deleted before the agent could read it");
             return Err(Progress::Finished);
         };
         if scan.file(FileId::of_archive(archive.file, &stamp)).is_some() {
@@ -297,13 +299,15 @@ impl Tailer {
 
         let file = self.open_archive(scan, archive, &path, stamp)?;
         let head = unpacked_head(&file).map_err(|error| self.wait_or_give_up(scan, archive, &path, stamp, &error))?;
-        let relatives = relatives(scan, turn.contents.get_or_insert_with(|| Contents::new(scan)), archive, &head);
+        let relatives = relatives(scan, round.contents.get_or_insert_with(|| Contents::new(scan)), archive, &head);
 
         // While the file that is being compressed exists, it is counted like any other.
         let plain_path = unpacked_path(&path);
         let is_source =
             |id: &FileId| scan.present.contains(id) && scan.file(*id).is_some_and(|file| file.path() == plain_path);
-        if relatives.iter().any(|(id, _)| is_source(id)) || archive.role == Role::Earlier && relatives.is_empty() {
+        let has_uncompressed_file = relatives.iter().any(|(id, _)| is_source(id));
+        let is_old_and_unrelated = archive.role == Role::Earlier && relatives.is_empty();
+        if has_uncompressed_file || is_old_and_unrelated {
             scan.pass_over_archive(archive.file, stamp, &path);
             return Err(Progress::Finished);
         }
@@ -357,15 +361,15 @@ impl Tailer {
             return Progress::Waiting;
         }
 
-        // An interrupted gzip leaves its input in place.
+        // An interrupted gzip leaves its input in place, so data is only lost if that file is gone too.
         if watched::metadata(&unpacked_path(path)).is_err() {
-            self.give_up(archive, path, &format!("is damaged: {error}"));
+            self.report_gap(archive, path, &format!("is damaged: {error}"));
         }
         scan.pass_over_archive(archive.file, stamp, path);
         Progress::Finished
     }
 
-    fn give_up(&mut self, archive: &PendingArchive, path: &Path, why: &str) {
+    fn report_gap(&mut self, archive: &PendingArchive, path: &Path, why: &str) {
         if archive.is_missed {
             let reason = format!("{} {why}", path.display());
             self.missing.add_gap(archive.source(), archive.from_ms, archive.to_ms, reason);
@@ -373,7 +377,13 @@ impl Tailer {
     }
 
     /// Counts the new bytes of an archive that has been unpacked to its end, and remembers its content.
-    fn count_archive(&self, scan: &mut ScanResult<'_>, archive: &PendingArchive, work: &Work, turn: &mut Turn<'_>) {
+    fn count_archive(
+        &self,
+        scan: &mut ScanResult<'_>,
+        archive: &PendingArchive,
+        work: &Work,
+        round: &mut UnpackRound<'_>,
+    ) {
         let mark = work.unpacker.mark();
         let counted = work.unpacker.counted;
         let mut bytes = work.unpacker.position().data_bytes.saturating_sub(counted.data_bytes);
@@ -398,7 +408,7 @@ impl Tailer {
         let id = FileId::of_archive(archive.file, &work.stamp);
         let content =
             FileEntry::continuing(archive.source(), &work.path, mark).missing(archive.since_ms.saturating_sub(1));
-        if let Some(contents) = &mut turn.contents {
+        if let Some(contents) = &mut round.contents {
             contents.add(id, &content);
         }
         scan.put(id, content);
@@ -445,8 +455,8 @@ fn is_abandoned(stamp: &Stamp) -> bool {
 
 /// Returns the counted files and contents that an archive with this `head` may continue.
 ///
-/// A distinct kilobyte identifies a log anywhere. A shorter or repetitive beginning only identifies a file of the same
-/// log that has disappeared since the previous scan.
+/// A head of the full `HEAD_BYTES` that does not just repeat one line identifies a log under any path. A shorter or
+/// repetitive beginning only identifies a file of the same log that has disappeared since the previous scan.
 fn relatives(scan: &ScanResult<'_>, contents: &Contents, archive: &PendingArchive, head: &[u8]) -> Vec<(FileId, Mark)> {
     let is_distinct = !is_repetitive(head);
     let plain_path = unpacked_path(archive.path());

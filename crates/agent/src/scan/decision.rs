@@ -18,12 +18,14 @@ pub(super) enum Overlap {
     /// The file is a prefix of an existing file.
     CopyOf {
         original: FileId,
-        /// True if it is long enough for a copy. Otherwise it may be a log that only begins alike.
+        /// True if the shared prefix is long enough to show that the file is a copy. Otherwise it may be a log that
+        /// only begins alike.
         is_complete: bool,
     },
     /// One of the files is changing at this moment.
     Unclear,
-    /// The file starts like a missing one, which may be among the other new files.
+    /// The file starts like a counted file that has disappeared. That one may turn up under another name, so the
+    /// decision waits until the other new files have been examined.
     Later,
 }
 
@@ -56,7 +58,8 @@ pub(super) enum Age {
     RotatedEarlier,
     /// The file is being unpacked from this old archive.
     Unpacked(FileId),
-    /// The file has a rotated name, but existed before its watch knew such names, or is written alongside the log.
+    /// The file has a rotated name, but appears to be another program's log, for example because it is still written to
+    /// alongside the watched log.
     Foreign,
     /// This is the first scan of a watch that skips existing content.
     Skipped,

@@ -44,20 +44,21 @@ impl<'a> Edit<'a> {
     pub(super) fn replaced_contents(&self, candidates: &BTreeSet<FileId>) -> Vec<(FileId, &'a FileEntry)> {
         let scan = self.scan;
         let path = &self.new.found.path;
-        // The last content is one that was here at the previous scan, or else the one that left last, or else the
-        // youngest.
+        // Rank the candidates to find the one that was at this path last. One that was here at the previous scan wins.
+        // Ties go to the one that disappeared last, and then to the one that was created last.
         let mut ranked = Vec::new();
         for &id in candidates.iter().filter(|id| **id != self.new.found.id) {
             let Some(tracked) = scan.file(id) else { continue };
             let before = scan.state.files.get(&id);
-            let was_just_here = before.is_some_and(|before| before.gone_ms.is_none() && before.path() == path)
-                || scan.remembered.contains(&id) && tracked.path() == path;
+            let was_at_path = before.is_some_and(|before| before.gone_ms.is_none() && before.path() == path);
+            let was_just_truncated_or_deleted = scan.remembered.contains(&id) && tracked.path() == path;
+            let was_just_here = was_at_path || was_just_truncated_or_deleted;
             // An editor may keep the original under another name for a moment.
             let was_here = tracked.path() == path || tracked.origin() == path && !has_rotated_name(tracked.path());
             if was_just_here || was_here && !scan.present.contains(&id) {
-                let left_ms = if was_just_here { None } else { tracked.gone_ms };
-                // Content without a time of leaving has left only now, so it ranks as the latest.
-                ranked.push(((was_just_here, left_ms.unwrap_or(u64::MAX), tracked.mark.created_ns), id, tracked));
+                let gone_ms = if was_just_here { None } else { tracked.gone_ms };
+                // Content without `gone_ms` has disappeared only in this scan, so it ranks as the latest.
+                ranked.push(((was_just_here, gone_ms.unwrap_or(u64::MAX), tracked.mark.created_ns), id, tracked));
             }
         }
 
@@ -93,7 +94,8 @@ impl<'a> Edit<'a> {
         if !has_same_end && !has_same_head_and_size {
             return Ok(false);
         }
-        // A binary file is not rotated, and its records may well be alike.
+        // A NUL byte indicates a binary file. The checks below do not suit it, because it is not rotated and may have
+        // identical records.
         if self.head.contains(&0) {
             return Ok(true);
         }
@@ -104,7 +106,7 @@ impl<'a> Edit<'a> {
             return Ok(true);
         }
 
-        // Among lines of equal length and ending, any line of a new log could be at this offset.
+        // If lines repeat, a new log could have the same tail at this offset by chance, so the tail must be unique.
         let length = known.offset.min(2 * MAX_TAIL_BYTES);
         let bytes = bytes_at(&self.new.file, known.offset - length, length)?.unwrap_or_default();
         Ok(is_unique(&bytes, &bytes[bytes.len().saturating_sub(known.tail.length as usize)..]))

@@ -73,10 +73,13 @@ impl Tailer {
             Some(tracked) if self.watch_of(tracked.origin()).is_none() => true,
             Some(_) => is_written_beside(&new.found.path, stamp, log),
             None => {
-                // The older version would have tracked a file that it had seen under the log's name.
+                // The file is untracked. If it was rotated from the log and existed before the agent's upgrade, the
+                // older agent would have tracked it under the log's name. So if it has been written to since the
+                // upgrade, it belongs to another program.
                 let upgraded_ms = self.history.upgraded_ms();
                 let predates_upgrade = stamp.created_ms().is_some_and(|created_ms| created_ms < upgraded_ms);
-                predates_upgrade && stamp.modified_ms() >= upgraded_ms || is_written_beside(&new.found.path, stamp, log)
+                let spans_upgrade = predates_upgrade && stamp.modified_ms() >= upgraded_ms;
+                spans_upgrade || is_written_beside(&new.found.path, stamp, log)
             }
         }
     }
@@ -100,7 +103,8 @@ impl Tailer {
                 continue;
             }
 
-            // An archive may also be left over from a time when the log was compressed.
+            // An unrelated old archive may have the same name, so compare the first bytes. If the archive cannot be
+            // read, assume that it is the source as long as the file is still being written.
             let is_source = match watched::open(&archive).and_then(|file| unpacked_head(&file)) {
                 Ok(head) => head.starts_with(&bytes_at(&new.file, 0, new.mark.head.length)?.unwrap_or_default()),
                 Err(_) => !new.is_settled,
@@ -112,7 +116,7 @@ impl Tailer {
         Ok(None)
     }
 
-    /// Counts the bytes of a file that was looked up, as old content or as usage under the watch.
+    /// Counts the bytes of a new file that no other file has accounted for, as old content or as usage under the watch.
     ///
     /// There are three cases. On a watch's first scan, all bytes are old content. The same holds for a rotated file
     /// that appears later with an old modification time. Any other file is usage since the last scan that could have

@@ -36,7 +36,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Returns true if it was unpacked from an archive, which makes a plain file younger than its content.
+    /// Returns true if it was unpacked from an archive, which shows in a creation time that is later than the
+    /// modification time.
     pub(super) fn is_unpacked(&self) -> bool {
         !self.is_archive && self.stamp.created_ms() > Some(self.stamp.modified_ms())
     }
@@ -87,7 +88,8 @@ impl<'a> Logs<'a> {
         live.get(log.as_os_str()).copied()
     }
 
-    /// Returns the files and contents that have had the log's path, or that path with a date in it.
+    /// Returns the state's entries, including those of deleted and truncated files, that have had the log's path, or
+    /// that path with a date in it.
     pub(super) fn entries(&self, log: &Path) -> Vec<(FileId, &'a FileEntry)> {
         let entries = self.entries.get_or_init(|| {
             let mut entries: HashMap<OsString, Vec<FileId>> = HashMap::new();
@@ -181,9 +183,9 @@ impl Tailer {
             let path = place.searched.join(name);
             let unpacked = unpacked_name(name);
             let plain_path = place.searched.join(unpacked.unwrap_or(name));
-            let is_below = place.searched != place.home;
+            let is_in_subdirectory = place.searched != place.home;
             let settings = &self.watches[watch];
-            if settings.excludes(&plain_path) || is_below && settings.excludes(place.searched) {
+            if settings.excludes(&plain_path) || is_in_subdirectory && settings.excludes(place.searched) {
                 continue;
             }
             let Ok(metadata) = watched::symlink_metadata(&path) else { continue };
@@ -198,7 +200,7 @@ impl Tailer {
                 stamp: Stamp::from_metadata(&metadata),
                 is_archive: unpacked.is_some(),
                 naming,
-                is_ambiguous: !is_selected && (is_below || naming != Naming::Usual),
+                is_ambiguous: !is_selected && (is_in_subdirectory || naming != Naming::Usual),
             };
             let live = logs.live(&log).cloned();
             let family = Family { log: log.clone(), target, watch, live, members: Vec::new() };
@@ -208,22 +210,24 @@ impl Tailer {
 
     /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
     fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
-        let is_below = place.searched != place.home;
+        let is_in_subdirectory = place.searched != place.home;
         // This is the first candidate that a watch would select, but that neither exists nor is in the agent's state.
-        let mut unknown = None;
+        let mut fallback = None;
         for (log_name, naming) in possible_logs(name) {
-            if naming == Naming::Loose && unknown.is_some() {
+            // A `Loose` name, such as `app-1.log.gz` for `app.log`, is too weak a match to override the fallback.
+            if naming == Naming::Loose && fallback.is_some() {
                 break;
             }
             // A subdirectory with a log of this name keeps its own rotated files.
-            if is_below && (names.contains(&log_name) || logs.is_known(&place.searched.join(&log_name))) {
+            if is_in_subdirectory && (names.contains(&log_name) || logs.is_known(&place.searched.join(&log_name))) {
                 return None;
             }
 
             let target = place.home.join(&log_name);
             let link = place.directory.links.get(&log_name).filter(|link| logs.live(link).is_some());
             let log = link.unwrap_or(&target).clone();
-            // A program that puts the date into its file's name never writes to the log's own path.
+            // A program that puts the date into its file's name never writes to the undated path, so the watch may
+            // select only the dated name.
             let plain_path = place.home.join(unpacked_name(name).unwrap_or(name));
             let dated_watch = || if naming == Naming::Usual { self.watch_index(&plain_path) } else { None };
             let Some(watch) = self.watch_index(&log).or_else(dated_watch) else { continue };
@@ -236,10 +240,10 @@ impl Tailer {
                 return Some(owner);
             }
             let is_directory = || watched::metadata(&owner.log).is_ok_and(|metadata| metadata.is_dir());
-            if unknown.is_none() && !is_below && naming != Naming::Loose && !is_directory() {
-                unknown = Some(owner);
+            if fallback.is_none() && !is_in_subdirectory && naming != Naming::Loose && !is_directory() {
+                fallback = Some(owner);
             }
         }
-        unknown
+        fallback
     }
 }

@@ -33,7 +33,8 @@ const NAME: &str = "scanned";
 const MAX_UNREAD_PATHS: usize = 1_000;
 /// The amount by which a file's times may lag behind the agent's clock. Some file systems round them to two seconds.
 pub(super) const CLOCK_MARGIN_MS: u64 = 2_000;
-/// The longest time between two scans that is not an absence. What rotation takes away within it is not reported.
+/// If two scans are further apart than this, the agent is considered to have been away. Data that rotation removes
+/// during a shorter interval is not reported as missing.
 pub(super) const MAX_UNNOTICED_MS: u64 = 60_000;
 
 /// The bytes that a file held when its watch started, and the time in which they were written.
@@ -68,11 +69,13 @@ struct Record {
     scanned_ms: Option<u64>,
     /// The sum of the counted offsets, which shows whether this record matches the spool.
     offsets: u64,
-    /// The last activity of a version that did not look for rotated names.
+    /// The time of the upgrade from an agent version that did not look for rotated names, taken from its last write to
+    /// the spool. It is 0 if there was no such upgrade.
     upgraded_ms: u64,
     /// The paths that the last complete scan could not read, each with its last successful scan, if any.
     unread: BTreeMap<String, Option<u64>>,
-    /// The first scan of each watch. If an older version made that, its last scan stands in.
+    /// The time of each watch's first scan. For a watch that began under an older agent version, it is the time of that
+    /// version's last scan.
     started: BTreeMap<String, u64>,
     unread_files: Vec<UnreadFile>,
 }
@@ -100,7 +103,7 @@ impl ScanHistory {
         let disk = spool.disk().clone();
         let upgraded = Record { upgraded_ms: spool.inherited_ms.unwrap_or(0), ..Record::default() };
         let mut stored = disk.read_json(NAME).unwrap_or(upgraded);
-        let offsets = offsets(spool.state());
+        let offsets = sum_of_offsets(spool.state());
         let is_stale = stored.scanned_ms.is_none() || stored.offsets != offsets;
         if is_stale {
             stored.scanned_ms = spool.inherited_ms;
@@ -117,7 +120,7 @@ impl ScanHistory {
             unread_inodes: BTreeSet::new(),
             has_changed: false,
         };
-        // The spool may be written again before the first scan.
+        // Save the time of the spool's last write now, because another write may replace it before the first scan.
         if is_stale {
             history.save();
         }
@@ -175,7 +178,7 @@ impl ScanHistory {
         self.stored.started.values().max().copied().unwrap_or(self.scanned_ms())
     }
 
-    /// Returns what an unreadable file, or the log that it was rotated from, held before anything was missed.
+    /// Returns what an unreadable file, or the log that it was rotated from, held before it first grew under its watch.
     pub(super) fn existing_part(&self, id: FileId, stamp: &Stamp) -> Option<ExistingPart> {
         let is_holder = |file: &&UnreadFile| file.inode == id.inode() && file.created_ms == stamp.created_ms();
         self.stored.unread_files.iter().find(is_holder).map(|file| file.existing)
@@ -200,12 +203,14 @@ impl ScanHistory {
         }
     }
 
-    /// Keeps a file's existing part for the next scan. All others have been counted, or are gone.
+    /// Keeps a file's existing part for the next scan. A complete scan drops the parts for which this was not called,
+    /// because they have been counted or their files are gone.
     pub(super) fn keep_existing_part(&mut self, id: FileId) {
         self.unread_inodes.insert(id.inode());
     }
 
-    /// Follows a log's existing part through rotation. It is in the oldest file that was written no earlier than it.
+    /// Follows a log's existing part through rotation. The part is now in the oldest rotated file whose modification
+    /// time is at least the part's `to_ms`.
     pub(super) fn move_existing_part(&mut self, family: &Family) {
         let log = family.log.to_string_lossy();
         let parts = self.stored.unread_files.iter_mut().filter(|file| file.log == log && file.existing.bytes > 0);
@@ -237,8 +242,8 @@ impl ScanHistory {
             return None;
         }
 
-        // A directory's time applies to the paths that it has hidden. If this path was found although the directory is
-        // still unreadable, it was not one of them.
+        // A path inherits the time of a directory that was unreadable and so hid it. Directories that are still
+        // unreadable are skipped: the path was found in spite of them, so they did not hide it.
         let directories = path.ancestors().skip(1).filter(|directory| !self.unread.contains(*directory));
         let log = rotated_log_path(path);
         let mut places = [path, &log].into_iter().chain(directories);
@@ -299,7 +304,7 @@ impl ScanHistory {
 
         // If only the time has changed, the file is written once per quarter of an hour. The time only serves to find
         // the license day, and no day begins within such a quarter.
-        let before = std::mem::replace(&mut self.stored.offsets, offsets(state));
+        let before = std::mem::replace(&mut self.stored.offsets, sum_of_offsets(state));
         let has_changed = std::mem::take(&mut self.has_changed) || before != self.stored.offsets;
         if has_changed || self.saved_ms.is_none_or(|at_ms| at_ms / SLOT_MS != now_ms / SLOT_MS) {
             self.saved_ms = is_complete.then_some(now_ms);
@@ -314,6 +319,6 @@ impl ScanHistory {
     }
 }
 
-fn offsets(state: &AgentState) -> u64 {
+fn sum_of_offsets(state: &AgentState) -> u64 {
     state.files.values().map(|tracked| tracked.mark.offset).fold(0, u64::wrapping_add)
 }
