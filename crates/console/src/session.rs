@@ -123,7 +123,9 @@ impl Sessions {
         self.unexpired().retain(|session| Some(session.hash) != hash);
 
         let logout = Call::new(Method::POST, Url::api("logout"), "");
-        let token_remains_valid = matches!(api.credential, Some(Credentials::Token(_)))
+        let has_token = matches!(api.credential, Some(Credentials::Token(_)));
+        // Revoking the token is a write, so it is only attempted with a majority.
+        let token_remains_valid = has_token
             && (!api.has_majority() || api.write(&logout).await.is_err_and(|problem| problem.status.is_server_error()));
 
         let response = if token_remains_valid {
@@ -273,7 +275,8 @@ impl Cookie<'_> {
     }
 }
 
-/// Returns true if the browser submitted the form over plain HTTP. With a proxy in between, only the browser can tell.
+/// Returns true if the browser submitted the form over plain HTTP. This uses the browser's `Origin` header, because a
+/// proxy may connect to the node with another scheme.
 fn is_plain_http(head: &Head) -> bool {
     head.header(ORIGIN).is_some_and(|origin| origin.starts_with("http://"))
 }

@@ -55,7 +55,8 @@ impl Visit {
         let deadline = Instant::now() + FAILOVER;
         let is_fresh = api.has_majority() && replica.view(Consistency::Linearizable, deadline).await.is_ok();
 
-        // A node without a leader issues local, read-only sessions. They end as soon as there is a leader again.
+        // `Verified` credentials belong to a read-only session that this node issued while it had no leader. Such a
+        // session ends as soon as there is a leader again.
         let is_local = matches!(api.credential, Some(Credentials::Verified(_)));
         if is_local && is_fresh {
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "sign in again"));
@@ -144,7 +145,7 @@ impl Visit {
         Some(self.param("name")).filter(|name| !name.is_empty()).ok_or_else(Problem::no_page)
     }
 
-    /// Returns this page's URL without the parameters of a success notice.
+    /// Returns this page's URL without the parameters of a success notice. Setting an empty value removes a parameter.
     pub(super) fn here(&self) -> Url {
         Url::of(&self.api.head).with("done", "").with("record", "").with("warning", "").with("seal", "")
     }

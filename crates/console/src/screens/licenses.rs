@@ -39,7 +39,9 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         ..List::default()
     };
     let row = |license: &License| list_row(visit, license, active_group, lapses.contains_key(&license.id));
-    let licenses = licenses.section_without(visit, |license: &License| license.unused, row);
+    // `unused` is only set on the built-in license, as long as no slave reports the quantity that it limits.
+    let is_hidden = |license: &License| license.unused;
+    let licenses = licenses.section_without(visit, is_hidden, row);
 
     Ok(Page::new("licenses", "Licenses")
         .actions(visit.actions(&["install-license"], ""))
@@ -50,8 +52,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
 
 fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_lapsing: bool) -> Vec<Cell> {
     let is_in_inactive_group = |term: &Term| matches!(term, Term::Volume { group, .. } if Some(group) != active_group);
-    let is_idle = license.state == LicenseState::Valid && license.terms.iter().any(is_in_inactive_group);
-    let state = if is_idle && !is_lapsing {
+    let has_inactive_volume = license.state == LicenseState::Valid && license.terms.iter().any(is_in_inactive_group);
+    let state = if has_inactive_volume && !is_lapsing {
         Cell::badge(Tone::Info, "valid").note("Its group is not active")
     } else {
         installed_state(license, is_lapsing)
@@ -134,7 +136,7 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let id = &license.id;
     let fields = json!(license);
     let field = |name: &str, value| (words(name), Cell::field(&visit.clock, name, value));
-    // The API's `issue` field identifies the series that all issues of a license share.
+    // The API's `issue` field is an id that a license shares with its reissued versions, so it is labeled "Series id".
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 

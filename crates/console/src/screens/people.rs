@@ -51,9 +51,11 @@ async fn groups(visit: &Visit) -> Section {
 
     let row = |group: &UserGroup| {
         let actions = visit.actions(&["edit-user-group", "edit-links", "delete-user-group"], &group.name);
-        let links = if group.links.is_empty() { String::new() } else { format!("Linked to {}", joined(&group.links)) };
+        // A link makes the people in one of a provider's groups members of this group.
+        let links_note =
+            if group.links.is_empty() { String::new() } else { format!("Linked to {}", joined(&group.links)) };
         vec![
-            Cell::text(&group.name).note(links),
+            Cell::text(&group.name).note(links_note),
             Cell::names(&group.roles),
             Cell::number(group.member_count as u64),
             Cell::links(actions),

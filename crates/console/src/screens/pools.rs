@@ -32,6 +32,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     Ok(Page::new("pools", "Pools and slaves")
         .actions(visit.actions(&["create-pool"], ""))
         .section(visit.may(Right::View).then(|| active_stacks(visit, &stacks)))
+        // One search box serves both lists. It appears whenever either list shows its own filter form.
         .section((pools.has_form() || slaves.has_form()).then(|| search(visit)))
         .section(pools)
         .section(slaves))
@@ -102,7 +103,8 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
 
     let stacks = stacks(visit).await?;
     let stack = stacks.iter().find(|stack| stack.id == pool.stack);
-    let spare = stack.map(|stack| ("Unallocated", unallocated(stack).note(format!("In stack {}", stack.id))));
+    let unallocated_tile =
+        stack.map(|stack| ("Unallocated", unallocated(stack).note(format!("In stack {}", stack.id))));
     let tiles = [
         ("State", state(&pool).note(format!("Stack {}{owner}", pool.stack))),
         ("Used today", used(visit, &pool)),
@@ -110,7 +112,8 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         ("Slaves", Cell::number(pool.slave_count).note(format!("{} in violation", pool.violating_slaves))),
     ];
 
-    // Older rules versions do not record a pool's usage by slave and source type.
+    // A cluster that has not been upgraded to a recent version of its logic (`rules`) does not record a pool's usage by
+    // slave and source type.
     let has_breakdown = visit.rules.counts_usage_by_pool();
     let usage_link = (has_breakdown && visit.may(Right::View))
         .then(|| Link::new("Other periods and CSV", visit.page("usage").with("pool", name).with("by", "sourcetype")));
@@ -127,7 +130,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .actions(visit.actions(if pool.fixed { &[] } else { &["edit-pool"] }, name))
         .actions(visit.actions(gate_actions(&pool), name))
         .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
-        .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(spare))))
+        .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(unallocated_tile))))
         .section(usage::of_pool(visit, name).await.links(usage_link))
         .section(has_breakdown.then(|| top::days(visit, &pool.warning_days)))
         .section(top_slaves)

@@ -26,6 +26,7 @@ use crate::visit::Visit;
 const MAX_LEVELS: u64 = 12;
 /// Maximum number of stacks that get a chart.
 const MAX_CHARTS: usize = 10;
+/// The title of the form that selects the period.
 const OPTIONS: &str = "Other dates, or later expiries";
 
 /// Returns the API request for the page.
@@ -47,7 +48,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     };
 
     let Renewals { from, to, within_days, .. } = renewals;
-    // These are the licenses that no row of a contract stands for.
+    // Licenses that belong to a contract are summarized in its row. The others get a table of their own.
     let separate = renewals.separate_licenses();
     let picker = period_form::picker(visit, Some((from, to)), OPTIONS, inputs(&within_days.to_string()));
     page = page
@@ -144,7 +145,7 @@ fn loss_cells(loss: &ExpiryLoss) -> [Cell; 3] {
         (None, Some(current)) => Cell::figure(loss.needed(current)).note("In use now"),
         (None, None) => Cell::figure(""),
     };
-    // The name of a source's meter must keep its case.
+    // Capitalize the text, unless it is the name that another license server gives to the quantity.
     let entitlement =
         if loss.source.is_some() { loss.what.clone() } else { sentence(&loss.what).trim_end_matches('.').into() };
     [Cell::text(entitlement).note(loss.change()), used, verdict(loss.verdict.as_ref())]

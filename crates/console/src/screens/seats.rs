@@ -34,10 +34,10 @@ const REFUSAL_DAYS: u16 = 29;
 
 pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let types = List { title: "Types", name: "seats", heads: &TYPE_HEADS, empty: NO_SEATS, ..List::default() };
-    let frozen =
+    let leases_paused =
         Notice::new(Tone::Info, "Leases are paused.").more("Sessions do not expire while the cluster has no leader.");
     Ok(Page::new("seats", "Seats")
-        .notice(visit.is_stale().then_some(frozen))
+        .notice(visit.is_stale().then_some(leases_paused))
         .links(visit.actions(&["bind-seats"], ""))
         .section(types.section(visit, |seats| type_row(visit, seats)).await)
         .section(sessions(visit, "").await)
@@ -107,7 +107,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
     let queue_actions: &[&str] = if can_cancel { &["cancel-waiting"] } else { &[] };
 
     let binding = seats.binding.as_ref();
-    let paused = binding.filter(|binding| binding.stale).map(|binding| {
+    let stale_reading = binding.filter(|binding| binding.stale).map(|binding| {
         let reason = format!("Feature {} of source {} has no recent reading.", binding.feature, binding.source);
         Notice::new(Tone::Warning, "No seats are granted.").more(reason)
     });
@@ -118,12 +118,13 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
     };
 
     Ok(Page::new("seats", name)
-        .notice(paused)
+        .notice(stale_reading)
         .lead(&seats.description)
         .links(visit.history(name))
         .actions(visit.actions(&["reserve-seats"], name))
         .actions(visit.actions(queue_actions, name))
         .actions(visit.actions(binding_actions, name))
+        // The tiles repeat the type's row on the Seats screen, without the name in its first column.
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
         .section(binding.map(|binding| binding_section(visit, binding)))
         .section(sessions(visit, name).await)
@@ -178,6 +179,7 @@ async fn history(visit: &Visit, seat_type: &str) -> Result<(Section, Option<Sect
 
     let mut peaks = chart("Peak by day", "Peak", |day| BarValues { parts: vec![peak(day)], limit: Some(day.count) });
     peaks.note = match days.iter().filter(|day| day.peak_used > 0).max_by_key(|day| peak(day)) {
+        // Only a bound type has `peak_seats`. Its note says "jobs", because seats in use outside are not included.
         Some(day) if day.peak_seats.is_some() => {
             format!("jobs held at most {} of {}", grouped(peak(day)), grouped(day.count))
         }

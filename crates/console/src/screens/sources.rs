@@ -45,7 +45,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let lead = "Licenses and usage reported by other license servers. They grant no entitlements in this cluster.";
     let page = Page::new("sources", "Sources").lead(lead);
     Ok(match features::list(visit, "").await {
-        // With features, the other lists are long. The servers then come first, so that a failing one is noticed.
+        // If any server has features, the lists of features and licenses are long. The servers then come first, so that
+        // a failing one is noticed.
         Some(features) => page.section(sources.await).section(features).section(licenses.await),
         None => page.section(licenses.await).section(sources.await),
     })
@@ -147,6 +148,7 @@ pub(super) async fn history(visit: &Visit, source: &str, meter: &SourceMeter) ->
 
     let bar = |day: &SourceDay| Bar::for_day(day.day, vec![day.used], day.limit);
     let peak = if days.items.iter().any(|day| day.estimated) { "Estimated daily peak" } else { "Daily peak" };
+    // A daily meter restarts from 0 each day. It may have grown after the day's last reading, so that is a minimum.
     let (unit, title) = if meter.daily { (Unit::Bytes, "Minimum daily usage") } else { (Unit::Seats, peak) };
     let bars: Vec<Bar> = days.items.iter().map(bar).collect();
 

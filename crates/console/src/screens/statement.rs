@@ -19,6 +19,7 @@ use crate::visit::Visit;
 
 /// Maximum number of seat types to choose from.
 const MAX_CHOICES: usize = 1_000;
+/// The title of the form that selects the period, the cost and the payers.
 const OPTIONS: &str = "Split a cost, or choose dates and payers";
 
 /// Returns the API request for the page, and its response. The default period is last month, or this month if there
@@ -95,7 +96,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     Ok(page.section(more.map(|more| Section::new("").block(more))))
 }
 
-/// Returns the select for the `for` parameter, which chooses what the statement covers.
+/// Returns the drop-down list for the `for` parameter, which chooses what the statement covers.
 async fn scopes(visit: &Visit) -> Result<Control> {
     let types: api::Page<SeatType> = visit.api.get(Url::api("seats").with("limit", MAX_CHOICES)).await?;
     let choice = |kind, label, name: &str| Choice::new(&format!("{kind}:{name}"), &format!("{label} {name}"), "");
@@ -109,7 +110,8 @@ async fn scopes(visit: &Visit) -> Result<Control> {
 }
 
 fn volume(visit: &Visit, statement: &Statement) -> Section {
-    if statement.by.is_some() {
+    let is_split_by_index = statement.by.is_some();
+    if is_split_by_index {
         return indexes(statement);
     }
 

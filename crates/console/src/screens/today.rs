@@ -89,6 +89,7 @@ async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Res
     let licenses: api::Page<License> = visit.api.get(Url::api("licenses")).await?;
     let has_license = licenses.items.iter().any(|license| license.format != "builtin");
 
+    let unfinished_step = |text, command| Step { text, command, is_done: false };
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
         step("Issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
@@ -98,10 +99,10 @@ async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Res
             has_key,
         ),
         step("Then install the file.", "quartermaster license add acme.lic", has_license),
-        step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB", false),
+        unfinished_step("Send a first report.", "quartermaster usage report --slave web-1 --sequence 1 --bytes 120MB"),
     ];
     if !seats.is_empty() {
-        steps.push(step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60", false));
+        steps.push(unfinished_step("Or run a program with a seat.", "quartermaster seat run TYPE -- sleep 60"));
     }
 
     let next_actions: &[&str] = match (has_key, has_license) {

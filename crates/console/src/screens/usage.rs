@@ -110,8 +110,9 @@ fn remarks(history: &UsageHistory) -> Vec<Block> {
     }
 
     // Skip the ranges of days that the remark above already explains. If `kept_from` is `None`, all ranges pass.
-    let kept: Vec<_> = history.states.iter().filter(|days| Some(days.to) >= history.kept_from).cloned().collect();
-    let unknown = DayState::Unknown.days_in(&kept);
+    let retained_ranges: Vec<_> =
+        history.states.iter().filter(|days| Some(days.to) >= history.kept_from).cloned().collect();
+    let unknown = DayState::Unknown.days_in(&retained_ranges);
     if !unknown.is_empty() {
         remarks.push(format!("Usage is incomplete or missing for {unknown}."));
     }
@@ -160,7 +161,7 @@ fn stacked_chart(history: &UsageHistory, quotas: &BTreeMap<Date, u64>) -> Block 
 
     // The part for the rest is dropped if it is empty on every day.
     let mut series: Vec<&str> = largest.iter().map(|series| series.label).collect();
-    if bars.iter().any(|bar| bar.parts.last() > Some(&0)) {
+    if bars.iter().any(|bar| bar.parts.last().is_some_and(|rest| *rest > 0)) {
         series.push("All others");
     }
     for bar in &mut bars {
@@ -262,9 +263,10 @@ pub(super) async fn hours(visit: &Visit) -> Result<Block> {
     let bars = (0..HOURS).rev().map(|ago| {
         let start = Timestamp::from_millis(last.millis().saturating_sub(ago * 3_600_000));
         let parts = response.hours.iter().filter(|hour| hour.start == start).map(|hour| hour.bytes).collect();
-        let name = |format| visit.clock.zone.format(start, format);
-        let tick = if matches!(name("%H").as_str(), "00" | "12") { name("%a %H:%M") } else { String::new() };
-        Bar { name: name("%Y-%m-%d %H:%M"), axis_label: tick, parts, limit: None }
+        let format_start = |format| visit.clock.zone.format(start, format);
+        let tick =
+            if matches!(format_start("%H").as_str(), "00" | "12") { format_start("%a %H:%M") } else { String::new() };
+        Bar { name: format_start("%Y-%m-%d %H:%M"), axis_label: tick, parts, limit: None }
     });
     Ok(volume_chart("Volume by hour", &["Reported in that hour"], &bars.collect::<Vec<_>>()))
 }

@@ -126,7 +126,7 @@ impl Cell {
             .amount(i128::from(now) - i128::from(before))
     }
 
-    /// Shows a volume with its share of the total, in thousandths.
+    /// Shows a volume with its share of the total. The share is given in thousandths, and shown as a percentage.
     pub(crate) fn part(bytes: u64, permille: u64) -> Cell {
         let percent = (permille + 5) / 10;
         let text = format!("{} · {percent}%", quantity::human(bytes));
@@ -171,7 +171,7 @@ impl Cell {
         Cell { exact, ..Cell::meter(used, quota, &quantity::used_of(used, quota)) }
     }
 
-    /// Shows how full a disk is. Unlike a quota, its size is rounded.
+    /// Shows how full a disk is. The disk's size is rounded, whereas `volume` shows a quota exactly.
     pub(crate) fn disk(used: u64, size: u64) -> Cell {
         let exact = format!("{} of {} bytes", grouped(used), grouped(size));
         Cell { exact, ..Cell::meter(used, size, &format!("{} of {}", quantity::human(used), quantity::human(size))) }
@@ -182,7 +182,7 @@ impl Cell {
         Cell::meter(used, total, &format!("{} of {}", grouped(used), grouped(total)))
     }
 
-    /// Shows a text above a bar. The percentage is appended to the text, unless it is undefined or has four digits.
+    /// Shows a text above a bar. The percentage is appended to the text, unless `total` is 0 or it is 1,000% or more.
     fn meter(used: u64, total: u64, text: &str) -> Cell {
         let percent = (u128::from(used) * 100).checked_div(total.into());
         let (filled, tone) = match percent.unwrap_or(0) {
@@ -247,6 +247,7 @@ impl Cell {
         self.text == MISSING && self.note.is_empty()
     }
 
+    /// Returns true if this is a cell for buttons that has none.
     pub(super) fn is_blank(&self) -> bool {
         matches!(&self.look, Look::Links(links) if links.is_empty())
     }

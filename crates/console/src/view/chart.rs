@@ -98,7 +98,7 @@ impl Bar {
 
 impl Scale {
     /// Chooses the smallest round step that reaches `highest` within [`MAX_STEPS`]. For example, 130 seats get three
-    /// steps of 50, because four steps of 20 are too short.
+    /// steps of 50, because the maximum of four steps would only reach 80 with the next smaller step, 20.
     fn new(highest: u64, unit: Unit) -> Scale {
         let base = unit.base();
         let powers = std::iter::successors(Some(1_u64), |power| power.checked_mul(base));

@@ -25,7 +25,7 @@ pub(crate) struct Page {
     sections: Vec<Section>,
     pub(crate) notices: Vec<Notice>,
     pub(crate) status: StatusCode,
-    /// True if the script refreshes the page.
+    /// True if the console's JavaScript refreshes the page periodically.
     pub(crate) is_live: bool,
     /// True for forms, which have no historical view.
     is_form: bool,
@@ -71,7 +71,7 @@ pub(crate) struct Preset {
     pub(crate) is_current: bool,
 }
 
-/// One thing to do.
+/// An item of a checklist, with the command that performs it.
 pub(crate) struct Step {
     pub(crate) text: &'static str,
     pub(crate) command: &'static str,
@@ -208,7 +208,7 @@ impl Page {
         self.screen.map(manual::page_about)
     }
 
-    /// Returns the definitions of the numbers on this page.
+    /// Returns the definitions of the labels and column headings on this page, by label.
     fn definitions(&self) -> BTreeMap<&str, &'static str> {
         let terms = self.sections.iter().flat_map(|section| &section.blocks).flat_map(|block| match block {
             Block::Tiles(facts) | Block::Facts(facts) => facts.iter().map(|(term, _)| term).collect(),

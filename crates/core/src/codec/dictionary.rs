@@ -92,7 +92,7 @@ pub struct Writer<'a, 'b> {
     slots: Vec<u16>,
     /// Caches the slots of strings that were decoded from another dictionary, keyed by their index in that dictionary.
     /// Each entry is the slot plus one, or 0 if the slot has not been computed yet.
-    known_slots: Vec<u16>,
+    cached_slots: Vec<u16>,
 }
 
 impl<'a, 'b> Writer<'a, 'b> {
@@ -100,7 +100,7 @@ impl<'a, 'b> Writer<'a, 'b> {
     /// table is built and every string is written in full.
     pub fn new(to: &'b mut Vec<u8>, expected: usize) -> Writer<'a, 'b> {
         let slots = if expected < MIN_TEXTS_FOR_TABLE { 0 } else { (2 * expected).next_power_of_two().min(MAX_SLOTS) };
-        Writer { to, texts: Vec::new(), slots: vec![0; slots], known_slots: Vec::new() }
+        Writer { to, texts: Vec::new(), slots: vec![0; slots], cached_slots: Vec::new() }
     }
 
     /// Writes one byte.
@@ -140,6 +140,7 @@ impl<'a, 'b> Writer<'a, 'b> {
                 return self.number(FIRST + number);
             }
 
+            // A slot holds a 16-bit index. Once those run out, further strings are always written in full.
             if let Ok(number) = u16::try_from(self.texts.len()) {
                 *slot = number;
                 self.texts.push(coded.text);
@@ -155,10 +156,11 @@ impl<'a, 'b> Writer<'a, 'b> {
         let from_hash = || (text_hash(&coded) >> (u64::BITS - bits)) as usize;
         let Some(number) = coded.number() else { return from_hash() };
 
-        if number >= self.known_slots.len() {
-            self.known_slots.resize(number + INLINE_TEXTS, 0);
+        if number >= self.cached_slots.len() {
+            // Add a few spare entries, so that the next strings need no resize.
+            self.cached_slots.resize(number + INLINE_TEXTS, 0);
         }
-        let known = &mut self.known_slots[number];
+        let known = &mut self.cached_slots[number];
         if *known == 0 {
             *known = from_hash() as u16 + 1;
         }

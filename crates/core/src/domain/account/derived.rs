@@ -29,7 +29,8 @@ use crate::domain::seat::event::SeatEvent;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// A lapsed login ends after a whole period of this length without a seat. A job may be suspended for days.
+/// A lapsed login is extended by this period at a time, and ends after a whole period without a seat. The period is
+/// long because a scheduler may suspend a job for days.
 pub const LAPSED_PERIOD_MS: u64 = 7 * 24 * 3_600_000;
 
 /// A login's seats and queue entries of one type.
@@ -48,7 +49,7 @@ pub struct JobLogin {
     /// The demand by seat type. An empty name stands for a request without a type.
     demands: BTreeMap<Name, Demand>,
     is_lapsed: bool,
-    /// True if one of its seats has ended in the current period.
+    /// True if one of its seats has ended since the login was last extended by `LAPSED_PERIOD_MS`.
     had_seat: bool,
 }
 
@@ -190,11 +191,12 @@ fn token_of(state: &State, credential: Credential) -> Option<&Token> {
     state.accounts.tokens.get(id)
 }
 
-/// Returns true if a lapsed token may send a command. A seat token is also limited to its own seat elsewhere.
+/// Returns true if a lapsed token may send a command. A seat token passes for any seat here, because
+/// `seat_token::check` limits it to its own.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other commands are refused")]
 fn is_for_own_seats(state: &State, token: &Token, intent: &Intent) -> bool {
     let derived = &state.accounts.derived;
-    // A client must be able to learn that its seat has ended.
+    // A seat that no longer exists also passes, so that the client is told that it has ended.
     let is_own = |seat: u64| {
         token.kind == TokenKind::Seat
             || derived.asker_of(seat) == Some(token.id)
@@ -207,6 +209,7 @@ fn is_for_own_seats(state: &State, token: &Token, intent: &Intent) -> bool {
         )
         | Command::Job(JobCommand::Close { session: id, .. }) => is_own(*id),
         Command::Seat(SeatCommand::Checkout { request, .. }) => match deduplication::token_of_key(state, intent) {
+            // This is a retry, and an earlier request with the same idempotency key has created `seat`.
             Some(seat) => is_own(seat),
             None => derived.logins.get(&token.id).is_some_and(|login| login.may_ask_again(request.seat_type.as_ref())),
         },
@@ -283,7 +286,7 @@ pub(in crate::domain) fn track(state: &mut State, record: &Record) {
     }
 
     let Some(seat_token) = seat_token else { return };
-    // A seat token that replaces itself keeps its source.
+    // If the request was made with the seat's own token, the source that is already recorded stays.
     if matches!(source, Some((_, TokenKind::Seat))) {
         return;
     }

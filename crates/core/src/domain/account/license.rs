@@ -153,14 +153,14 @@ pub fn seats(state: &State) -> Option<AccountSeats> {
     })
 }
 
-/// Returns true if an account takes a seat: it is enabled, belongs to a person, and may not manage users or install
+/// Returns true if an account takes a seat: it is enabled, is not bound to a slave, and may not manage users or install
 /// licenses.
 #[must_use]
 pub fn takes_seat(state: &State, name: &str, user: &User) -> bool {
     !user.disabled && is_licensed(state, name, user)
 }
 
-/// Returns true if an account takes a seat while it is enabled: it belongs to a person, and may not manage users or
+/// Returns true if an account takes a seat while it is enabled: it is not bound to a slave, and may not manage users or
 /// install licenses.
 #[must_use]
 pub fn is_licensed(state: &State, name: &str, user: &User) -> bool {
@@ -193,7 +193,7 @@ pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<
     events.iter().for_each(|event| evolve(&mut after, event));
     let taken = state.accounts.seats_taken;
     let taken_after = after.accounts.seats_taken;
-    if taken_after <= taken.max(seats.total) {
+    if taken_after <= taken || taken_after <= seats.total {
         return Ok(());
     }
     Err(Refusal::NoAccountSeat { taken, seats: seats.total })

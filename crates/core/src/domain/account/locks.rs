@@ -14,7 +14,8 @@ pub struct Locks {
     ends: Map<(Name, Name), Moment>,
     deadlines: Set<(Moment, Name, Name)>,
 
-    // The fields below are checkpointed in separate chunks, and are empty under the first release's rules.
+    // The fields below are checkpointed in separate chunks, and stay empty until the cluster is upgraded to a rules
+    // version that can unlock users.
     /// The start of each lockout.
     #[serde(skip)]
     begun: Map<(Name, Name), LockOutStart>,
@@ -83,7 +84,7 @@ impl Locks {
         })
     }
 
-    /// Users that were unlocked, with a number that grows each time.
+    /// Returns the journal position at which each user was last unlocked.
     #[must_use]
     pub fn unlocked(&self) -> &Map<Name, u64> {
         &self.unlocked

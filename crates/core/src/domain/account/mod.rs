@@ -70,8 +70,8 @@ pub(super) fn decide(state: &State, intent: &Intent, command: &UserCommand) -> R
     Ok(events)
 }
 
-/// Returns true if a command may increase the number of accounts that take a seat. A change of a role or group does so
-/// when it turns administrators into ordinary accounts.
+/// Returns true if a command may increase the number of accounts that count against an account license. Administrators
+/// do not count, so taking their rights away through a role or group can increase it too.
 fn adds_accounts(command: &UserCommand) -> bool {
     match command {
         UserCommand::CreateUser { .. }
@@ -103,7 +103,8 @@ fn decide_command(state: &State, intent: &Intent, command: &UserCommand) -> Resu
             Ok(events)
         }
         UserCommand::EditUser { name, roles, disabled, slave, source } => {
-            // `edit_user` skips this check if it only disables the account, and it does not see the source.
+            // Changing `source`, the license server that the user may report on, requires all of that user's rights.
+            // `edit_user` does not know of this change, and might skip the check.
             if source.is_some() {
                 check_not_above(state, intent, name, find_user(state, name)?)?;
             }
@@ -218,7 +219,7 @@ fn edit_user(
     slave: Option<&Option<SlaveId>>,
 ) -> Result<Vec<Event>, Refusal> {
     let before = find_user(state, name)?;
-    // Whoever may delete an account may also disable it.
+    // Deleting an account does not require having all of its rights, so merely disabling it does not either.
     let only_disables = disabled == Some(true) && slave.is_none() && roles.is_none_or(|roles| *roles == before.roles);
     if !(only_disables && state.rules.guards_accounts()) {
         check_not_above(state, intent, name, before)?;
@@ -243,13 +244,16 @@ fn edit_user(
         user.password_version += 1;
     }
 
-    // Enabling a user also ends their logins, because they may have been disabled under older rules.
+    // Enabling a user also ends their logins, because older rules versions did not end them when the user was disabled,
+    // and they must not become valid again.
     let ends_logins = state.rules.ends_logins_of_disabled_users() && user.disabled != before.disabled;
     let mut events = vec![Event::UserPut { name: name.clone(), user }];
     if ends_logins {
-        events.extend(end_logins(state, name, |_| false));
+        let keep_none = |_: &Token| false;
+        events.extend(end_logins(state, name, keep_none));
         if state.rules.tracks_access() {
-            events.extend(end_waiting(state, name, |_| true));
+            let select_all = |_: u64| true;
+            events.extend(end_waiting(state, name, select_all));
         }
     }
 
@@ -364,7 +368,8 @@ fn put_role(state: &State, intent: &Intent, name: &Name, rights: &Set<Right>) ->
 /// Refuses a change of a role that leaves nobody who may manage users.
 fn check_still_managed(state: &State, role: &Name, rights: &Set<Right>) -> Result<(), Refusal> {
     let mut after = state.clone();
-    role_put(&mut after, role, rights, false);
+    let builtin = false;
+    role_put(&mut after, role, rights, builtin);
     let holder =
         || state.accounts.users.iter().find(|(_, user)| user.roles.contains(role)).map(|(name, _)| name.clone());
     check_managed(&after, || holder().unwrap_or_default())
@@ -521,7 +526,7 @@ pub(super) fn tokens_ended(state: &mut State, ids: &[u64]) {
     debug_assert!(state.accounts.tokens.is_consistent(), "nothing is left of a token that ended");
 }
 
-/// Stores a role. Any account may have an existing role, so changing one recounts all account seats.
+/// Stores a role. Any account may have an existing role, so changing one recounts the accounts that need a license.
 pub(super) fn role_put(state: &mut State, name: &Name, rights: &Set<Right>, builtin: bool) {
     let before = state.accounts.roles.insert(name.clone(), Role { rights: rights.clone(), builtin });
     if before.is_some() {

@@ -21,7 +21,7 @@ pub enum Needs<'a> {
     System,
     /// Such a node, or a user with this right.
     SystemOr(Right),
-    /// The founding node of a prepared cluster, or a user with this right.
+    /// The node that creates a cluster from the files of `cluster prepare`, or a user with this right.
     FounderOr(Right),
     /// The owner of the command's object, or a user with this right.
     OwnerOr(Owner<'a>, Right),
@@ -71,8 +71,10 @@ pub(in crate::domain) fn check_credential(state: &State, intent: &Intent) -> Res
                     token.version == version
                         && token.user == intent.actor.user
                         && token.is_alive(state)
+                        // A token that is only kept for its seats may send no other commands.
                         && derived::allows(state, token, intent)
                 })
+                // The token of a seat whose session is closing may only read.
                 && !job::is_closing(state, intent.actor.credential)
         }
     };
@@ -86,7 +88,7 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
     seat_token::check(state, intent)?;
     restricted::check(state, intent)?;
 
-    let is_withheld =
+    let is_denied_to_seat_token =
         |right| seat_token::WITHHELD.contains(&right) && seat_token::seat_of(state, actor.credential).is_some();
     match intent.command.spec().needs {
         Needs::System if is_system => Ok(()),
@@ -96,7 +98,7 @@ pub(in crate::domain) fn check(state: &State, intent: &Intent) -> Result<(), Ref
         Needs::FounderOr(_) if is_system && state.rules.founder_creates_tickets() => Ok(()),
         Needs::OwnerOr(owner, _) if !is_system && owner.find(state) == Some(&actor.user) => Ok(()),
         Needs::Right(right) | Needs::SystemOr(right) | Needs::FounderOr(right) | Needs::OwnerOr(_, right) => {
-            let is_allowed = !is_system && !is_withheld(right) && has_right(state, &actor.user, right);
+            let is_allowed = !is_system && !is_denied_to_seat_token(right) && has_right(state, &actor.user, right);
             if is_allowed { Ok(()) } else { Err(Refusal::NotAllowed { needs: right }) }
         }
     }

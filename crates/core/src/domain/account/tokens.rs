@@ -21,7 +21,8 @@ pub struct Tokens {
     /// Number of job logins per user.
     #[serde(skip)]
     job_logins: Map<Name, usize>,
-    /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`].
+    /// The deadlines of the API tokens that were issued for longer than [`NOTICE_MS`]. Only these cause a warning
+    /// before they expire.
     #[serde(skip)]
     long_lived: Set<(Moment, u64)>,
     /// The last recorded use of each token, by id. Checkpointed in separate chunks.
@@ -115,7 +116,7 @@ impl Tokens {
             self.deadlines.remove(&(before.expires, before.id));
             self.long_lived.remove(&(before.expires, before.id));
         } else {
-            self.count(&token, true);
+            self.update_count(&token, |count| count + 1);
         }
 
         self.by_hash.insert(token.hash, token.id);
@@ -135,19 +136,18 @@ impl Tokens {
         self.deadlines.remove(&(token.expires, id));
         self.long_lived.remove(&(token.expires, id));
         self.last_used.remove(&id);
-        self.count(&token, false);
+        self.update_count(&token, |count| count.saturating_sub(1));
         Some(token)
     }
 
-    /// Adds a token to its user's count, or subtracts it.
-    fn count(&mut self, token: &Token, added: bool) {
+    /// Applies `change` to the owner's count for this kind of token.
+    fn update_count(&mut self, token: &Token, change: impl FnOnce(usize) -> usize) {
         let counts = match token.kind {
             TokenKind::Seat => return,
             TokenKind::Job => &mut self.job_logins,
             TokenKind::Session | TokenKind::Api | TokenKind::Restricted => &mut self.counts,
         };
-        let count = counts.get(&token.user).copied().unwrap_or(0);
-        let count = if added { count + 1 } else { count.saturating_sub(1) };
+        let count = change(counts.get(&token.user).copied().unwrap_or(0));
         if count == 0 {
             counts.remove(&token.user);
         } else {

@@ -198,7 +198,7 @@ pub enum UserCommand {
         roles: Set<Name>,
         /// The only slave that the user may report for.
         slave: Option<SlaveId>,
-        /// The only source that the user may report on.
+        /// The only source (a monitored license server) that the user may report on.
         source: Option<Name>,
     },
     /// Changes a user. Absent fields are left unchanged.
@@ -210,7 +210,7 @@ pub enum UserCommand {
         disabled: Option<bool>,
         /// The only slave that the user may report for; `Some(None)` lifts the limit.
         slave: Option<Option<SlaveId>>,
-        /// The only source that the user may report on; `Some(None)` lifts the limit.
+        /// The only source (a monitored license server) that the user may report on; `Some(None)` lifts the limit.
         source: Option<Option<Name>>,
     },
     /// Changes a password: the user's own, or anybody's with [`Right::ManageUsers`].

@@ -25,7 +25,7 @@ pub const MAX_GROUP_MEMBERS: usize = 5_000;
 pub(super) const MAX_GROUPS_PER_USER: usize = 100;
 /// Maximum number of members that one command adds or removes. The rights of each are compared with the actor's.
 pub const MAX_MEMBER_CHANGES: usize = 1_000;
-// A membership change visits every member and every user who may manage users, so both numbers have to be limited.
+// A group cannot have more members than there are users.
 const _: () = assert!(MAX_GROUP_MEMBERS <= MAX_USERS);
 
 /// A group of users.
@@ -110,7 +110,8 @@ impl UserGroups {
     }
 }
 
-/// Creates or replaces a group. Since rules version 9, the people whom its links admit stay in it.
+/// Creates or replaces a group. Since rules version 9, a member who is missing from `members` stays if they may be in
+/// one of the identity provider's groups that are linked to this group.
 pub(in crate::domain) fn put(
     state: &State,
     intent: &Intent,
@@ -138,9 +139,9 @@ pub(in crate::domain) fn put(
 
     let joined = members.iter().filter(|member| !before.members.contains(*member)).cloned().collect();
     let links = people::Links::new(&state.accounts.oidc.links_of(name));
-    let is_linked = |member: &Name| state.rules.tracks_access() && links.admit(state, member) != Some(false);
+    let may_be_linked = |member: &Name| state.rules.tracks_access() && links.admit(state, member) != Some(false);
     let left =
-        before.members.iter().filter(|member| !members.contains(*member) && !is_linked(member)).cloned().collect();
+        before.members.iter().filter(|member| !members.contains(*member) && !may_be_linked(member)).cloned().collect();
     let change = MemberChange { joined, left, members_before: before.members.len() };
     events.extend(change_members(state, intent, name, change)?);
 

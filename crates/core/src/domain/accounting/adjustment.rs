@@ -118,7 +118,7 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
     check_text("index", index.as_deref().unwrap_or_default(), MAX_INDEX_CHARS)?;
     check_range("the day's number", day.0.into(), first_day(state).0.into(), state.calendar.today.0.into())?;
 
-    // Late usage can be subtracted like any other.
+    // Adjustments may subtract at most what was reported, which includes late usage.
     let mut reported = volume::on(state, day).unwrap_or_default();
     add_changes(state, late_changes(state, day, day).collect(), &mut reported);
     let pool = name.as_ref().map(|name| find_pool(state, name, day, &reported)).transpose()?;
@@ -126,9 +126,10 @@ pub(in crate::domain) fn adjust(state: &State, request: &AdjustUsage) -> Result<
 
     let others = of_pool(state, day, pool).filter(|other| other.target != target);
     let total = others.map(|other| other.bytes).fold(bytes, i64::saturating_add);
+    let subtracted_bytes = total.min(0).unsigned_abs();
     check_range(
         "the bytes that all adjustments subtract from this pool and day",
-        total.min(0).unsigned_abs(),
+        subtracted_bytes,
         0,
         reported.bytes_of(pool),
     )?;
@@ -179,7 +180,8 @@ pub(in crate::domain) fn forget_old(state: &mut State) {
     }
 }
 
-/// Moves adjustments along with the usage of wrongly dated days.
+/// Corrects the dates of adjustments for days that were closed under a wrong clock. Those that then share a target are
+/// added up.
 pub(super) fn redate(accounting: &mut Accounting, wrong: WrongDays) {
     for (_, adjustment) in std::mem::take(&mut accounting.adjustments) {
         let mut moved = Arc::unwrap_or_clone(adjustment);

@@ -17,7 +17,8 @@ use crate::domain::seat::{history, queue};
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-/// The longest time between two readings of a source that still counts as watched. It allows for an hourly job.
+/// A source counts as `watched` all day if its readings are at most this far apart. That is long enough for an agent
+/// that runs once an hour.
 const MAX_READING_GAP_MS: u64 = 2 * 3_600_000;
 
 /// The demand of one day.
@@ -36,7 +37,8 @@ pub struct DayDemand {
 /// The demand for one seat type on one day.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TypeDemand {
-    /// True if the type was measured all day. Requests for a type that does not exist are not counted.
+    /// True if the type was measured all day. It is false if a request was refused because the type did not exist at
+    /// the time, since such demand is not counted.
     pub is_whole: bool,
     /// The most seats that were held or reserved at once.
     pub seats: u64,
@@ -141,7 +143,8 @@ pub(in crate::domain) fn refused(state: &mut State, user: &Name, refusal: &Refus
     }
 }
 
-/// Counts those of the ending sessions that are still in the queue, unless a limit or an access list kept them there.
+/// Counts a denial for each of these ids that leaves the queue without a seat, unless it was waiting because of a limit
+/// or an access list.
 pub(in crate::domain) fn sessions_ending(state: &mut State, ids: &[u64]) {
     for id in ids {
         if let Some(entry) = state.seats.queue_entries.get(id).cloned()
@@ -160,7 +163,7 @@ fn denied(state: &mut State, seat_type: &Name, user: &Name) {
     });
 }
 
-/// Keeps the entry of a pool that is about to be deleted, because its usage still counts for the day.
+/// Keeps the `set_aside` entry of a pool that is about to be deleted, because its usage still counts for the day.
 pub(in crate::domain) fn pool_ending(state: &mut State, name: &Name) {
     let Some(pool) = state.pools.by_name.get(name).filter(|pool| pool.quota == Quota::Max) else { return };
     let uid = pool.uid;

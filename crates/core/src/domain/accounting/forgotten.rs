@@ -68,7 +68,8 @@ fn note_discarded(state: &mut State, key: u16, at: Moment) {
     }
 }
 
-/// Starts the record in a cluster that may already have removed slaves.
+/// Begins tracking discarded numbers. Earlier removals were not recorded, so if the cluster has ever had slaves, any
+/// number up to now may have been discarded.
 pub(in crate::domain) fn start(state: &mut State) {
     if state.placements.histories.has_had_slaves() {
         state.accounting.forgotten.all = state.now;
@@ -86,8 +87,8 @@ pub(in crate::domain) fn slave_removed(state: &mut State, slave: &Slave) {
     }
 }
 
-/// Returns true if a report for a day that is not final was counted before its slave was removed. Later usage never
-/// matches, so a new machine can reuse the id and its sequence numbers.
+/// Returns true if a report for a day that is not final was counted before its slave was removed. Usage from the day of
+/// the removal or later never matches, so a new machine can reuse the id and its sequence numbers.
 #[inline]
 pub(in crate::domain) fn was_counted(state: &State, report: &ReportRef<'_>, sequence: u64) -> bool {
     let Some(time) = report.time else { return false };
@@ -110,7 +111,8 @@ pub(in crate::domain) fn forget_old(state: &mut State) {
     *removed = std::mem::take(removed).into_iter().filter(|(_, one)| one.used_before > final_before).collect();
 }
 
-/// Records the closed epoch that a slave discards, if any, when it closes another.
+/// Must be called before a slave closes an epoch. If its list of closed epochs is full, records that the oldest one is
+/// discarded.
 pub(in crate::domain) fn epoch_closing(state: &mut State, id: &str) {
     let Some(slave) = state.slaves.get(id) else { return };
     if slave.closed_epochs.len() >= MAX_CLOSED_EPOCHS {
@@ -131,16 +133,15 @@ pub(in crate::domain) fn time_back(state: &mut State) {
 /// Returns true if the cluster would recognize every report of this epoch that it has counted at `since` or later.
 pub(in crate::domain) fn remembers(state: &State, id: &str, epoch: &str, since: Moment) -> bool {
     let forgotten = &state.accounting.forgotten;
-    let was_never_removed = forgotten.get(slave_key(id)) < since;
-    let Some(slave) = state.slaves.get(id) else { return was_never_removed };
+    let no_removal_since = forgotten.get(slave_key(id)) < since;
+    let Some(slave) = state.slaves.get(id) else { return no_removal_since };
 
     // A slave keeps the hashes of a limited number of closed epochs, so this epoch may have been dropped from a full
     // list. An epoch that is still listed is not safe either, because an earlier report of the same batch can drop it.
     let hash = epoch_hash(epoch);
-    let was_never_displaced =
-        slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;
-    let remembers_epoch = was_never_displaced && !slave.closed_epochs.contains(&hash);
+    let not_dropped_since = slave.closed_epochs.len() < MAX_CLOSED_EPOCHS || forgotten.get(epoch_key(id, hash)) < since;
+    let remembers_epoch = not_dropped_since && !slave.closed_epochs.contains(&hash);
 
-    let remembers_slave = was_never_removed || slave.first_report < since;
+    let remembers_slave = no_removal_since || slave.first_report < since;
     remembers_epoch && remembers_slave
 }

@@ -28,7 +28,7 @@ const MAX_STORED_BYTES_FOR_REFUSALS: usize = MAX_STORED_BYTES / 2;
 const ENTRY_BYTES: usize = 64;
 /// The index that stands for those which were not stored individually.
 pub const OTHER_INDEX: &str = "(other)";
-/// The fingerprint of that placeholder entry for refusals. No report has it.
+/// The fingerprint of the entry that stands for a day's refusals that were not stored individually. No report has it.
 const OTHER_REFUSALS: u64 = 0;
 
 /// The late usage of a pool and an index on one day.
@@ -102,7 +102,7 @@ impl LateUsage {
         }
     }
 
-    /// Moves entries along with the usage of wrongly dated days.
+    /// Corrects the dates of entries for days that were closed under a wrong clock.
     pub(super) fn redate(&mut self, wrong: WrongDays) {
         let old = std::mem::take(self);
         for (_, mut counted) in old.counted {
@@ -219,7 +219,7 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
     let now = state.now;
     match &event.report.status {
         ReportStatus::Late(_) => state.accounting.late_usage.count(event, now),
-        // A day that is not kept is unknown in any case.
+        // A refusal marks its day as incomplete, which is pointless for a day whose totals are no longer stored.
         ReportStatus::Refused(reason) if event.day >= volume::first_day(state) => {
             state.accounting.late_usage.refuse(event, reason, now);
         }
@@ -227,7 +227,8 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
     }
 }
 
-/// Drops the refusals of a pool on a day. Without this, any reporter could keep a day unknown forever.
+/// Drops the refusals of a pool on a day. This happens when an operator adjusts them. Otherwise, one refused report
+/// would leave the day incomplete forever.
 pub(super) fn settle(state: &mut State, day: Day, pool: Option<PoolUid>) {
     let of_pool = refused(state, day, day).filter(|refused| refused.pool == pool);
     let fingerprints: Vec<u64> = of_pool.map(|refused| refused.fingerprint).collect();

@@ -48,7 +48,7 @@ pub struct Accounting {
     open_demand: Option<Arc<OpenDemand>>,
     /// The days of which a part is missing.
     lost: Archive<()>,
-    /// The time of a restore, until the day of its backup is closed.
+    /// The time at which the cluster was restored. It is cleared when the day on which the backup was made is closed.
     restored_at: Option<Moment>,
     adjustments: Map<Target, Arc<Adjustment>>,
 

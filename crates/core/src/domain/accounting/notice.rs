@@ -39,7 +39,8 @@ pub enum NoticeKind {
     Unreadable,
     /// The subject is a log of which a part can no longer be counted.
     Gap,
-    /// The subject is the epoch of a new state directory, which has counted content from before its creation.
+    /// An agent with a new state directory has counted old log content, perhaps for the second time. The subject is its
+    /// epoch, the name of its series of report numbers.
     ExistingContent,
     /// The subject is the name of a host whose agent reports under another id.
     HostName,
@@ -94,7 +95,7 @@ pub struct StoredNotice {
     pub notice: Notice,
     /// The days for which an operator has adjusted the slave's pool since they were reported.
     pub settled: BTreeSet<Day>,
-    /// The account that sent the notice last, and is charged for it.
+    /// The account that sent the notice last, and against whose limit it counts.
     account: Name,
 }
 
@@ -128,7 +129,7 @@ impl Notices {
         self.counts_by_account.get(account).copied().unwrap_or(0)
     }
 
-    /// Moves notices along with the usage of wrongly dated days.
+    /// Corrects the dates in notices for days that were closed under a wrong clock.
     pub(super) fn redate(&mut self, wrong: WrongDays) {
         for (_, stored) in self.by_key.clone() {
             let mut moved = Arc::unwrap_or_clone(stored);
@@ -183,14 +184,15 @@ pub fn all(state: &State) -> impl Iterator<Item = &StoredNotice> {
 pub(in crate::domain) fn report(state: &State, account: &Name, request: &ReportNotices) -> Result<Vec<Event>, Refusal> {
     request.check()?;
     let notices = &state.accounting.notices;
-    let own_key = |key: &NoticeKey| {
+    let permitted_key = |key: &NoticeKey| {
         let slave = known_as(state, &key.slave);
         scope::may_report_for(state, account, &slave).then(|| NoticeKey { slave, ..key.clone() })
     };
 
-    // A gap is permanent, so only an operator can settle it.
+    // An agent can only withdraw notices about conditions that can end. Gaps and existing content are permanent, so an
+    // operator must settle them.
     let mut events: Vec<Event> = Vec::new();
-    for key in request.withdrawn.iter().filter_map(own_key) {
+    for key in request.withdrawn.iter().filter_map(permitted_key) {
         let kind = notices.by_key.get(&key).map(|stored| stored.notice.kind);
         if matches!(kind, Some(NoticeKind::Unreadable | NoticeKind::HostName)) {
             events.push(NoticeEvent::Withdrawn { key }.into());
@@ -199,7 +201,7 @@ pub(in crate::domain) fn report(state: &State, account: &Name, request: &ReportN
 
     let mut changed = BTreeMap::new();
     for sent in &request.current {
-        if let Some(key) = own_key(&sent.key)
+        if let Some(key) = permitted_key(&sent.key)
             && let Some(notice) = relevant_part(state, Notice { key, ..sent.clone() })
             && notices.by_key.get(&notice.key).is_none_or(|stored| stored.notice != notice)
         {
@@ -236,6 +238,7 @@ fn relevant_part(state: &State, mut notice: Notice) -> Option<Notice> {
         if !epochs.iter().any(|epoch| epoch.name != *subject && epoch.last >= *since) {
             return None;
         }
+        // The content was counted on the notice's last day, so only that day is in doubt.
         notice.from = notice.to;
     }
     Some(notice)

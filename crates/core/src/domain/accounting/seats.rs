@@ -1,6 +1,6 @@
 //! Measures how long seats are held: by user, by user group, and by the number of seats that are held at once.
 //!
-//! A checkout updates two counters and a release three. The time of sessions that are still open is added when the day
+//! A session's time is added to its user when it ends. The time of sessions that are still open is added when the day
 //! is closed or read.
 //!
 //! For example, Ann holds a seat from 9:00 to 12:00, and Bob from 11:00 to 13:00. By user, that is 3 hours and 2 hours.
@@ -36,6 +36,7 @@ impl Unit {
     /// Returns how many units an existing session counts as.
     fn of(self, state: &State, session: &Session) -> u64 {
         match self {
+            // This is 1, unless the session takes several seats from another license server.
             Unit::Seats => state.seats.evidence.weight_of(session.id).seats(),
             Unit::Workers => session.workers,
         }
@@ -66,7 +67,7 @@ pub struct SeatTime {
 pub struct TypeTime {
     /// The number of seats that were licensed for the day.
     pub licensed: u64,
-    /// The time for which each number of seats was held, except for 0.
+    /// Pairs of a number of seats above 0 and the time for which exactly that many were held.
     pub levels: Vec<(u64, u64)>,
     pub users: Vec<(Name, u64)>,
     /// The time of all users who were in exactly these groups.

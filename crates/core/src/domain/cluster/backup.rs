@@ -38,7 +38,7 @@ pub struct Backups {
     pub last: Option<Backup>,
     /// The most recent scheduled backup.
     pub last_scheduled: Option<Backup>,
-    /// The verified backup with the latest records.
+    /// The successful backup that reaches furthest into the journal.
     pub good: Option<Backup>,
     /// The last record and end time of each successful scheduled backup that is still kept, oldest first.
     pub kept: Vec<(u64, Moment)>,
@@ -68,7 +68,7 @@ impl Backups {
         self.kept.first().map(|(seq, _)| *seq)
     }
 
-    /// Returns when the last verified backup ended. If there is a schedule, only scheduled backups count. Times after
+    /// Returns when the last successful backup ended. If there is a schedule, only scheduled backups count. Times after
     /// `now` come from a wrong clock and are ignored.
     #[must_use]
     pub fn last_success(&self, now: Moment) -> Option<Moment> {
@@ -130,7 +130,7 @@ pub struct ChangeSchedule {
 pub enum BackupCommand {
     /// Starts a scheduled backup, unless another node is already making one.
     Begin { node: u64 },
-    /// A backup has ended, scheduled or not. [`Backup::ended`] is set here.
+    /// A backup has ended, scheduled or not. The sender's [`Backup::ended`] is replaced with the cluster's time.
     End(Backup),
 }
 

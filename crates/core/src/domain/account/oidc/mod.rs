@@ -70,7 +70,8 @@ impl GroupLink {
     }
 }
 
-/// The holder of an ID token. The issuer and the subject identify them; the provider is only the nodes' name for it.
+/// The holder of an ID token. The issuer and the subject identify them. `provider` is only the name that the nodes'
+/// configuration gives to the issuer.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Identity {
     pub provider: Name,
@@ -93,14 +94,15 @@ pub enum OidcCommand {
     SetTrust {
         user: Name,
         rules: Vec<TrustRule>,
-        /// The rules that are broad on purpose. If this is absent, the remaining rules keep their marks.
+        /// The rules that are broad on purpose. If this is absent, each rule that stays is still marked as intended if
+        /// it was before.
         intended: Option<Vec<TrustRule>>,
     },
     /// Replaces a user group's links.
     SetLinks { group: Name, links: Vec<GroupLink> },
     /// Creates a login for the actor.
     SignIn(Box<SignIn>),
-    /// Makes an existing account a person's.
+    /// Ties an existing account to an identity, whose holder then signs in to it through the provider.
     Attach { user: Name, identity: Box<Identity> },
     /// Moves all people of the issuer `from` to another one.
     MovePeople { from: Name, provider: Name, issuer: Name },
@@ -136,7 +138,7 @@ pub enum OidcEvent {
     SignedIn { user: Name, identity: Identity },
     /// These of a user's rules are broad on purpose. This and all later variants exist since rules version 9.
     TrustMarked { user: Name, rules: Vec<TrustRule> },
-    /// A provider has vouched for a person.
+    /// The groups that the provider has named for a person were recorded.
     Vouched { user: Name, voucher: Voucher },
     /// A disabled person has lost their account, and gets no new one.
     Banned { user: Name, identity: Identity },
@@ -382,11 +384,11 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
         return Ok(Vec::new());
     }
 
-    let removed: Set<Name> =
+    let providers_of_removed_links: Set<Name> =
         before.iter().filter(|link| !after.contains(*link)).map(|link| link.provider.clone()).collect();
     let remaining = people::Links::new(&after);
     let leaves = |user: &&Name| {
-        oidc.person(user).is_some_and(|person| removed.contains(&person.provider))
+        oidc.person(user).is_some_and(|person| providers_of_removed_links.contains(&person.provider))
             && remaining.admit(state, user) != Some(true)
     };
     let left: Vec<Name> = group.members.iter().filter(leaves).cloned().collect();
@@ -399,7 +401,8 @@ fn set_links(state: &State, intent: &Intent, name: &Name, links: &[GroupLink]) -
     Ok(events)
 }
 
-/// Refuses a credential that would let a person in without their provider, and for longer than it allows.
+/// Refuses if the account belongs to a person. A password, trust rule or unrestricted token would let them in even
+/// after their provider has withdrawn their access.
 pub(super) fn check_not_personal(state: &State, user: &Name) -> Result<(), Refusal> {
     match state.accounts.oidc.person(user) {
         Some(_) => Err(OidcRefusal::PersonalAccount { user: user.clone() }.into()),
@@ -407,7 +410,7 @@ pub(super) fn check_not_personal(state: &State, user: &Name) -> Result<(), Refus
     }
 }
 
-/// Allows a person only tokens that expire soon and cannot create their own successors.
+/// Allows a person only tokens that expire soon and cannot be used to create further tokens.
 pub(super) fn check_token(state: &State, user: &Name, kind: TokenKind, ttl_ms: u64) -> Result<(), Refusal> {
     if kind != TokenKind::Restricted {
         return check_not_personal(state, user);

@@ -17,7 +17,7 @@ use crate::domain::state::State;
 /// Maximum number of people who stay banned after their accounts were deleted.
 pub const MAX_BANS: usize = 100_000;
 
-/// A set of links, in the form in which people's groups are stored.
+/// A set of links, each as its provider and the hash of its group, because vouchers store only such hashes.
 pub(in crate::domain::account) struct Links(Set<(Name, Fingerprint)>);
 
 impl Links {
@@ -25,8 +25,8 @@ impl Links {
         Links(links.into_iter().map(|link| (link.provider.clone(), Fingerprint::of(&[&link.group]))).collect())
     }
 
-    /// Returns whether one of the links admits a user. The result is unknown for a person of a linked provider who has
-    /// not signed in under rules version 9.
+    /// Returns whether one of the links admits a user. Returns `None` if the person's provider is linked, but they have
+    /// no voucher because they last signed in before rules version 9.
     pub(in crate::domain::account) fn admit(&self, state: &State, user: &str) -> Option<bool> {
         let Some(Identity { provider, .. }) = state.accounts.oidc.person(user) else { return Some(false) };
         match state.accounts.oidc.vouchers.get(user) {
@@ -37,7 +37,7 @@ impl Links {
     }
 }
 
-/// Revokes the tokens of the people who lose their last link if a group is left with only the `remaining` ones.
+/// Revokes the tokens of the people whom no link of any group admits once this group has only the `remaining` links.
 pub(in crate::domain::account) fn end_unlinked(
     state: &State,
     group: &Name,
@@ -105,7 +105,8 @@ pub(super) fn attach(state: &State, intent: &Intent, name: &Name, identity: &Ide
     events.push(Event::UserPut { name: name.clone(), user });
     events.push(OidcEvent::PersonSet { user: name.clone(), identity: Some(identity.clone()) }.into());
 
-    // API tokens become a person's tokens, unless they were created by the account's previous person.
+    // API tokens become restricted and get the shorter lifetime that people are allowed. If the account belonged to
+    // another person, they are revoked instead. Logins are always revoked.
     let mut ids = Vec::new();
     for token in state.accounts.tokens.of_user(name).filter(|token| token.kind != TokenKind::Seat) {
         if token.kind.is_api() && oidc.person(name).is_none() {

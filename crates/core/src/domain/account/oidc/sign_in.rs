@@ -62,6 +62,7 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &SignIn) -> Result
             let mut events = sign_in_job(state, &user, request, rule)?;
             if state.rules.tracks_access() {
                 let claims = Vec::from_iter(claims.iter().copied().collect::<Set<Fingerprint>>());
+                // This is the id that `sign_in_job` has given to the new token. The event goes right after `SignedIn`.
                 let token = state.accounts.next_token;
                 events.insert(1, OidcEvent::JobAdmitted { user, token, claims, seat_types: seat_types.clone() }.into());
             }
@@ -179,7 +180,8 @@ fn revoke_access(state: &State, user: &Name) -> Vec<Event> {
     events
 }
 
-/// Returns an account without a password or roles. Names change hands, so an existing account is never taken over.
+/// Returns an account without a password or roles. An existing account of that name is never reused, because a provider
+/// can give a name to somebody else.
 fn new_account(state: &State, name: &Name) -> Result<Event, Refusal> {
     check_new_name(state.rules, "user", name)?;
     check_not_system(name)?;
@@ -201,7 +203,7 @@ fn new_account(state: &State, name: &Name) -> Result<Event, Refusal> {
     Ok(Event::UserPut { name: name.clone(), user })
 }
 
-/// Returns the events that make `wanted` the only linked groups that a user is in.
+/// Returns the events that add a user to the `wanted` groups, and remove them from all other groups that have links.
 fn memberships(state: &State, user: &Name, wanted: &Set<Name>) -> Result<Vec<Event>, Refusal> {
     let mut events = Vec::new();
     for name in state.accounts.oidc.links.keys() {

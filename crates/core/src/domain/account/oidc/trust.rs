@@ -23,8 +23,8 @@ use crate::domain::state::State;
 const MAX_CLAIMS: usize = 20;
 /// Claims that say nothing about who holds a token.
 const COMMON_CLAIMS: [&str; 5] = ["iss", "aud", "exp", "nbf", "iat"];
-/// Claims whose values a platform assigns to only one customer. The user who triggered a job, and a shared workflow that it
-/// calls, are not among them: both also occur in the projects of strangers.
+/// Claims whose values a platform assigns to only one customer. Claims that name the user who triggered a job, or a
+/// shared workflow that it calls, are deliberately omitted, because a stranger's project can have the same values.
 const IDENTIFYING_CLAIMS: &[&str] = &[
     "sub",
     // GitLab
@@ -106,6 +106,8 @@ impl TrustRule {
 
 /// Returns the plain name of a top-level claim that is written as a JSON pointer, and any other name unchanged.
 pub(super) fn canonical(name: &str) -> String {
+    // In a pointer, `~1` stands for `/` and `~0` for `~`, so `/a~1b` becomes `a/b`. A name that would then begin with
+    // `/` is left unchanged, because it would look like another pointer.
     match name.strip_prefix('/') {
         Some(plain) if !plain.contains('/') && !plain.starts_with("~1") => plain.replace("~1", "/").replace("~0", "~"),
         Some(_) | None => name.to_owned(),
@@ -157,7 +159,7 @@ fn end_logins(state: &State, user: &Name, before: &Set<TrustRule>, after: &Set<T
     let remaining: Vec<_> = after.iter().map(TrustRule::fingerprints).collect();
     let must_end = |token: &&Token| match derived.claims_of(token.id) {
         Some(claims) => !remaining.iter().any(|rule| rule.iter().all(|claim| claims.binary_search(claim).is_ok())),
-        // Before rules version 9, only the label said what had admitted a login.
+        // A login from before rules version 9 has no stored claims, but its label names the rule that admitted it.
         None => token.kind == TokenKind::Job && removed.contains(&token.label),
     };
     let ids: Vec<u64> = state.accounts.tokens.of_user(user).filter(must_end).map(|token| token.id).collect();
