@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 /// Maximum number of closed days for which a late report is still counted.
 pub const MAX_LATE_DAYS: usize = 3;
 
-/// A moment of cluster time: milliseconds since 1970-01-01T00:00:00Z. Never goes back within a log.
+/// A moment of cluster time: milliseconds since 1970-01-01T00:00:00Z. It only goes back if cluster time is explicitly
+/// set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Moment(pub u64);
 
@@ -39,7 +40,7 @@ impl Moment {
         Moment(self.0.saturating_sub(ms))
     }
 
-    /// Whole seconds since 1970, as most dialects write times.
+    /// Whole seconds since 1970, as most of the vendors' APIs write times.
     #[must_use]
     pub const fn seconds(self) -> u64 {
         self.0 / 1000
@@ -113,7 +114,7 @@ pub struct WrongDays {
 }
 
 impl WrongDays {
-    /// Returns the correct date of a closed day.
+    /// Returns the correct date of a closed day. It is yesterday at the latest, because the day has ended.
     #[must_use]
     pub fn right_date(self, day: Day) -> Day {
         if day < self.from { day } else { day.back(self.by).min(self.from.back(1)) }
@@ -168,20 +169,20 @@ impl Calendar {
         self.starts.windows(2).zip(1..).map(|(pair, back)| (self.today.back(back), pair[1], pair[0]))
     }
 
-    /// Returns the calendar at `at`, for which a leader computed `next`, perhaps in another time zone. Days that have
-    /// begun keep their start and their end, and the following day begins where the open one ends.
+    /// Advances this calendar to the time `at`. `next` is the leader's calendar for that time, and may use another time
+    /// zone. Days that have already begun keep their boundaries, so the following day begins at `self.ends`.
     #[must_use]
     pub fn continued(&self, at: Moment, next: &Calendar) -> Calendar {
         if at < self.ends || next.today <= self.today {
             return *self;
         }
 
-        // `starts[back]` is the start of the day that is `back` days before the new one. It belongs to a day that this
-        // calendar has, to the day that follows it, or to a later one.
-        let passed = (next.today.0 - self.today.0) as usize;
-        let starts = std::array::from_fn(|back| match back.checked_sub(passed) {
+        // `starts[back]` is the start of the day that is `back` days before the new one. The three arms handle a day up
+        // to `self.today`, the day right after it, and any later day.
+        let days_passed = (next.today.0 - self.today.0) as usize;
+        let starts = std::array::from_fn(|back| match back.checked_sub(days_passed) {
             Some(old_index) => self.starts[old_index],
-            None if back + 1 == passed => self.ends,
+            None if back + 1 == days_passed => self.ends,
             None => next.starts[back].max(self.ends),
         });
         Calendar { starts, ..*next }

@@ -53,7 +53,8 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
 }
 
 /// Decides a checkout that specifies no type. It gets the first type, by name, that has a free seat for this user. If
-/// there is none, the client is queued for the first type that it may wait for. Bound types must be named.
+/// there is none, the client is queued for the first type that it may wait for. Bound types are skipped, because a
+/// client must request them by name.
 fn decide_for_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
     let mut refusals = Vec::new();
     // Try every type without queueing first, so that the client does not wait while another type has a free seat.
@@ -91,9 +92,10 @@ fn decide_for_type(
     let name = &seat_type.name;
     let mut entry = admit(state, &intent.actor.user, request, seat_type)?;
 
-    // The index is active since rules version 11. Both functions call `allocate` below, and also consider the queue.
-    let allocate = if seats.index.is_active { queue::newcomer::allocate } else { queue::legacy::allocate };
-    let refusal = match allocate(seats, seat_type, &entry, request.queue, state.now) {
+    // Rules version 11 replaced the legacy queue, as `index.is_active` shows. Both functions call `allocate` below, and
+    // also consider the queue.
+    let allocate_in_turn = if seats.index.is_active { queue::newcomer::allocate } else { queue::legacy::allocate };
+    let refusal = match allocate_in_turn(seats, seat_type, &entry, request.queue, state.now) {
         Ok(allocation) => return Ok(taken(state, request, entry, allocation)),
         Err(refusal) => refusal,
     };
@@ -183,8 +185,10 @@ fn taken(state: &State, request: &Checkout, entry: QueueEntry, allocation: Alloc
 }
 
 /// Returns the session or queue entry that an earlier attempt of the same request received. It is found by the
-/// idempotency key or, if a node proposes the request again after deduplication has dropped it, by the token.
+/// idempotency key. If the cluster no longer remembers the request, it is found by the hash of the session's access
+/// token, which a resubmitted request repeats.
 fn earlier_checkout(state: &State, intent: &Intent, request: &Checkout) -> Option<u64> {
+    // For a checkout, the id that is remembered with the key is that of the session or queue entry.
     if let Some(id) = deduplication::token_of_key(state, intent) {
         return Some(id);
     }
@@ -278,7 +282,8 @@ fn need_of(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     Ok(Need { least, most: requested.min(seat_type.workers.max(least)) })
 }
 
-/// Like [`need_of`], for a type that waits for its renewal. A minimum of 0 stands for that of the renewed type.
+/// Like [`need_of`], for a type that waits for its renewal. A `least` of 0 means that the minimum is determined later,
+/// from the renewed license.
 fn need_of_expired(seat_type: &SeatType, request: &Checkout) -> Result<Need, Refusal> {
     let requested = request.workers.unwrap_or(0);
     check_range("workers", requested, 0, MAX_SEATS_PER_TERM)?;
@@ -326,8 +331,8 @@ pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
     }
 
     let unreserved = seat_type.count.saturating_sub(tally.held).saturating_sub(tally.held_back);
-    let with_workers = seat_type.workers.saturating_sub(tally.workers).checked_div(workers);
-    unreserved.min(with_workers.unwrap_or(u64::MAX))
+    let limit_by_workers = seat_type.workers.saturating_sub(tally.workers).checked_div(workers);
+    unreserved.min(limit_by_workers.unwrap_or(u64::MAX))
 }
 
 /// Finds a free seat of a type and its workers: on a reservation of one of these principals, or an unreserved seat.
@@ -382,8 +387,8 @@ fn allocate_bound(
     let reservation = reservation_of(seats, seat_type, principals);
     let unused = seats.free_bound_workers(&seat_type.name, now);
 
-    // A client may use the unreserved seats and its own reserved ones. Before rules version 9, when `evidence` is
-    // empty, it could use only one of the latter.
+    // A client may use the unreserved seats and its own reserved ones. Before rules version 9, which added `evidence`,
+    // one checkout could use at most one reserved seat.
     let own = if seats.evidence.types.contains_key(&seat_type.name) {
         bound_queue::reserved_for(seats, &seat_type.name, principals)
     } else {

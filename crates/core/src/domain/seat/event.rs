@@ -117,22 +117,24 @@ pub enum SeatEvent {
     Counted { seat_type: Name, count: Count },
     /// The last reading of a bound type became stale.
     CountExpired { seat_type: Name },
-    /// Like `Counted`, with the server's reservations and queue, and the sessions that it lists. This and all later
-    /// variants exist since rules version 9.
+    /// Like `Counted`, but also with the other server's reservations and queue, and the sessions whose programs it
+    /// lists as holders. This and all later variants exist since rules version 9.
     Assessed { seat_type: Name, count: Count, assessment: Box<Assessment> },
-    /// The job of a session has ended in this way. The session ends with the next event.
+    /// A client has reported how the job of its session ended. The session ends with the next event.
     Finished { id: u64, ending: Ending },
     /// The jobs of a bound type can use these reservations of its server.
     ReservationsNamed { seat_type: Name, reservations: Vec<Name> },
-    /// The session or queue entry of the previous event gets short leases. Since rules version 10.
+    /// The session or queue entry of the previous event has asked for a shorter lease than the default, so that a dead
+    /// client is noticed sooner. Since rules version 10.
     LeaseShortened { id: u64 },
     /// The order of a type's queue was set. This and all later variants exist since rules version 11.
     OrderSet { seat_type: Name, order: Order },
     /// The limit of a user or group was set; 0 removes it.
     LimitSet { seat_type: Name, principal: Principal, tokens: u64 },
-    /// A fair queue keeps its free seats for this entry, which stays first until it fits or may no longer start.
+    /// A queue in the fair order has begun to save up free seats for this entry. The entry stays first until enough are
+    /// free, or until a rule or limit forbids it to start.
     Chosen { id: u64 },
-    /// The queue entries of these users get no seats. The queue ends them with its next steps.
+    /// The waiting jobs of these users were cancelled or denied. Later `Ended` events remove them in batches.
     Dismissed {
         seat_type: Name,
         users: Vec<Name>,

@@ -36,16 +36,18 @@ use crate::domain::time::Moment;
 const MEMORY_MS: u64 = 24 * 3_600_000;
 /// Maximum number of remembered places. A job normally takes its place again at once.
 const MAX_PLACES: usize = 100_000;
-/// How often a refused job gets its place back. Only its client says that it was refused, so it must not stay first forever.
+/// Maximum number of times that a refused job gets its place back. The cluster cannot verify a refusal, so without a
+/// limit a client could stay first forever.
 const MAX_REQUEUES_IN_PLACE: u8 = 20;
-/// How long agents are asked for early readings after seats were withheld. An agent only hears of this with its next
-/// reading, so the period has to span the gaps in a series of short jobs.
+/// How long agents are asked to read more often after seats were withheld. An agent only learns of this when it sends
+/// its next reading, so the request must outlast the pauses between short jobs.
 const EARLY_READINGS_MS: u64 = 5 * 60_000;
 
 /// How a job has ended, if its client knows. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ending {
-    /// It has exited with code 0. Only rules version 9 take this as evidence, because scripts hide failures.
+    /// It has exited with code 0. Under rules version 9, this confirms the session. Later versions ignore it, because a
+    /// script may exit with 0 even though its program was refused.
     Succeeded,
     /// The server had no seat for it, and it will ask again.
     Refused,
@@ -54,12 +56,13 @@ pub enum Ending {
 }
 
 impl Ending {
-    /// Returns true if it matters that the job of this session has ended in this way.
+    /// Returns true if this ending must be recorded for the session `id`. Otherwise the seat is simply returned.
     pub(super) fn has_effect(self, state: &State, id: u64) -> bool {
         match self {
             Ending::Succeeded => legacy::trusts_exit_codes(state.rules),
             Ending::Refused => true,
-            // A proof names its session by id, so an id that may be in one is never given out again.
+            // Keeping the place would reuse the session's id. That is not allowed if the id may appear in a signed
+            // proof, as it does for a borrowed seat or one that a vendor's program verifies.
             Ending::Unused => {
                 let session = state.seats.sessions.get(&id);
                 session.is_some_and(|session| !session.borrowed) && !state.seats.covers.has_session(id)
@@ -88,13 +91,15 @@ impl Peak {
 pub struct TypeEvidence {
     /// The server's reservations that the type's jobs can use.
     pub usable: Vec<Name>,
-    /// The other idle reservations, which are part of [`Count::outside`](super::binding::Count::outside).
+    /// The idle seats in the server's other reservations. They are included in
+    /// [`Count::outside`](super::binding::Count::outside).
     pub reserved: u64,
-    /// The requests of others in the server's queue, which are also part of it.
+    /// The requests of others in the server's queue, which are also included in `Count::outside`.
     pub queued: u64,
-    /// A reservation is not listed while its owners use it, but jobs still cannot get its seats.
+    /// The recent maximum of `reserved`. The server does not list a reservation while its owners use it, but jobs still
+    /// cannot get its seats.
     pub peak_reserved: Peak,
-    /// The issued seats fall while one of several servers is down.
+    /// The recent maximum of the server's total seats. The current total drops while one of several servers is down.
     pub peak_issued: Peak,
     /// The seats that are not granted until a reading that began at or after `doubted`.
     pub withheld: u64,
@@ -143,16 +148,18 @@ impl Place {
     }
 }
 
-/// Empty before rules version 9. From then on, it has every bound type, and their sessions that started since.
+/// The evidence about all bound types and their sessions. It omits sessions that began before rules version 9.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Evidence {
     pub types: Map<Name, TypeEvidence>,
     pub sessions: Map<u64, SessionEvidence>,
-    /// The places, with the times at which they were left. Since rules version 11, licensed types have them too.
+    /// The places, with the times at which their jobs returned their seats. Since rules version 11, licensed types have
+    /// them too.
     places: Map<Place, Moment>,
     /// How often the place of each session id has been kept after a refusal.
     requeues: Map<u64, u8>,
-    /// The sessions and queue entries whose clients have asked for short leases (since rules version 10).
+    /// The sessions and queue entries whose clients have asked for a shorter lease than the default (since rules
+    /// version 10).
     pub short_leases: Set<u64>,
 }
 
@@ -186,7 +193,7 @@ impl Evidence {
         }
     }
 
-    /// Returns the weight that a new session gets. It keeps that weight, even if its type is unbound.
+    /// Returns the number of seats that a new session counts as. It stays the same even if the type is unbound later.
     pub(in crate::domain) fn weight_of_new(&self, session: &Session) -> Weight {
         if self.types.contains_key(&session.seat_type) { Weight::of_workers(session.workers) } else { Weight::ONE }
     }
@@ -251,7 +258,8 @@ impl Evidence {
         evidence.queued = assessment.queued;
         evidence.peak_issued.update(issued, assessment.began);
 
-        // No more reservations can be in use than there are seats checked out.
+        // A reserved seat is either idle or checked out. If the peak exceeds the sum of both, reservations were
+        // removed.
         evidence.peak_reserved.value = evidence.peak_reserved.value.min(assessment.reserved + assessment.checked_out);
         evidence.peak_reserved.update(assessment.reserved, assessment.began);
 
@@ -365,7 +373,7 @@ pub(super) fn session_ended(seats: &mut Seats, session: &Session, now: Moment) {
     }
 }
 
-/// Returns a copy in which no seats of this type are withheld, or `None` if none are.
+/// Returns a copy in which no seats of this type are withheld, or `None` if that is already the case.
 pub(super) fn without_withheld(seats: &Seats, seat_type: &Name) -> Option<Seats> {
     if seats.evidence.types.get(seat_type)?.withheld == 0 {
         return None;

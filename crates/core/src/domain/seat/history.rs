@@ -3,8 +3,8 @@
 //! A checkout that is later served from the queue is not a denial: it counts as queued and served. Denials are
 //! checkouts that were refused outright, and clients that left the queue without a seat.
 //!
-//! Advice on renewals takes any wait as a sign that seats are short. So a job that waits at a limit does not count as
-//! queued or waiting, and if it gives up there, it counts as refused by a rule.
+//! Advice on renewals takes any wait as a sign that seats are short. A job that waits only because its user or group
+//! has reached a limit therefore does not count as queued or waiting. If it gives up, it counts as refused by a rule.
 
 use std::sync::Arc;
 
@@ -59,7 +59,8 @@ pub struct SeatDay {
     pub peak_workers: u64,
     /// Maximum number of clients in the queue at a time.
     pub peak_waiting: u64,
-    /// Seats that licenses granted for the day. On the current day, and before rules version 7: at its last change.
+    /// Seats that licenses granted for the day. For the current day, and before rules version 7, this is the number at
+    /// the time of the entry's last update.
     pub count: u64,
     /// Total time for which the ended sessions were held.
     pub held_ms: u64,
@@ -118,9 +119,9 @@ pub(in crate::domain) fn keep_counts(state: &mut State) {
     }
 }
 
-/// Returns the entry in which to count the end of a session with these `workers`, or of a queue entry (`None`). If the
-/// session or queue entry ended before today, it is counted on its last day and subtracted from today's peaks, which
-/// wrongly included it.
+/// Returns the statistics in which to count the end of a session or queue entry. `workers` is the session's number of
+/// workers, or `None` for a queue entry. If the session or queue entry ended before today, it is counted on its last
+/// day and subtracted from today's peaks, which wrongly included it.
 pub(super) fn day_of_end<'a>(
     seats: &'a mut Seats,
     today: Day,
@@ -187,7 +188,7 @@ pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
 pub(in crate::domain) fn denied_type(refusal: &Refusal) -> Option<&Name> {
     let (seat_type, counter) = counter_of(refusal)?;
 
-    // Count the refusal on an empty day, so that `true_denials` remains the only list of these counters.
+    // Count the refusal on a blank day and ask `true_denials`, to avoid repeating its list of counters here.
     let mut day = SeatDay::default();
     *counter(&mut day) = 1;
     (day.true_denials() > 0).then_some(seat_type)

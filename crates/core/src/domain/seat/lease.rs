@@ -59,6 +59,7 @@ pub fn own_session<'a>(state: &'a State, actor: &Actor, id: u64) -> Result<&'a S
         return Err(Refusal::SeatTokenOnly { id: own.id });
     }
     match find_own(state, actor, id)? {
+        // A CI job's expired login remains usable, but only for the seats that it requested itself.
         Lease::Session(_) if derived::is_foreign_seat(state, actor.credential, id) => Err(Refusal::CredentialStale),
         Lease::Session(session) => Ok(session),
         Lease::QueueEntry(_) => Err(Refusal::SeatNotGranted { id }),
@@ -90,8 +91,8 @@ pub(super) fn repeat_checkout(state: &State, actor: &Actor, id: u64, hash: Optio
     }
 }
 
-/// Returns the events of a checkout whose client has asked for a short lease. The wish is ignored unless the type is
-/// bound to another license server.
+/// Returns the events of a checkout whose client has asked for a shorter lease than the default, so that its death is
+/// noticed sooner. That request is ignored unless the type is bound to another license server.
 pub(super) fn shorten(state: &State, mut granted: SeatEvent) -> Vec<Event> {
     let is_bound = |seat_type: &str| state.seats.bindings.types.contains_key(seat_type);
     let id = if let SeatEvent::Taken { session, .. } = &mut granted
@@ -239,8 +240,9 @@ pub(in crate::domain) fn due(state: &State, at: Moment, budget: usize) -> Option
 
     // Leases that ended before today get their own event, so that the history counts them on the right day.
     let midnight = state.calendar.starts[0];
-    let is_earlier = state.rules.has_exact_seat_history() && (first..=at).contains(&midnight);
-    let (until, cause) = if is_earlier { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
+    let ended_before_today = state.rules.has_exact_seat_history() && (first..=at).contains(&midnight);
+    let (until, cause) =
+        if ended_before_today { (midnight, EndCause::LeaseEndedEarlier) } else { (at, EndCause::LeaseEnded) };
 
     let due = state.seats.deadlines.iter().take_while(|(ends, _)| *ends <= until).take(budget);
     let ids: Vec<u64> = due.map(|(_, id)| *id).collect();

@@ -51,7 +51,8 @@ use crate::domain::stored::seat::StoredSeatCommand;
 pub const MAX_SESSIONS: usize = 250_000;
 /// Maximum number of sessions and queue entries of one user. Deleting a user ends them all at once.
 pub const MAX_SEATS_PER_USER: usize = 30_000;
-/// Maximum number of clients that wait for one seat type. One user cannot fill a queue.
+/// Maximum number of clients that wait for one seat type. It exceeds `MAX_SEATS_PER_USER`, so that one user cannot fill
+/// a queue.
 pub const MAX_QUEUE_LENGTH: u64 = 50_000;
 /// Maximum number of seat types: each license change recomputes those that it names.
 pub const MAX_SEAT_TYPES: usize = 1_000;
@@ -94,8 +95,8 @@ pub enum SeatCommand {
     /// token replaces the first.
     Checkout {
         request: Checkout,
-        /// Asks for a short lease, so that a dead client is noticed sooner. This suits a client whose job keeps running
-        /// if the lease ends. It is ignored unless the type is bound.
+        /// Asks for `SHORT_LEASE_MS` instead of the default lease, so that a dead client is noticed sooner. This suits
+        /// a client whose job keeps running if the lease ends. It is ignored unless the type is bound.
         short_lease: bool,
     },
     /// Extends the actor's own session or queue entry by another lease.
@@ -115,7 +116,8 @@ pub enum SeatCommand {
     Return {
         /// [`Session::id`] or [`QueueEntry::id`]
         id: u64,
-        /// How the job has ended. Only [`evidence::Ending::Unused`] applies to a licensed type.
+        /// How the job has ended. For a licensed type, only [`evidence::Ending::Unused`] has an effect: the job never
+        /// started, and keeps its position in the queue when it asks again.
         ending: Option<evidence::Ending>,
     },
     /// Ends any user's session or queue entry ([`super::account::user::Right::ManageSeats`]).
@@ -216,7 +218,7 @@ pub struct QueueEntry {
     /// The inverse of its priority when it began to wait. Since rules version 11, the current priority counts instead.
     pub rank: u8,
     /// The user and groups whose reservations it may use, as of when it began to wait. See
-    /// [`Seats::principals_of`](state::Seats::principals_of) for those that count.
+    /// [`Seats::principals_of`](state::Seats::principals_of) for the ones that apply now.
     pub principals: Vec<Principal>,
     /// The start time.
     pub since: Moment,

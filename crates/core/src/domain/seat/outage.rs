@@ -1,9 +1,9 @@
 //! Extension of leases after an outage. Leases must not expire during an outage, because clients cannot renew them.
 //!
 //! The leader flags its first batch after an outage. Every seat and queue entry that was active when the outage began
-//! then gets a full lease. If another outage occurs before the client renews, only the unused part of that lease is
-//! restored, so that a cluster that restarts often still releases the seats of dead clients. For the same reason, a short
-//! lease only ever gets its unused part back. Leases of borrowed seats are not extended.
+//! then gets a full lease. If another outage occurs before the client renews, only its remaining time is restored, so
+//! that frequent restarts do not keep dead clients' seats taken. A client that asked for `SHORT_LEASE_MS` instead of
+//! the default lease only ever gets its remaining time back. Borrowed seats are not extended.
 //!
 //! There may be too many leases for one batch. Until all are extended, their expiry is checked against the start of the
 //! outage.
@@ -27,7 +27,7 @@ use crate::domain::time::Moment;
 
 /// Minimum interval between ticks, which are records that only show that the cluster is running.
 const MIN_TICK_MS: u64 = 500;
-/// The interval between ticks grows to the time since the outage divided by this number.
+/// Ticks become rarer over time: their interval is the time since the outage divided by this number.
 const TICK_SHARE: u64 = 16;
 
 /// The most recent outage that affected active leases.
@@ -44,7 +44,7 @@ pub struct Outage {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Outages {
     pub last: Option<Outage>,
-    /// Sessions and queue entries that got a full lease, and whose holders were not heard from since.
+    /// Sessions and queue entries whose leases were extended after an outage, and have not been renewed since.
     pub silent: Set<u64>,
 }
 
@@ -99,7 +99,7 @@ pub(in crate::domain) fn extend(state: &State, budget: usize) -> Option<SeatEven
         Candidate { id: *id, ends: entry.ends, lease_ms }
     });
 
-    // The entry after the budget is where the next call continues.
+    // Take one candidate more than the budget, to learn the id at which the next call continues.
     let limit = budget.saturating_add(1);
     let mut candidates: Vec<Candidate> = held.take(limit).chain(waiting.take(limit)).collect();
     candidates.sort_unstable();

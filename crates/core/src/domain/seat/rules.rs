@@ -13,8 +13,8 @@ use crate::domain::state::State;
 
 /// Default for how long a session lives without a heartbeat, in milliseconds.
 pub const DEFAULT_LEASE_MS: u64 = 15 * 60_000;
-/// The lease that replaces the default if a client asks for a short one. Its end does not stop the job, so it only needs
-/// to reveal dead clients.
+/// The lease that replaces the default if a client asks for a short one. Such a client's job keeps running if the lease
+/// ends, so a short lease is safe, and frees the seat of a dead client sooner.
 pub const SHORT_LEASE_MS: u64 = 2 * 60_000;
 /// Default lifetime, in milliseconds, of a queue entry that is not renewed. It is also the time that a client has to
 /// claim a seat granted from the queue.
@@ -83,7 +83,8 @@ pub struct SeatRules {
     /// The principals that may not take seats, even if `allow` lists them.
     #[serde(deserialize_with = "crate::codec::collections::set")]
     pub deny: Set<Principal>,
-    /// Maximum number of seats and queue entries of one user. A grant from the queue counts only the seats.
+    /// Maximum number of seats and queue entries of one user. When a waiting job is served, only the held seats count
+    /// against this limit.
     pub per_user: Option<u32>,
     /// Like `per_user`, for one address.
     pub per_address: Option<u32>,
@@ -131,7 +132,8 @@ impl SeatRules {
         u8::MAX - priority
     }
 
-    /// Returns the lease of a client that has asked for a short one. A lease that an operator has set applies to everybody.
+    /// Returns the lease of a client that has asked for a short one. The request is ignored if an operator has changed
+    /// the type's lease from the default.
     pub(super) const fn short_lease_ms(&self) -> u64 {
         if self.lease_ms == DEFAULT_LEASE_MS { SHORT_LEASE_MS } else { self.lease_ms }
     }
@@ -245,7 +247,7 @@ pub(super) fn reserve(
 
     let of_others = state.seats.reservations_of(seat_type).filter(|(owner, _)| *owner != principal);
     let others: u64 = of_others.map(|(_, reservation)| reservation.seats).sum();
-    // The size of a bound type is unknown until its first reading.
+    // If the type's seats belong to another license server, their number is unknown until an agent has polled it.
     let is_unread = state.seats.bindings.types.get(seat_type).is_some_and(|bound| bound.count.is_none());
     let capacity = if is_unread { MAX_SEATS_PER_TERM } else { definition.count };
     let free = capacity.saturating_sub(others);

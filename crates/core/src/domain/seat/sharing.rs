@@ -45,13 +45,14 @@ pub struct Turn {
     pub(super) number: u64,
     /// The number that the user got when they began to wait, or were last served.
     pub(super) since: u64,
-    /// How often the user has been passed since then.
+    /// How often later arrivals have overtaken the user since then.
     pub(super) passes: u32,
     /// The request that free seats are being kept for.
     pub(super) chosen: Option<u64>,
 }
 
-/// An order to end a user's queue entries. There may be too many for one log entry, so the queue ends them in steps.
+/// A pending removal of a user's queue entries. There may be too many for one log entry, so the queue ends them in
+/// steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dismissal {
     /// Entries with a higher id were created later, and stay.
@@ -62,10 +63,11 @@ pub struct Dismissal {
 /// The stored state of sharing. Each key begins with the seat type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sharing {
-    /// The orders that are not the default.
+    /// The queue order of each type that does not use the default.
     pub(super) orders: Map<Name, Order>,
     pub(super) limits: Map<(Name, Principal), Limit>,
-    /// A user who was already waiting when the order became fair has the default turn.
+    /// The turns by type and user. A user who was already waiting when the order became fair may have no entry, which
+    /// stands for `Turn::default()`.
     pub(super) turns: Map<(Name, Name), Turn>,
     pub(super) last_turn: u64,
     pub(super) dismissals: Map<(Name, Name), Dismissal>,

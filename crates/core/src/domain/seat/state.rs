@@ -52,7 +52,7 @@ impl Reservation {
     }
 }
 
-/// The state of all seats. Empty until a seat type is licensed or bound.
+/// The state of all seats. Empty until a seat type is licensed, or bound to another license server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Seats {
     /// The last id given to a session or queue entry.
@@ -83,10 +83,11 @@ pub struct Seats {
     /// The orders of the queues, and the limits of users and groups.
     pub sharing: Sharing,
 
-    /// The order of all queues. This field and those below are derived from the ones above, and from the user groups.
+    /// The sorted index of all waiting jobs. This field and those below are derived from the ones above, and from the
+    /// user groups.
     pub index: queue::Index,
     pub(in crate::domain) legacy_index: queue::legacy::Index,
-    /// The queue entries by type, number of needed workers, first rank and id.
+    /// The queue entries by type, number of needed workers, rank (inverted priority) on joining the queue, and id.
     pub queue_by_size: Set<(Name, u64, u8, u64)>,
     /// Sessions and queue entries by user.
     pub by_user: Set<(Name, u64)>,
@@ -122,7 +123,7 @@ impl Seats {
     }
 
     /// Returns the delay before a client's next heartbeat, in milliseconds. It is a third of the lease, minus up to a
-    /// tenth of it depending on the id, so that clients that started together do not send heartbeats together.
+    /// tenth of the lease depending on the id, so that clients that started together do not send heartbeats together.
     #[must_use]
     pub fn next_heartbeat_ms(&self, session: &Session) -> u64 {
         let lease_ms = self.lease_ms(session);

@@ -18,22 +18,22 @@ use crate::domain::time::Moment;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SeatType {
     pub name: Name,
-    /// The description in its first license.
+    /// The description in its oldest license, preferring valid ones.
     pub description: Name,
     /// Seats of all valid licenses.
     pub count: u64,
-    /// Workers of all valid licenses.
+    /// Workers (parallel tasks) of all valid licenses, which the seats share.
     pub workers: u64,
     /// True if a checkout chooses its number of workers; otherwise each gets the same number.
     pub can_choose_workers: bool,
-    /// True if a valid license is audited.
+    /// True if a valid license is *audited*, which means that the bytes that its jobs read are counted.
     pub audited: bool,
-    /// The largest audit threshold of the valid licenses, in bytes.
+    /// The number of bytes that audited jobs may read per day. The largest value among the valid licenses applies.
     pub audit_threshold_bytes: u64,
-    /// The latest expiry among the type's licenses.
+    /// The latest expiry among the type's valid licenses, or among all of them if none is valid.
     pub expires: Moment,
-    /// True if an installed license grants this type. Otherwise, unless it is bound, the type is removed with its last
-    /// session and queue entry.
+    /// True if an installed license grants this type. Otherwise, unless it is bound to another license server, the type
+    /// is removed with its last session and queue entry.
     pub licensed: bool,
 }
 
@@ -66,7 +66,7 @@ pub(in crate::domain) fn refresh_of(state: &mut State, license: &License) {
     refresh_all(state, license.seat_grants().map(|grant| grant.seat_type.clone()).collect());
 }
 
-/// Recomputes the types that licenses with this key add to.
+/// Recomputes the types named by the licenses that were signed with this key.
 pub(in crate::domain) fn refresh_of_key(state: &mut State, key: &Name) {
     let of_key = state.licensing.licenses.values().filter(|license| license.key.as_ref() == Some(key));
     let seat_types = of_key.flat_map(|license| license.seat_grants().map(|grant| grant.seat_type.clone())).collect();

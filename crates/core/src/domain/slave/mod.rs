@@ -125,7 +125,8 @@ pub enum ReportRefusal {
     TooManyBytes,
     /// The cluster has reached its slave limit, and the account has used up its daily allowance of additional slaves.
     TooManySlaves,
-    /// The report is for a final day, and the cluster no longer knows whether it has counted it.
+    /// The report's day no longer accepts ordinary reports, and the cluster has discarded the sequence numbers that
+    /// would show whether it is a duplicate.
     Forgotten,
 }
 
@@ -136,7 +137,7 @@ pub enum ReportStatus {
     Accepted,
     /// Counted before; nothing changed.
     Duplicate,
-    /// Counted, on a closed day.
+    /// Counted, on a day that has already ended.
     Late(Day),
     /// Not counted.
     Refused(ReportRefusal),
@@ -192,7 +193,8 @@ pub struct Slave {
     /// The pool that the slave last requested; empty if none.
     #[serde(with = "crate::codec::intern")]
     pub requested_pool: Name,
-    /// Number of its placement history: slaves with the same history share it.
+    /// The id of the `Placement` that lists the pools that the slave has been in. Slaves with the same history share
+    /// it.
     pub placement: u64,
     /// The open epochs, most recent last.
     pub epochs: Epochs,
@@ -203,7 +205,7 @@ pub struct Slave {
 }
 
 /// The pools that a slave has been in, with the first day in each; shared by all slaves with the same history,
-/// so that warnings of a million slaves are counted once.
+/// so that warnings are computed once per history instead of once per slave.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
     /// Each pool and the first day in it, oldest first.

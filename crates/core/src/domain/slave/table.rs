@@ -24,7 +24,8 @@ use super::slot_array::SlotArray;
 use crate::domain::name::{Map, Set, SlaveId};
 use crate::domain::usage::report::CountedReport;
 
-/// Bytes of a GUID that the index itself holds. GUIDs differ within them, so a lookup reads no other memory.
+/// Number of leading bytes of a GUID that are stored inline in the index. Most GUIDs differ in these bytes, so most
+/// comparisons do not have to follow the pointer to the full GUID.
 const HEAD: usize = 8;
 
 /// Number of slaves that are prefetched together. Their data fits into the L1 cache until it is used.
@@ -189,9 +190,9 @@ impl Slaves {
         SlaveLookup { slave: slot.number.and_then(|number| self.slots.get(number)), slot }
     }
 
-    /// Reads the memory that reports of these slaves will read. It takes each step for all slaves before the next step,
-    /// so that the CPU waits for many cache misses at the same time instead of one after the other. Returns the slots
-    /// where the slaves may be.
+    /// Loads these slaves into the CPU cache before their reports are counted. It takes each step for all slaves before
+    /// the next step, so that the CPU waits for many cache misses at the same time instead of one after the other.
+    /// Returns the slots where the slaves may be.
     pub fn prefetch<'a>(&self, ids: impl Iterator<Item = &'a str>) -> SmallVec<[Slot; PREFETCHED]> {
         let slots: SmallVec<[Slot; PREFETCHED]> =
             ids.map(|id| Slot { number: self.lookup_cache.get(id).next(), cached: true }).collect();

@@ -77,17 +77,18 @@ impl Description {
 /// What one reading says about the features of a source.
 pub struct FeatureObservation<'a> {
     pub description: &'a Description,
-    /// The features that have a value.
+    /// The features for which the reading has a number of seats in use.
     pub counted: BTreeSet<&'a Name>,
-    /// The features that seat types are bound to.
+    /// The features that seat types are bound to, which means that jobs queue for them in this cluster.
     pub bound: BTreeSet<&'a Name>,
     /// False if the agent knows that expiry dates may be missing.
     pub has_all_dates: bool,
 }
 
 impl FeatureObservation<'_> {
-    /// Adds what the source already knows and this reading does not contradict. Also returns the number of this reading's
-    /// features that exceed the limits. Bound features are never among them.
+    /// Returns this reading's description, completed with the stored features and dates that it does not contradict.
+    /// Also returns how many of the reading's features were omitted because the description was full. Bound features
+    /// are added first, so that they are not omitted.
     ///
     /// For example, the source has the features A and B with their expiry dates, and a reading shows only A, without a
     /// date. A keeps its dates, unless all of them have passed. B stays listed until 30 days after it was last read.
@@ -104,8 +105,9 @@ impl FeatureObservation<'_> {
             let new = new_licenses.remove(&meter.name).unwrap_or_default();
             // Keep the old dates if the reading adds nothing to them. But if they have all passed and the server still
             // counts the feature, it must have been renewed, so they are dropped.
-            let is_plausible = !is_counted || old.iter().any(|license| !is_undated(license) && license.expires > now);
-            let licenses = if is_plausible && self.says_less(&new, &old) { old } else { new };
+            let are_old_dates_plausible =
+                !is_counted || old.iter().any(|license| !is_undated(license) && license.expires > now);
+            let licenses = if are_old_dates_plausible && self.adds_nothing(&new, &old) { old } else { new };
 
             if merged.meters.len() >= MAX_METERS_PER_SOURCE
                 || merged.licenses.len() + licenses.len() > MAX_LICENSES_PER_SOURCE
@@ -139,7 +141,7 @@ impl FeatureObservation<'_> {
 
     /// Returns true if the new licenses add nothing to the old ones: each has no date, or is already known and comes from
     /// a reading that may lack other dates.
-    fn says_less(&self, new: &[&SourceLicense], old: &[&SourceLicense]) -> bool {
+    fn adds_nothing(&self, new: &[&SourceLicense], old: &[&SourceLicense]) -> bool {
         let known: BTreeSet<&Name> = old.iter().map(|license| &license.id).collect();
         new.iter().all(|license| is_undated(license) || (!self.has_all_dates && known.contains(&license.id)))
     }

@@ -110,7 +110,8 @@ pub struct SourceLicense {
     pub kind: Name,
     pub starts: Moment,
     pub expires: Moment,
-    /// The meter whose limit it gives. If the source has no such meter, the license is not in use there.
+    /// The meter whose limit this license contributes to. If the source has no such meter, the license is not in use
+    /// there.
     pub meter: Name,
     /// The licensed amount in `unit`, or `None` if it is unlimited or unknown.
     pub amount: Option<u64>,
@@ -331,9 +332,9 @@ fn check_description(state: &State, name: &Name, description: &Description, max_
 fn check_total_items(state: &State, name: &Name, description: &Description, max_items: usize) -> Result<(), Refusal> {
     // Since rules version 9, meters that are no longer described but still have a history count too. Older rules limit
     // those separately.
-    let size = |description: &Description, series: usize| {
+    let size = |description: &Description, meters_with_history: usize| {
         let meters = description.meters.len();
-        description.licenses.len() + if state.rules.has_surveys() { meters.max(series) } else { meters }
+        description.licenses.len() + if state.rules.has_surveys() { meters.max(meters_with_history) } else { meters }
     };
     let size_of = |source: &Source| size(&source.description, source.series.len());
 
@@ -392,7 +393,8 @@ impl Source {
         }
     }
 
-    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero.
+    /// Stores a reading. Meters that are missing from it keep their last value instead of dropping to zero. If
+    /// `keeps_peaks` is false, as under older rules, a daily meter stores the day's last value instead of its highest.
     fn was_read(&mut self, reading: &Reading, now: Moment, today: Day, keeps_peaks: bool) {
         self.kind = reading.kind.clone();
         self.problem = reading.problem.clone();
@@ -409,10 +411,11 @@ impl Source {
             series.latest = used;
             series.at = now;
 
-            // Most readings change no peak, and copying the days of thousands of meters would take long.
-            let is_covered = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
+            // Skip the update if the day's entry would not change and no day is old enough to drop. This is the usual
+            // case, and avoids copying the histories of thousands of meters.
+            let is_up_to_date = |last: &MeterDay| last.day == day && last.used >= used && last.limit == meter.limit;
             if keeps_peaks
-                && series.days.last().is_some_and(is_covered)
+                && series.days.last().is_some_and(is_up_to_date)
                 && series.days[0].day > today.back(MAX_METER_DAYS)
             {
                 continue;

@@ -1,8 +1,8 @@
 //! Stores *surveys*, which say who holds the seats of each feature of another license server (since rules version 9).
 //! An agent takes such a reading by running the status program of that server, which is called a *source*.
 //!
-//! A command has the whole reading, but its event has only the changes since the last one. It may contain user names,
-//! so it is never among the journal records that are kept forever.
+//! A command has the whole reading, but its event has only the changes since the last one. The event may contain user
+//! names, so it is never among the journal records that are kept forever.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use crate::domain::time::Moment;
 
 /// Maximum number of holders in one reading.
 pub const MAX_HOLDERS_PER_SOURCE: usize = 20_000;
-/// Maximum number of holders that are stored for all sources together. Further ones are only counted.
+/// Maximum number of holders that are stored for all sources together. Further holders are not stored, but their seats
+/// still count as in use.
 const MAX_HOLDERS: usize = 200_000;
 
 /// The way in which a holder takes seats. New variants go at the end.
@@ -61,7 +62,8 @@ pub struct Survey {
     pub interval_ms: u64,
     /// How long ago the program was started.
     pub age_ms: u64,
-    /// The seats of each bound feature. The stored description may be from another agent's reading.
+    /// The total seats of each feature that a seat type queues jobs for. The source's stored list of features (its
+    /// *description*) has totals too, but those may come from another agent's reading.
     pub issued: BTreeMap<Name, u64>,
     pub holders: Holders,
 }
@@ -125,7 +127,7 @@ pub(in crate::domain) fn decide(state: &State, source: &Name, reading: &Reading,
     // Seat types that queue jobs for this server (*bound* types) get their new counts from the complete reading.
     let counts = assessment::assess(state, source, &values, survey);
 
-    // Only described features are stored, because the limits of a source apply to its description.
+    // Store only the features in the source's description. Its size is limited, which also limits what is stored here.
     let described: BTreeSet<&Name> = stored.description.meters.iter().map(|meter| &meter.name).collect();
     values.retain(|name, _| described.contains(name));
 

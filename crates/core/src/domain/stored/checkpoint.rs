@@ -1,7 +1,7 @@
 //! Checkpoints, which serialize the whole state. Equal states always produce equal bytes.
 //!
 //! A checkpoint is a sequence of chunks, so that a million slaves are never encoded as one value. It is written from a
-//! frozen view while the ledger continues to apply records.
+//! cheap clone of the state, so writes can continue meanwhile.
 //!
 //! The first chunk is the *frame*: the state without its large collections, and without the fields that serde skips.
 //! The following chunks fill those in, and the loader rebuilds derived data at the end. An empty collection produces no
@@ -67,6 +67,7 @@ enum Chunk {
     /// Everything except the large collections; always the first chunk.
     Frame(Box<State>),
     Slaves(Vec<Arc<Slave>>),
+    /// Each pool with each slave that has usage in it.
     PoolUsers(Vec<(Option<PoolUid>, SlaveId)>),
     ReportIds(Vec<(Moment, u64)>),
     Tokens(Vec<Token>),
@@ -91,6 +92,7 @@ enum Chunk {
     Policies(Vec<(Policy, Choice)>),
     Revoked(Vec<LicenseId>),
     RevokedSeries(Vec<(Format, Name)>),
+    /// The newest revision number of each series of licenses.
     Issues(Vec<(Format, Name, u64)>),
     /// The user, address and start time of each lockout.
     LockOuts(Vec<(Name, Name, LockOutStart)>),
@@ -115,7 +117,7 @@ enum Chunk {
     Outage(Outage),
     /// Sessions and queue entries whose leases were extended after an outage.
     Silent(Vec<u64>),
-    /// One source, with its history.
+    /// One source (a monitored license server), with its history.
     Source(Name, Arc<Source>),
     /// The time at which each token was last used.
     TokenUse(Vec<(u64, Moment)>),
@@ -123,7 +125,7 @@ enum Chunk {
     ExpiredLogins(Vec<(Moment, Hash)>),
     /// Each account's usage counters for the fair-use limits.
     FairUse(Vec<fair_use::Entry>),
-    /// Users, and the sources that they are bound to.
+    /// Users who may report on only one source, each with that source.
     UserSources(Vec<(Name, Name)>),
     /// The licenses assigned to each session (since rules version 8).
     Covers(Vec<cover::Entry>),
@@ -141,17 +143,17 @@ enum Chunk {
     UnboundTypes(Vec<Name>),
     /// Gates and their agents (since rules version 9).
     Gates(Vec<gate::Entry>),
-    /// Job logins, and the sources of seat tokens (since rules version 9).
+    /// The logins of CI jobs, and the token with which each seat token was requested (since rules version 9).
     Derived(Vec<derived::Entry>),
-    /// The evidence about bound seat types (since rules version 9).
+    /// What is known about the seats of bound types between two polls of their source (since rules version 9).
     Evidence(Vec<evidence::Entry>),
     /// The last survey of a source (since rules version 9).
     Survey(Name, Arc<LastSurvey>),
-    /// Counted and refused usage of final days (since rules version 10).
+    /// Counted and refused usage that arrived after its day's totals had become final (since rules version 10).
     LateUsage(Vec<accounting::late_usage::Entry>),
     /// The idempotency keys of reports (since rules version 10).
     ReportKeys(Vec<(Name, Name, KeyReply, Moment)>),
-    /// The notices of agents (since rules version 11).
+    /// Agents' notices that a slave's usage may be wrong (since rules version 11).
     Notices(Vec<Arc<accounting::notice::StoredNotice>>),
     /// The orders, limits and turns of seat types (since rules version 11).
     Sharing(Vec<sharing::Entry>),
@@ -182,7 +184,8 @@ pub fn encode_chunks(state: &State) -> impl Iterator<Item = Vec<u8>> + '_ {
     chunks(state).map(move |chunk| codec::encode(format, &chunk))
 }
 
-/// Returns all chunks. The [`digest`] depends on their order, so it must never change, even where it divides a subject.
+/// Returns all chunks. The [`digest`] depends on their order, so it must never change, even though some related chunks
+/// are far apart.
 fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
     let tokens = chunked(state.accounts.tokens.by_id().values(), |part| Chunk::Tokens(part.cloned().collect()));
     let policies = chunked(state.policies.iter(), |part| {

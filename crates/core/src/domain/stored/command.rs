@@ -1,8 +1,8 @@
 //! The stored layout of commands. Those about accounts, seats and sources have their own files.
 //!
 //! A released variant can never change, so a command that gained a field has a further variant here. `conversions!`
-//! maps in both directions between these variants and the commands that the rules use. Those under `same` are alike in
-//! both.
+//! maps in both directions between these variants and the `Command` that the rest of the code uses. The variants listed
+//! after `same:` have the same name and fields in both enums.
 
 use serde::{Deserialize, Serialize};
 

@@ -141,13 +141,14 @@ impl Slave {
         }
 
         // A late report describes an earlier day, so it only sets the current pool of a new slave.
-        if is_today || change.placement.is_none() {
+        let is_new_slave = change.placement.is_none();
+        if is_today || is_new_slave {
             change.changed_pool |= self.pool != counted.pool;
             self.pool = counted.pool;
             // Most slaves do not request a pool. Skip the comparison in that case, because comparing empty strings is
             // slow on some CPUs: their pointers are dangling.
-            let is_none = requested.is_empty() && self.requested_pool.is_empty();
-            if !is_none && *self.requested_pool != **requested {
+            let are_both_empty = requested.is_empty() && self.requested_pool.is_empty();
+            if !are_both_empty && *self.requested_pool != **requested {
                 self.requested_pool = requested.text().into();
             }
         }
@@ -204,7 +205,8 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
     if change.is_new_in_pool {
         state.placements.pool_users.insert((pool, SlaveId::from(slave).into()));
     }
-    // Only the first report of a day in each pool is compared with the history, which keeps the others fast.
+    // Editing a pool's members can leave the placement history ending in another pool than the one that the slave
+    // reports to. For speed, only the slave's first report of the day in each pool checks for that.
     let has_moved =
         change.changed_pool || (change.is_new_in_pool && placement::is_outdated(state, change.placement, pool));
     if !has_moved {

@@ -65,7 +65,8 @@ pub struct LateUsageReported {
     pub account: Name,
 }
 
-/// Returns one event for each report, followed by events for any gaps and epochs that the report has closed.
+/// Returns one event for each report, followed by events that close its slave's oldest gaps (ranges of missing sequence
+/// numbers) and epochs (series of sequence numbers), if the slave now has too many.
 pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogReport]) -> Result<Vec<Event>, Refusal> {
     if !state.rules.has_late_usage() {
         return Err(Refusal::RuleBroken { what: "this command requires rules version 10".into() });
@@ -79,24 +80,25 @@ pub(in crate::domain) fn count(state: &State, actor: &Actor, backlog: &[BacklogR
     let mut events = Vec::with_capacity(backlog.len());
     for sent in &backlog {
         let mut counted = CountedReport { report: ReportRef::from(&sent.report), ..CountedReport::default() };
-        let mut closed = counter.count_report(&mut counted);
+        let mut closing_events = counter.count_report(&mut counted);
 
-        // The age is checked after the scope, the form and the sequence number, so such a report has passed those checks.
+        // A report that is refused as too old has already passed the checks of its sender, its format and its sequence
+        // number, so it can be counted as late usage.
         if counted.status == ReportStatus::Refused(ReportRefusal::TooOld) {
             match counter.count_as_late_usage(sent, &mut counted) {
-                Ok(surplus) => closed = surplus,
+                Ok(late_events) => closing_events = late_events,
                 Err(refusal) => counted.status = ReportStatus::Refused(refusal),
             }
         }
 
         events.push(result_event(state, actor, sent, counted));
-        events.extend(closed);
+        events.extend(closing_events);
     }
     Ok(events)
 }
 
-/// Gives each slave its known spelling. Also limits each date to the final days, because the calendar can disagree with
-/// the accepting node after a change of time zone.
+/// Replaces each slave's id with the spelling under which the cluster knows it. Also caps each `day` at the last final
+/// day, because the calendar can disagree with the accepting node after a change of time zone.
 fn normalized(state: &State, backlog: &[BacklogReport]) -> Vec<BacklogReport> {
     let mut spellings: BTreeMap<String, SlaveId> = BTreeMap::new();
     let mut backlog = backlog.to_vec();
@@ -127,7 +129,8 @@ impl<'a> BatchCounter<'_, 'a> {
             if sent.day < adjustment::first_day(state) {
                 return Err(ReportRefusal::TooOld);
             }
-            // If the cluster has discarded the slave's sequence numbers since, it cannot rule out a duplicate.
+            // If the cluster has discarded the slave's sequence numbers since the report may first have been sent, it
+            // cannot rule out a duplicate.
             if !forgotten::remembers(state, report.slave, &sent.report.epoch, sent.earliest_attempt(state.now)) {
                 return Err(ReportRefusal::Forgotten);
             }
@@ -195,7 +198,7 @@ pub(in crate::domain) fn reported(state: &mut State, event: &LateUsageReported) 
     late_usage::reported(state, event);
 }
 
-/// Returns the result in an event about a report of either kind.
+/// Returns the report's result if the event is about an ordinary report or late usage.
 #[must_use]
 pub fn result_of(event: &Event) -> Option<&ReportCounted> {
     if let Event::LateUsageReported(late) = event {

@@ -40,7 +40,7 @@ pub type HoldKey = (Name, u64, LicenseId);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hold {
     pub amount: Amount,
-    /// The license's series. A later revision of the license inherits the hold.
+    /// The name that all revisions of the license share. A later revision inherits the hold.
     pub series: Name,
     /// The longest grace of any of these proofs.
     pub grace_ms: u64,

@@ -38,7 +38,8 @@ use crate::domain::time::{Moment, NEVER};
 /// The longest lease that verifiers accept in a live proof.
 const MAX_PROOF_LEASE_MS: u64 = 15 * 60_000;
 
-/// The covers of all sessions whose type has a site-bound license.
+/// The covers of all sessions whose type has a *site-bound* license, which a vendor has issued for its program and for
+/// specific clusters. `License::program` returns the terms of such a license.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Covers {
     /// The stages of each session, in order. There are none while no license has room for it.
@@ -95,7 +96,8 @@ impl Covers {
             }
 
             // The hold normally lasts until the last live proof has expired. But if more of the license is held than it
-            // grants, the hold ends now, or further sessions would lose their covers to make room.
+            // grants, the hold ends now. Otherwise the license would still look exceeded, and more sessions would lose
+            // their covers than necessary.
             let is_exceeded = offers.is_exceeded(&self.holds, held_license);
             let rest_ms = if is_exceeded { 0 } else { MAX_PROOF_LEASE_MS + hold.grace_ms };
             self.holds.end_live(key, hold.live_until.min(offers.now.plus_ms(rest_ms)));
@@ -116,7 +118,7 @@ impl Covers {
     }
 }
 
-/// Returns the covers for a change, after freeing the holds that have ended.
+/// Returns a mutable reference to the covers, after freeing the holds that have ended.
 fn covers_mut(state: &mut State) -> &mut Covers {
     let covers = &mut Arc::make_mut(&mut state.seats).covers;
     covers.holds.expire(state.now);

@@ -94,7 +94,8 @@ pub(super) struct Offers {
     seat_type: Name,
     pub(super) now: Moment,
     pub(super) by_id: BTreeMap<LicenseId, Offer>,
-    /// A checkout does not say what its program needs, so it gets the license that allows the most.
+    /// The licenses in order of preference: newest releases, then most features, then latest end. A checkout does not
+    /// say what its program needs, so it gets the license that allows the most.
     best_first: Vec<LicenseId>,
 }
 
@@ -180,12 +181,13 @@ impl<'a> Planner<'a> {
         }
         let Some(first) = stages.first().and_then(|stage| self.offers.terms(stage)) else { return stages };
 
-        // Prefer a license that allows borrowing over a trial that does not, even if it has fewer features.
-        let lends = |terms: &Terms| terms.is_valid_at(now) && self.allows_borrow(terms);
+        // If the current licenses do not allow this borrow, switch to ones that do. Try to keep all features, but
+        // accept fewer as long as the same releases are covered.
+        let is_borrowable = |terms: &Terms| terms.is_valid_at(now) && self.allows_borrow(terms);
         if !self.allows_borrow(&first)
-            && let Some(stage) = self
-                .fill(|terms| lends(terms) && terms.includes(&first, now))
-                .or_else(|| self.fill(|terms| lends(terms) && terms.releases_until >= first.releases_until.min(now)))
+            && let Some(stage) = self.fill(|terms| is_borrowable(terms) && terms.includes(&first, now)).or_else(|| {
+                self.fill(|terms| is_borrowable(terms) && terms.releases_until >= first.releases_until.min(now))
+            })
         {
             stages = vec![stage];
         }
@@ -235,18 +237,19 @@ impl<'a> Planner<'a> {
     /// Returns the stage that takes over when the last one ends.
     fn successor(&self, stages: &[Stage], last: &Terms) -> Option<Stage> {
         let now = self.offers.now;
-        // A session that holds two valid licenses occupies two seats, so keep the overlap short.
-        let is_due = |from: Moment| from.max(now).plus_ms(MAX_PROOF_LEASE_MS) >= last.ends;
+        // A session that holds two valid licenses occupies two seats, so unless it is borrowed, they may overlap only
+        // for the longest lease of a proof.
+        let is_overlap_short = |from: Moment| from.max(now).plus_ms(MAX_PROOF_LEASE_MS) >= last.ends;
         let continues = |terms: &Terms| {
             let is_as_good = terms.includes(last, now) && self.allows_borrow(terms);
-            terms.is_valid_at(last.ends) && is_as_good && (self.borrowed || is_due(terms.starts))
+            terms.is_valid_at(last.ends) && is_as_good && (self.borrowed || is_overlap_short(terms.starts))
         };
         if let Some(next) = self.fill(continues).filter(|next| self.can_follow(stages, next)) {
             return Some(next);
         }
 
         // Rather than stop the program, continue with reduced terms, which appear in its next proof.
-        self.fill(|terms| !self.borrowed && is_due(now) && terms.starts <= now && terms.ends > last.ends)
+        self.fill(|terms| !self.borrowed && is_overlap_short(now) && terms.starts <= now && terms.ends > last.ends)
     }
 
     /// Returns true if a proof for these stages may extend into `next`. A proof keeps the features of its first stage
@@ -255,7 +258,8 @@ impl<'a> Planner<'a> {
         let last = stages.last().and_then(|stage| self.offers.terms(stage));
         let Some((last, terms)) = last.zip(self.offers.terms(next)) else { return false };
 
-        // Verifiers skip each renewal that does not cover their release. They must not skip only a part of a stage.
+        // A verifier ignores each renewal in a proof that does not cover its release. If a stage has several licenses,
+        // that could leave only some of them, so `next` must then cover all releases that the earlier stages do.
         let is_split = stages.iter().chain([next]).any(|stage| stage.len() > 1);
         let mut earlier = stages.iter().filter_map(|stage| self.offers.terms(stage));
         terms.is_valid_at(last.ends)

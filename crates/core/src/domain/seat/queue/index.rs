@@ -57,7 +57,7 @@ pub(super) struct Line {
     pub(super) waiting_at: Map<Name, u32>,
     /// The number of jobs by address and user.
     users_at: Map<(Name, Name), u32>,
-    /// The size of a bound type's server when the places were computed.
+    /// The number of seats that jobs could use on a bound type's server when the places were computed.
     server_size: Option<u64>,
 }
 
@@ -167,7 +167,7 @@ impl Line {
         }
     }
 
-    /// Reverses [`Line::unlist`].
+    /// Adds a user's place to those of `offers`, `oversized` and `passable` that apply to it.
     fn list(&mut self, user: &Name, place: Place) {
         if let Standing::Offering(class) = place.standing {
             self.offers.entry(class).or_default().insert(place.key);
@@ -234,7 +234,8 @@ pub(in crate::domain::seat) fn entry_joined(seats: &mut Seats, entry: &QueueEntr
     update_place(seats, seat_type, user);
 }
 
-/// Removes an entry that has ended or has been served, and what was stored only for its sake.
+/// Removes an entry that has ended or has been served, and clears its user's turn and dismissal if they no longer
+/// apply.
 pub(in crate::domain::seat) fn entry_left(seats: &mut Seats, entry: &QueueEntry) {
     let QueueEntry { seat_type, user, .. } = entry;
     let Some(line) = seats.index.lines.get_mut(seat_type) else { return };
@@ -258,7 +259,7 @@ pub(in crate::domain::seat) fn entry_left(seats: &mut Seats, entry: &QueueEntry)
     update_place(seats, seat_type, user);
 }
 
-/// Counts a new session, whose weight must already be known.
+/// Counts the tokens of a new session. Their number must already be recorded in `seats.evidence`.
 pub(in crate::domain::seat) fn session_started(seats: &mut Seats, session: &Session) {
     if !seats.index.is_active {
         return;
@@ -301,7 +302,7 @@ pub(in crate::domain) fn memberships_changed(state: &mut State, users: &[Name]) 
     }
 }
 
-/// Returns the principals whose held tokens include those of a user.
+/// Returns the principals that a user's tokens are counted for: the user, and each of their groups that has a limit.
 fn holders(seats: &Seats, seat_type: &Name, user: &Name) -> Vec<Principal> {
     let groups = seats.index.memberships.get(user).into_iter().flatten().cloned().map(Principal::Group);
     let limited = groups.filter(|group| seats.sharing.limit_of(seat_type, group).is_some());

@@ -68,7 +68,8 @@ impl Index {
 
 /// Returns the next step of a type's queue: an entry is served, or ends because it can never be served.
 pub(super) fn next_step(seats: &Seats, definition: &SeatType, now: Moment) -> Option<SeatEvent> {
-    // A reading of a bound type may be wrong, so an entry that seems too large is passed instead of ended.
+    // A reading of a bound type may be wrong, so an entry that seems too large stays queued, and others may overtake
+    // it.
     let seat_type = &definition.name;
     let can_be_passed = seats.evidence.types.contains_key(seat_type);
     let ids = if can_be_passed { bound_candidates(seats, seat_type) } else { candidates(seats, seat_type) };
@@ -106,7 +107,8 @@ fn candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
 
 /// Like [`candidates`], for a bound type. Others pass a request that would not fit on an idle server.
 fn bound_candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
-    // The very first request passes nobody, and may fit after all if the server's reservations have shrunk.
+    // The first request is always tried, even if it seems too large. Serving it is unfair to nobody, and it may fit if
+    // the server's reservations have shrunk.
     let first = seats.legacy_index.first(seat_type).map(|(_, id)| id);
     let is_reserved = |entry: &&QueueEntry| entry.need.least <= reserved_for(seats, seat_type, &entry.principals);
     let head = bound_head(seats, seat_type);
@@ -118,8 +120,8 @@ fn bound_candidates(seats: &Seats, seat_type: &Name) -> Vec<u64> {
 
 /// Returns the request that the unreserved seats of a bound type are kept for.
 pub(super) fn bound_head<'a>(seats: &'a Seats, seat_type: &'a Name) -> Option<&'a QueueEntry> {
-    let for_anybody = capacity(seats, seat_type)(&[]);
-    let fitting = first_of_each_size(seats, seat_type).take_while(|entry| entry.need.least <= for_anybody);
+    let unreserved_capacity = capacity(seats, seat_type)(&[]);
+    let fitting = first_of_each_size(seats, seat_type).take_while(|entry| entry.need.least <= unreserved_capacity);
     fitting.chain(firsts_of_owners(seats, seat_type)).min_by_key(|entry| (entry.rank, entry.id))
 }
 

@@ -1,4 +1,4 @@
-//! What the current rules and limits forbid a waiting job to do. Only held seats count against a limit here.
+//! Checks whether an access list or a limit keeps a waiting job from starting. Limits count only held seats here.
 //!
 //! The limit of a *principal* (a user or a group) counts *tokens*. A job holds one, unless its type is *bound* to
 //! another license server. It then holds one for each seat that it takes there, which its request calls workers. The
@@ -49,7 +49,7 @@ pub(super) fn room(seats: &Seats, seat_type: &Name, principal: &Principal) -> Op
     Some(limit.saturating_sub(held_tokens(seats, seat_type, principal)))
 }
 
-/// Returns true if the job's user has no room for it in their own limit in tokens, or in `per_user`.
+/// Returns true if starting the job would exceed its user's own token limit, or the `per_user` rule.
 pub(super) fn is_at_own_limit(seats: &Seats, entry: &QueueEntry) -> bool {
     let QueueEntry { seat_type, user, .. } = entry;
     if room(seats, seat_type, &Principal::User(user.clone())).is_some_and(|room| room < tokens_of(seats, entry)) {
@@ -113,8 +113,8 @@ pub(super) fn has_restrictions(seats: &Seats, seat_type: &Name) -> bool {
         || seats.sharing.limits_of(seat_type).next().is_some()
 }
 
-/// Remembers which limits had no room for another job like the one that is ending. `waited_for_seats_ms` does not count
-/// the time up to now for their jobs, because more seats would not have helped them.
+/// Sets `last_full` on each limit of an ending session's user that has no room for another `tokens`.
+/// `waited_for_seats_ms` ignores any wait before that time, because more seats would not have shortened it.
 pub(super) fn note_full_limits(seats: &mut Seats, session: &Session, tokens: u64, now: Moment) {
     if seats.sharing.limits.is_empty() {
         return;

@@ -4,7 +4,7 @@
 //! Each waiting user *offers* one job: their oldest that could start if enough seats were free. One function, `choose`,
 //! sorts the offers and serves the first. If that job does not fit yet, the free seats are kept for it, so that a large
 //! job cannot starve. The rules, limits and groups are always the current ones, and a job that they do not let start
-//! keeps its place and is passed.
+//! keeps its place while others overtake it.
 //!
 //! For example, Ann holds all 4 seats and has 500 jobs waiting when Bob submits 3. In the order of arrival, Bob's jobs
 //! come last. In the fair order, the next seat is Bob's, because he holds 0 seats and she holds 3. So is the one after
@@ -97,7 +97,8 @@ fn end_dismissed(seats: &Seats, seat_type: &Name) -> Option<SeatEvent> {
     Some(SeatEvent::Ended { ids, cause: dismissal.cause })
 }
 
-/// Returns the next step of a type's queue: an entry is served, is chosen, or ends because it can never be served.
+/// Returns the next step of a type's queue: an entry gets a seat, has the free seats kept for it, or ends because it
+/// can never be served.
 fn next_step(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> {
     let definition = seats.types.get(seat_type).filter(|definition| definition.count > 0)?;
     if !seats.index.is_active {
@@ -117,8 +118,8 @@ fn next_step(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> 
     }
 
     // The fair order changes whenever a job ends. Once free seats are kept for a large request, it is therefore marked
-    // as *chosen* and stays first, or they would have been idle for nothing. While not even the smallest request would
-    // fit, nothing is being kept, so the order may still change.
+    // as *chosen* and stays first. Otherwise another job could take the seats that were left idle for it. While not
+    // even the smallest request would fit, nothing is being kept, so the order may still change.
     let can_be_chosen = seats.sharing.order_of(seat_type) == Order::Fair && !turns::is_chosen(seats, first);
     let smallest = Need { least: 1, most: 1 };
     let keeps_seats = || checkout::allocate(seats, definition, &seats.principals_of(first), smallest, now).is_ok();

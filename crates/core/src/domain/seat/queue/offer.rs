@@ -36,7 +36,7 @@ pub(super) struct Key {
 enum Precedence {
     /// Free seats are being kept for the job.
     Chosen,
-    /// The user has been passed [`MAX_PASSES`] times.
+    /// Later arrivals have overtaken the user [`MAX_PASSES`] times. `since` is the turn at which the wait began.
     Overdue { since: u64 },
     #[default]
     Ordinary,
@@ -64,7 +64,8 @@ pub(super) struct Place {
     pub(super) standing: Standing,
     /// The user's oldest job, if it would not fit on an idle server.
     pub(super) oversized: Option<u64>,
-    /// The turn since which the user has waited, if being passed can still make them overdue.
+    /// The turn number at which the user's wait began. It is set only in the fair order, for a user who offers a job
+    /// and has no precedence yet.
     pub(super) passable_since: Option<u64>,
 }
 
@@ -76,8 +77,8 @@ pub(super) fn place(seats: &Seats, waiter: &Waiter, oldest: &QueueEntry) -> Plac
     let turn = seats.sharing.turns.get(&(seat_type.clone(), user.clone())).copied().unwrap_or_default();
     let capacity = capacity(seats, seat_type, &principals);
 
-    // Skip only the jobs that exceed a whole limit. A job that merely has no room in its user's limit now holds up the
-    // user's later jobs, or the smaller ones among them could keep it waiting forever.
+    // A job is skipped if it is larger than a limit itself, and so can never start. A job that only has to wait for its
+    // user to return tokens is not skipped, because the user's smaller jobs could then keep it waiting forever.
     let max_tokens =
         principals.iter().filter_map(|owner| seats.sharing.limit_of(seat_type, owner)).fold(capacity, u64::min);
     let job = if rules.admits(&principals) { next_job(seats, waiter, turn.chosen, max_tokens) } else { None };
@@ -116,7 +117,8 @@ pub(super) fn capacity(seats: &Seats, seat_type: &Name, principals: &[Principal]
     }
 }
 
-/// Returns the user's chosen job, or else their oldest, skipping those that are too large or whose address is full.
+/// Returns the job that free seats are being kept for (`chosen`), or else the user's oldest. Skips jobs that need more
+/// than `max_tokens`, or whose address has reached the `per_address` limit.
 fn next_job<'a>(seats: &'a Seats, waiter: &Waiter, chosen: Option<u64>, max_tokens: u64) -> Option<&'a QueueEntry> {
     let entry_of = |id: u64| seats.queue_entries.get(&id).map(|entry| &**entry);
     let is_small_enough = |entry: &&QueueEntry| limits::tokens_of(seats, entry) <= max_tokens;

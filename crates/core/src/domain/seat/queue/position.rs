@@ -1,8 +1,8 @@
 //! The positions of waiting jobs, and their estimated waits.
 //!
 //! A client that is far back polls only now and then, so a job that is about to start must have a low position. Jobs
-//! that wait at a limit, or are not allowed, therefore do not count for those that pass them. The fair order depends on
-//! which jobs end first, so it is estimated in rounds: every user's first job, then every user's second, and so on.
+//! held up by a limit or an access list therefore do not count as ahead of others. The fair order depends on which jobs
+//! end first, so it is estimated in rounds: every user's first job, then every user's second, and so on.
 //!
 //! For example, if Ann has 3 jobs and is ahead of Bob, who has 2, her positions are 1, 3 and 5, and his are 2 and 4.
 //!
@@ -69,8 +69,8 @@ pub fn position(seats: &Seats, entry: &QueueEntry) -> u64 {
         }
         Order::Fair => {
             let round = own.jobs_before(entry.id);
-            let served = rivals.filter(|(user, waiter)| !is_passed(user, waiter));
-            served.map(|(_, waiter)| served_before(waiter, key, round)).sum()
+            let unhindered = rivals.filter(|(user, waiter)| !is_passed(user, waiter));
+            unhindered.map(|(_, waiter)| served_before(waiter, key, round)).sum()
         }
     };
     ahead + 1
@@ -96,10 +96,16 @@ fn all_arrived_before(seats: &Seats, line: &Line, rank: u8, entry: &QueueEntry) 
     in_earlier_blocks + in_own_block.count() as u64
 }
 
-/// Returns how many of a user's jobs precede a job that is served in this round of the fair order.
+/// Returns how many of a user's jobs precede another job in the fair order. That job is served in the zero-based
+/// `round`, and its user has the sort key `key`.
 fn served_before(waiter: &Waiter, key: Key, round: u64) -> u64 {
     let jobs = waiter.jobs.len() as u64;
-    if waiter.place.key.rank < key.rank { jobs } else { jobs.min(round + u64::from(waiter.place.key < key)) }
+    if waiter.place.key.rank < key.rank {
+        return jobs;
+    }
+
+    let is_earlier_in_round = waiter.place.key < key;
+    jobs.min(round + u64::from(is_earlier_in_round))
 }
 
 /// Returns the queue of a type in order. The jobs that others pass come last.
@@ -135,7 +141,7 @@ pub fn backlogs<'a>(seats: &'a Seats, seat_type: &Name) -> impl Iterator<Item = 
 pub struct Backlog<'a> {
     pub user: &'a Name,
     pub jobs: u64,
-    /// The number of users whose first job waits behind many of them.
+    /// The number of users whose first job waits behind at least `MIN_BLOCKING_JOBS` of these jobs.
     pub blocked_users: u64,
 }
 
@@ -148,17 +154,17 @@ pub fn blocking_backlog<'a>(seats: &'a Seats, seat_type: &Name) -> Option<Backlo
 
     let line = seats.index.lines.get(seat_type)?;
     let choice = current_choice(seats, seat_type);
-    let served = || line.waiters.iter().filter(|(user, waiter)| obstacle(&choice, user, waiter).is_none());
+    let unhindered = || line.waiters.iter().filter(|(user, waiter)| obstacle(&choice, user, waiter).is_none());
 
-    let (user, longest) = served().max_by_key(|(_, waiter)| waiter.jobs.len())?;
+    let (user, longest) = unhindered().max_by_key(|(_, waiter)| waiter.jobs.len())?;
     let threshold_id = *longest.jobs.iter().nth(MIN_BLOCKING_JOBS - 1)?;
     let is_blocked = |key: Key| key.rank == longest.place.key.rank && key.id > threshold_id;
     let blocked_users =
-        served().filter(|(other, waiter)| *other != user && is_blocked(waiter.place.key)).count() as u64;
+        unhindered().filter(|(other, waiter)| *other != user && is_blocked(waiter.place.key)).count() as u64;
     (blocked_users > 0).then_some(Backlog { user, jobs: longest.jobs.len() as u64, blocked_users })
 }
 
-/// Returns the last position that the job of a new user could get.
+/// Returns the worst position that a new job could get if its user is not waiting yet.
 #[must_use]
 pub fn next_position(seats: &Seats, seat_type: &Name) -> u64 {
     let ahead = match seats.sharing.order_of(seat_type) {
