@@ -1,6 +1,6 @@
 //! The table of cluster settings. It drives the flags of `settings set`, the output of `settings show`, the
-//! `[settings]` section of a configuration file, and the console's form. The valid ranges are enforced by the rules, so
-//! they are defined in `domain::cluster::settings`.
+//! `[settings]` section of a configuration file, and the console's form. The valid ranges are defined and checked in
+//! `domain::cluster::settings`.
 
 use quartermaster_types::{duration, quantity};
 use serde_json::Value;

@@ -6,7 +6,7 @@
 //! ----- LICENSE END -----
 //! ```
 //!
-//! The decoded data consists of a format number, an 8-byte key id, a 64-byte signature, and the payload, which is a
+//! The decoded data consists of a layout number, an 8-byte key id, a 64-byte signature, and the payload, which is a
 //! JSON object of claims. The signature covers exactly the payload's bytes. Whitespace is allowed anywhere in the
 //! base64 text, and a literal `\n` counts as a line ending, because email, YAML and shells change line endings. The
 //! block is stored in canonical form.
@@ -38,7 +38,7 @@ pub(super) const BEGIN_MARK: &str = "LICENSE START";
 pub(super) const END_MARK: &str = "LICENSE END";
 /// Characters of base64 on a line, as the product's documentation shows it.
 const LINE_CHARS: usize = 60;
-/// The format number: the first byte in the base64.
+/// The layout number, which is the first byte of the decoded data.
 const LAYOUT: u8 = 1;
 /// Number of bytes of a key's hash that identify the key.
 const KEY_BYTES: usize = 8;

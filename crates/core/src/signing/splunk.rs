@@ -38,9 +38,9 @@ use crate::domain::time::{Moment, NEVER};
 /// Maximum number of nodes that a document may have: a thousand features and as many sourcetypes, and white space
 /// between them.
 pub(super) const MAX_NODES: u32 = 10_000;
-/// Maximum number of quotation marks that a document may have. A license has one attribute and its declaration two.
-/// The parser compares each attribute of an element with every other one, and copies each namespace to every element
-/// below, so that 256 KiB of them would keep it busy for hours.
+/// Maximum number of quotation marks in a document. This limits the number of XML attributes before parsing; a real
+/// license has three. The parser needs quadratic time for attributes and namespaces, so 256 KiB of them would keep it
+/// busy for hours.
 pub(super) const MAX_QUOTES: usize = 200;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
@@ -326,8 +326,8 @@ impl Claims {
     }
 }
 
-/// Returns the stack of a license kind: its own if it has one, one for each set of sourcetypes if it is
-/// `fixed-sourcetype`, else `enterprise`.
+/// Returns the default stack for a license kind. A `fixed-sourcetype` license gets a stack for its set of sourcetypes.
+/// Any other gets the standard stack with the same name as its kind, or `enterprise` if there is none.
 fn stack_of(kind: &str, sourcetypes: &Set<Name>) -> Name {
     let lower = kind.to_lowercase();
     if lower == FIXED_SOURCETYPE {
@@ -369,8 +369,8 @@ fn items(list: Node<'_, '_>, item: &str) -> Result<Vec<Value>, LicenseError> {
     items.collect()
 }
 
-/// Returns a number if the element is for numbers and holds one, else a string. Reading that string as a number fails
-/// later.
+/// Converts an element's text to JSON: a number if `NUMBERS` lists the element, and a string otherwise. An invalid
+/// number also stays a string, and is reported when the claims are parsed.
 pub(super) fn text_value(name: &str, text: &str) -> Value {
     let digits = NUMBERS.contains(&name) && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse::<u64>() {

@@ -98,13 +98,14 @@ pub(super) fn strip_mail_noise(text: &str) -> String {
     text.chars().filter(|letter| !is_mail_noise(*letter)).collect()
 }
 
-/// Returns the text on one line, if its lines were broken at whitespace.
+/// Joins the lines with spaces, which undoes wrapping between words.
 fn joined_words(text: &str) -> String {
     let lines: Vec<&str> = text.lines().map(|line| line.trim_start_matches(is_mail_noise).trim_end()).collect();
     lines.join(" ")
 }
 
-/// Returns the text on one line, if its lines were broken anywhere. Quoted lines begin with `> `.
+/// Joins the lines without a separator, which undoes wrapping within words. If most lines are quoted with `>`, those
+/// markers are removed.
 fn joined_lines(text: &str) -> String {
     let is_quoted = |line: &&str| line.trim_start().starts_with('>');
     let is_mostly_quoted = text.lines().filter(is_quoted).count() * 2 > text.lines().count();
@@ -134,7 +135,7 @@ fn xml_licenses(text: &str) -> impl Iterator<Item = String> {
 /// Maximum number of invalid objects that start like a license. Parsing each may scan the rest of the input.
 const MAX_FALSE_STARTS: usize = 8;
 
-/// Returns the JSON objects that begin with a license.
+/// Returns the JSON objects whose first key starts with `license`.
 fn json_licenses(mut text: &str) -> impl Iterator<Item = Value> {
     let mut false_starts = 0;
     std::iter::from_fn(move || {
@@ -166,15 +167,15 @@ pub(super) fn between(text: &str, begin: &str, end: &str) -> Option<String> {
 
 /// Returns a specific error if the text is commonly mistaken for a license, or is a damaged one.
 pub(super) fn mistake(text: &str) -> Option<LicenseError> {
-    let armored = text.matches(native::BEGIN_MARK).count() + text.matches(redis::BEGIN_MARK).count();
-    let keys = [immuta::NAME, nuix::NAME].iter().map(|name| text.matches(&compact::begin(name)).count());
-    let count = armored + keys.sum::<usize>() + xml_licenses(text).count() + json_licenses(text).count();
+    let block_count = text.matches(native::BEGIN_MARK).count() + text.matches(redis::BEGIN_MARK).count();
+    let compact_counts = [immuta::NAME, nuix::NAME].iter().map(|name| text.matches(&compact::begin(name)).count());
+    let count = block_count + compact_counts.sum::<usize>() + xml_licenses(text).count() + json_licenses(text).count();
     let has_end = text.contains(native::END_MARK) || text.contains(redis::END_MARK);
-    let start: String = text.trim_start().chars().take(14).collect::<String>().to_lowercase();
+    let start: String = text.trim_start().chars().take("<!doctype html".len()).collect::<String>().to_lowercase();
 
     let reason = if count > 1 {
         format!("found {count} licenses; provide one at a time")
-    } else if armored == 1 && !has_end {
+    } else if block_count == 1 && !has_end {
         "the text is truncated: the last line is missing".to_owned()
     } else if text.contains("PRIVATE KEY-----") {
         "this is a private key, not a license; keep it offline".to_owned()

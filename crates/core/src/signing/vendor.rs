@@ -92,8 +92,8 @@ fn merge_expiries(fields: &mut Map<String, Value>, now: Moment) -> Result<(), Li
     {
         let Some(value) = fields.remove(name).filter(|value| value != "") else { continue };
         let seconds = value.as_u64().ok_or_else(|| bad(name, "expected a number of seconds"))?;
-        // In the other two fields, zero means that there is no such limit. `PERPETUAL` is a date in 2038 that stands
-        // for "never", so any real limit replaces it, even a later one.
+        // Zero means that there is no limit, except in `expiration_time`. `PERPETUAL` is a date in 2038 that stands for
+        // "never", so any real limit replaces it, even a later one.
         if seconds > 0 || name == "expiration_time" {
             let limit = counted_from.saturating_add(seconds);
             end = if end == PERPETUAL { limit } else { end.min(limit) };

@@ -165,11 +165,13 @@ fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<Attentio
             );
         }
 
-        // Without a quorum no node accepts writes, and the first item already says so.
+        // Without a quorum, no node accepts writes. The `no_majority` item covers that, so a node gets its own item
+        // only if it has another problem too.
         let has_own_cause =
             member.disk_hangs_ms.is_some() || member.snapshot_transfer.is_some() || member.snapshot_error.is_some();
-        let is_explained = member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
-        if !is_explained && let Some(text) = why_not_working(member) {
+        let only_lacks_quorum =
+            member.takes_writes == Some(false) && cluster.quorum_lost_ms.is_some() && !has_own_cause;
+        if !only_lacks_quorum && let Some(text) = why_not_working(member) {
             add("node_not_working", text, step_for_member(member));
         }
 
@@ -291,7 +293,7 @@ fn shared_machine(cluster: &Cluster) -> Option<AttentionItem> {
 
 /// Returns a warning if a member's lookups of its peers fail or are slow.
 fn lookups(member: &Member) -> Option<AttentionItem> {
-    // A name without an address matters most.
+    // Report a host whose address is unknown, if there is one (`false` sorts first).
     let worst = member.lookup_problems.iter().min_by_key(|problem| problem.has_address)?;
     let more = match member.lookup_problems.len() {
         1 => String::new(),

@@ -20,7 +20,7 @@ use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
 pub use ranking::{Digest, Row, is_urgent, sort};
 
-/// The kind of the attention item about agents that ignore the settings of gates.
+/// The kind of the attention item about agents that are too old to obey a pool's settings for stopping its logs.
 pub const OLD_AGENTS: &str = "old_agents";
 
 /// The next step for a cluster without a majority.
@@ -39,7 +39,8 @@ impl Voters {
     pub fn of(cluster: &Cluster) -> Voters {
         let voters = || cluster.members.iter().filter(|member| member.role != MemberRole::Learner);
 
-        // Open connections outlive their certificates, but an election or a restart needs new ones.
+        // A voter with invalid certificates keeps its open connections, but could not open the new ones that an
+        // election or a restart needs.
         let mut working = working_voters(cluster);
         working.retain(|member| !certificates::are_dead(member, cluster.time));
 
@@ -69,8 +70,8 @@ fn are_apart(one: &Member, other: &Member) -> bool {
     one.unreachable_peers.contains(&other.id) || other.unreachable_peers.contains(&one.id)
 }
 
-/// Returns the id of the member with the most broken links to the others, or `None` if no link is broken. A link that
-/// could not be opened again counts as broken.
+/// Returns the id of the member with the most broken links to the others, or `None` if no link is broken. A link also
+/// counts as broken if one side would reject the other's certificate when it reconnects.
 fn least_connected(members: &[&Member]) -> Option<u64> {
     let is_broken = |one, other| are_apart(one, other) || distrusts(one, other) || distrusts(other, one);
     let broken = |member| members.iter().filter(|other| is_broken(member, other)).count();

@@ -15,8 +15,8 @@ const UNDATED_DAYS: u64 = 30;
 /// Maximum number of rows in an overview, unless there are more errors and urgent warnings.
 const MAX_ROWS: usize = 6;
 
-/// The kinds of warnings that hold up jobs or logs now, most urgent first. A specific reason for a queue comes before the
-/// lack of seats, so that its advice leads the seat type's row.
+/// The kinds of warnings that hold up jobs or logs now, most urgent first. `no_seat_free` is last, so that a seat
+/// type's row starts with a more specific reason for the wait if there is one.
 const BLOCKING_KINDS: [&str; 6] = [
     "pool_gate_closed",
     "seats_paused",
@@ -76,6 +76,7 @@ fn days_from(now: Timestamp, days: u64) -> u64 {
 pub fn sort(items: &mut [AttentionItem], now: Timestamp) {
     items.sort_by_key(|item| {
         let blocking_rank = BLOCKING_KINDS.iter().position(|kind| *kind == item.kind).unwrap_or(BLOCKING_KINDS.len());
+        // If all else is equal, items about the cluster come last.
         (Urgency::of(item, now), deadline_ms(item, now), blocking_rank, item.topic == Topic::Cluster)
     });
 }
@@ -113,7 +114,8 @@ impl<'a> Digest<'a> {
             // Once an item is omitted, all later ones are too, even those that could join a row.
             let row = digest.rows.iter().position(|row| row.is_about_same_object(item));
             let can_wait = Urgency::of(item, now) > Urgency::DueSoon;
-            is_full |= row.is_none() && digest.rows.len() >= MAX_ROWS && can_wait;
+            let exceeds_max_rows = row.is_none() && digest.rows.len() >= MAX_ROWS;
+            is_full |= exceeds_max_rows && can_wait;
             match row {
                 _ if is_full => digest.omitted += 1,
                 Some(row) => digest.rows[row].others.push(item),

@@ -65,7 +65,7 @@ pub fn describe_not_found(kind: &str, name: &str) -> Description {
         "key" => hint("see the list of keys").command("key list"),
         "license" => hint("see the list of licenses").command("license list"),
         "group" => hint("see the list of groups").command("group list"),
-        // This is the default stack of a new pool, so the name is not a typo.
+        // New pools use this stack by default. If it is missing, the cause is a missing license, not a mistyped name.
         "stack" if name == "enterprise" => {
             hint("install a license first, which creates this stack").command("license add FILE")
         }

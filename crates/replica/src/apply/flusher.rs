@@ -239,7 +239,7 @@ impl ExtraSchedule {
     /// Returns true if the state is small and the log has grown enough.
     fn is_due(&mut self, shared: &Shared) -> bool {
         if self.bytes.is_none() {
-            self.bytes = newest_bytes(shared).ok();
+            self.bytes = newest_checkpoint_bytes(shared).ok();
         }
         let Some(bytes) = self.bytes else { return false };
         if bytes > MAX_SMALL_STATE_BYTES {
@@ -253,7 +253,7 @@ impl ExtraSchedule {
 }
 
 /// Returns the size of the newest checkpoint.
-fn newest_bytes(shared: &Shared) -> Result<u64, JournalError> {
+fn newest_checkpoint_bytes(shared: &Shared) -> Result<u64, JournalError> {
     shared.journal.with_db(|db| db.newest_checkpoint()?.map_or(Ok(0), |newest| newest.bytes()))
 }
 
@@ -294,7 +294,7 @@ impl Worker {
         }
 
         let has_day_starts = !self.shared.flusher.day_starts.lock().is_empty();
-        match self.checkpoint_due() {
+        match self.is_regular_checkpoint_due() {
             Ok(true) => self.checkpoint(),
             Ok(false) if self.is_writing_checkpoint() => {}
             Ok(false) if self.extra.is_due(&self.shared) => self.start_checkpoints(write_newest),
@@ -316,7 +316,7 @@ impl Worker {
         self.checkpoint.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    fn checkpoint_due(&self) -> Result<bool, JournalError> {
+    fn is_regular_checkpoint_due(&self) -> Result<bool, JournalError> {
         if self.is_writing_checkpoint() {
             return Ok(false);
         }
@@ -327,16 +327,16 @@ impl Worker {
         if !self.flush_policy.is_checkpoint_due(grown, since, 0) {
             return Ok(false);
         }
-        Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_bytes(&self.shared)?))
+        Ok(self.flush_policy.is_checkpoint_due(grown, since, newest_checkpoint_bytes(&self.shared)?))
     }
 
     fn staggered_log_bytes(&self) -> u64 {
         self.shared.counters.log_bytes() + self.checkpoint_offset
     }
 
-    /// Writes new records and membership changes. Log entries that produced neither are replayed after a crash instead,
-    /// so that the blank entries of an idle cluster do not create a table with every flush. The hourly state digest is
-    /// a record, which limits that replay.
+    /// Writes new records and membership changes. If there are none, the log position is not written either, so that an
+    /// idle cluster does not create a database file with every flush. After a crash, those log entries are replayed.
+    /// They span at most an hour, because even an idle cluster writes a record that often.
     fn write(&mut self) -> Result<(), JournalError> {
         let applied = self.shared.journal.position();
         let is_outdated = |written: &Position| written.seq != applied.seq || written.membership != applied.membership;
@@ -412,7 +412,7 @@ fn write_day_starts(shared: &Shared) -> Result<(), JournalError> {
     for start in waiting {
         // The node can run without this checkpoint, so it must not fill the disk with it.
         let space = shared.journal.with_db(StateDb::space)?;
-        if space.needed_for(newest_bytes(shared)?) > space.free {
+        if space.needed_for(newest_checkpoint_bytes(shared)?) > space.free {
             tracing::warn!(day = %start.state.calendar.today, "not enough disk space for the first checkpoint of a day");
             continue;
         }

@@ -192,7 +192,7 @@ pub(crate) struct Journal {
     writing: Mutex<()>,
     /// Held while [`Journal::fetch`] reads, so that a hung disk cannot use up the blocking threads.
     fetching: Arc<tokio::sync::Mutex<()>>,
-    /// Records in the data directory which version of the decision rules is needed to read these records.
+    /// Stores in the data directory which version of the decision rules is needed to read this journal.
     pub rules: RulesMark,
 }
 

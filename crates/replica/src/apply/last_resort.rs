@@ -55,7 +55,7 @@ pub(super) enum Outcome {
 pub(super) enum Goal {
     /// Enough to open the databases.
     Start,
-    /// Enough for the ballast, and as much again.
+    /// Twice the size of the ballast.
     Run,
     /// Enough for the log, flushes and merges under full load.
     Reserve,
@@ -64,7 +64,8 @@ pub(super) enum Goal {
 impl Goal {
     const HIGHEST_FIRST: [Goal; 3] = [Goal::Reserve, Goal::Run, Goal::Start];
 
-    /// Returns the pause that lasts from a drop for this goal until the goal is reached.
+    /// Returns the marker file that blocks further drops after a drop for this goal. The pause ends when the space has
+    /// been freed, or after an hour.
     fn pause(self, ballast: &Ballast) -> DropPause {
         DropPause(ballast.sibling(match self {
             Goal::Start => "dropped-to-start",
@@ -146,7 +147,7 @@ impl LastResort {
         LastResort { drop_when_full }
     }
 
-    /// Allows early drops only under rules version 8. Under earlier rules, a downgrade is still possible, and older
+    /// Allows early drops only since rules version 8. Under earlier rules, a downgrade is still possible, and older
     /// versions expect the full retention period.
     pub(super) fn may_drop(&self, rules: u32) -> Result<(), KeepReason> {
         match (self.drop_when_full, rules.drops_usage_when_full()) {

@@ -92,18 +92,19 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 scrub_from = on_db(&shared, move |db| db.scrub(from, SCRUB_BYTES)).await?.next;
                 last_scrub = Instant::now();
             }
+            // Repeat until there is nothing left to merge.
             while on_db(&shared, StateDb::compact).await? {}
             Ok(())
         };
         let result = round.await;
 
         let lacks_room = matches!(result, Err(JournalError::Store(StoreError::NoRoom { .. })));
-        let lacked_room = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
+        let lacked_room_before = std::mem::replace(&mut shared.maintenance.findings().room.skips_merges, lacks_room);
         match result {
             Ok(()) | Err(JournalError::Closed) => {}
             // A lack of space is logged only when it begins, and causes no delay: smaller merges can still succeed,
             // including the one that frees dropped rows.
-            Err(_) if lacks_room && lacked_room => {}
+            Err(_) if lacks_room && lacked_room_before => {}
             Err(error) if lacks_room => tracing::warn!(%error, "not enough disk space to merge the journal's files"),
             Err(error) => {
                 tracing::warn!(%error, "cannot check or merge the journal's files; will retry");

@@ -19,7 +19,7 @@ use crate::types::ShortPast;
 /// Key of the metadata row that holds the position up to which bulk rows were dropped.
 const DROPPED_KEY: &str = "dropped";
 /// Key of the metadata row that holds the position up to which rows were dropped because the disk was nearly full. It
-/// is only written under rules version 8.
+/// is only written since rules version 8.
 const DROPPED_FOR_ROOM_KEY: &str = "dropped_for_room";
 
 /// The reason for dropping bulk rows.

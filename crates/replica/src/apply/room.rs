@@ -129,8 +129,8 @@ impl DiskWatcher {
 
         let outcome = shared.journal.with_db(|db| self.last_resort.make_room(db, ballast, inputs, disk))?;
         // Outgoing snapshots and backups are hard links, which keep deleted files on disk. Cancel them after a drop, or
-        // if they hold more than half as much as is free. Smaller ones may continue, because they would otherwise never
-        // finish on a disk that is always nearly full.
+        // if those files are larger than half of the free space. Smaller ones may continue, because they would
+        // otherwise never finish on a disk that is always nearly full.
         if outcome == Outcome::Dropped || outgoing > disk.space.free / 2 {
             shared.snapshots.release();
             shared.peers.cancel_snapshots();
@@ -185,7 +185,8 @@ fn forecast(growth: &Growth, settings: &Settings, free: u64, reserve: Option<u64
     if let Some(reserve) = reserve {
         // Dropping only keeps the node running if the days that are never dropped fit next to the reserve.
         let above_reserve = room - i128::from(reserve);
-        if growth.hours_until_full(above_reserve, MIN_KEPT_DAYS, settings.retention_bytes).is_none() {
+        let kept_days_fit = growth.hours_until_full(above_reserve, MIN_KEPT_DAYS, settings.retention_bytes).is_none();
+        if kept_days_fit {
             room = above_reserve;
             drops_records = true;
         }

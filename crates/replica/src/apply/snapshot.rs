@@ -1,6 +1,6 @@
 //! Raft snapshots. A snapshot is a hard-linked copy of the state database, and is installed by swapping directories.
 //!
-//! openraft has a snapshot built before it purges (deletes) old log entries, and sends one to a follower that needs
+//! openraft requests a snapshot before it purges (deletes) old log entries, and sends one to a follower that needs
 //! purged entries. Only the snapshot's log index has to be remembered, so the files are soon removed, and a new
 //! snapshot is taken when a follower needs one.
 
@@ -138,6 +138,7 @@ pub(crate) async fn for_peer(shared: &Shared) -> Result<Option<SnapshotOf<TypeCo
     let dir = shared.snapshots.fresh_dir(&shared.dirs.snapshots(), "sent");
     let meta = current.meta.clone();
     let mut files = SnapshotFiles::temporary(dir);
+    // This lets the transport send only the records that the peer lacks.
     files.delta = Some(super::delta::send);
     let linked = host::spawn_blocking(move || link_all(&current.dir.0, &files.dir).map(|()| files));
     let snapshot = linked.await.map_err(io::Error::other)??;

@@ -40,7 +40,7 @@ const HOURS: u8 = 3;
 const POOL_HOURS: u8 = 4;
 /// The tag for chunks that hold each pool's usage by sourcetype and slave, which is tracked since rules version 7.
 const POOLS: u8 = 5;
-/// The tag for chunks that hold usage by index beyond the retention, which is archived since rules version 9.
+/// The tag for chunks that hold the usage by index of days older than the retention period (since rules version 9).
 const INDEXES: u8 = 6;
 /// The format of the projection in a checkpoint.
 const USAGE_FORMAT: u8 = 1;
@@ -241,6 +241,7 @@ pub(crate) fn from_chunks(
     for chunk in chunks {
         let chunk = chunk?;
         match chunk.split_first() {
+            // Without usage, skip the projections and the parts of the state that hold slaves.
             Some((&tag, chunk)) if scope == Scope::WithoutUsage && (tag != STATE || is_about_slaves(chunk)) => {}
             Some((&STATE, chunk)) => state.take(chunk).map_err(undecodable)?,
             Some((&USAGE, chunk)) => usage.extend_from_slice(chunk),

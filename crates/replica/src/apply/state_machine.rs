@@ -151,8 +151,7 @@ impl Machine {
 
         self.position.seq = self.applied_state.ledger.state.heads.seq;
         if let Some(seq) = unpublished.mark_seq.take() {
-            // The state after an entry is the same on every node, regardless of how entries are grouped when they are
-            // applied.
+            // The state is copied here instead of when it is published, because nodes publish after different entries.
             unpublished.marked_state = Some((seq, Arc::new(self.applied_state.ledger.state.clone())));
         }
         Ok(())
@@ -360,6 +359,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
         self.shared.members_changed(&position.membership);
         self.restart_from(loaded, position);
+        // The snapshot may have skipped the entries that this node's callers are waiting for.
         self.shared.propose_again();
 
         if was_serving {

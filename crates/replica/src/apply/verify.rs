@@ -143,7 +143,7 @@ pub(super) struct Chains {
     /// True if the bulk chain's head is known. It is unknown within a day whose records were dropped.
     bulk_head_known: bool,
     /// Bulk records up to this position may have been dropped.
-    droppable: u64,
+    dropped_upto: u64,
     /// The position to report in [`Verification::asked`].
     requested_seq: Option<u64>,
     /// The audit chain's head and the journal's digest at that position, once it has been reached.
@@ -154,12 +154,12 @@ pub(super) struct Chains {
 }
 
 impl Chains {
-    fn new(droppable: u64) -> Chains {
+    fn new(dropped_upto: u64) -> Chains {
         Chains {
             heads: Heads::default(),
             rules: 0,
             bulk_head_known: true,
-            droppable,
+            dropped_upto,
             requested_seq: None,
             requested_hashes: None,
             last_digest: Hash::default(),
@@ -169,8 +169,8 @@ impl Chains {
     }
 
     /// Continues from a position that is already trusted.
-    pub(super) fn resume(heads: Heads, rules: u32, droppable: u64) -> Chains {
-        Chains { heads, rules, ..Chains::new(droppable) }
+    pub(super) fn resume(heads: Heads, rules: u32, dropped_upto: u64) -> Chains {
+        Chains { heads, rules, ..Chains::new(dropped_upto) }
     }
 
     /// Returns the position of the last verified record.
@@ -224,8 +224,8 @@ impl Chains {
         if missing == 0 {
             return Ok(());
         }
-        if seq - 1 > self.droppable {
-            return Err(VerifyError::Missing(self.heads.seq.max(self.droppable) + 1));
+        if seq - 1 > self.dropped_upto {
+            return Err(VerifyError::Missing(self.heads.seq.max(self.dropped_upto) + 1));
         }
 
         if self.requested_seq.is_some_and(|requested| self.heads.seq < requested && requested < seq) {
@@ -310,8 +310,8 @@ mod tests {
         StoredRecord { seq: record.seq, class: kind.class(), bytes, digest: heads.digest(), follows: None }
     }
 
-    fn check(journal: &[StoredRecord], droppable: u64) -> Result<Chains, VerifyError> {
-        let mut chains = Chains::new(droppable);
+    fn check(journal: &[StoredRecord], dropped_upto: u64) -> Result<Chains, VerifyError> {
+        let mut chains = Chains::new(dropped_upto);
         journal.iter().try_for_each(|stored| chains.take(stored)).map(|()| chains)
     }
 

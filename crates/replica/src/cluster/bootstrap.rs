@@ -63,8 +63,8 @@ fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, StartError> {
 }
 
 impl FirstCommand {
-    /// Reads the command that still has to be applied, if any. A file left by an interrupted rescue names a different
-    /// cluster id and is ignored.
+    /// Reads the command that still has to be applied, if any. A restore command for another cluster id is ignored,
+    /// because it was left by an interrupted `cluster rescue`.
     pub(crate) fn read(dirs: &Dirs, cluster: &str) -> Result<Option<FirstCommand>, StartError> {
         let restore: Option<RestoreCluster> = read(&dirs.restore())?;
         if let Some(restore) = restore.filter(|restore| restore.cluster_id == cluster) {

@@ -115,14 +115,14 @@ struct ClockState {
     /// The cluster time of the last stamp or applied record. It is 0 if there has been none.
     last: Moment,
     /// The monotonic time that corresponds to `last`.
-    read: Instant,
+    last_instant: Instant,
     /// Number of times an administrator has set cluster time, as of the last applied entry.
     times_set: u32,
     /// True if the next reading may step to the wall clock by up to [`FREE_STEP_MS`]. Set when this node becomes
     /// leader.
-    fresh: bool,
+    may_take_free_step: bool,
     /// True while time is frozen during a restore.
-    held: bool,
+    is_frozen: bool,
     rules: u32,
     /// The result and time of the last poll of the clocks.
     last_poll: Option<(Clocks, Reading)>,
@@ -139,10 +139,10 @@ impl Clock {
     pub(crate) fn new() -> Clock {
         let inner = ClockState {
             last: Moment(0),
-            read: Instant::now(),
+            last_instant: Instant::now(),
             times_set: 0,
-            fresh: true,
-            held: false,
+            may_take_free_step: true,
+            is_frozen: false,
             rules: 0,
             last_poll: None,
             stepping: None,
@@ -169,7 +169,7 @@ impl Clock {
         if state.now > inner.last || was_set {
             inner.last = state.now;
             inner.times_set = state.times_set;
-            inner.read = Instant::now();
+            inner.last_instant = Instant::now();
         }
     }
 
@@ -184,45 +184,50 @@ impl Clock {
         let mut inner = self.inner.lock();
         if inner.stepping.take().is_some() {
             inner.last = state.now;
-            inner.read = Instant::now();
+            inner.last_instant = Instant::now();
         }
     }
 
     /// Records that this node became leader. Its first stamp may step to its wall clock by up to [`FREE_STEP_MS`].
     pub(crate) fn leadership_began(&self) {
-        self.inner.lock().fresh = true;
+        self.inner.lock().may_take_free_step = true;
     }
 
-    /// Creates a clock that continues from `state`. If `held` is true, time is frozen until [`Clock::release`] is
+    /// Creates a clock that continues from `state`. If `is_frozen` is true, time is frozen until [`Clock::release`] is
     /// called.
     #[must_use]
-    pub(crate) fn beginning(state: &State, held: bool) -> Clock {
+    pub(crate) fn beginning(state: &State, is_frozen: bool) -> Clock {
         let clock = Clock::new();
         clock.observe(state);
-        clock.inner.lock().held = held;
+        clock.inner.lock().is_frozen = is_frozen;
         clock
     }
 
     /// Unfreezes the clock.
     pub(crate) fn release(&self) {
         let mut inner = self.inner.lock();
-        inner.held = false;
-        inner.fresh = true;
-        inner.read = Instant::now();
+        inner.is_frozen = false;
+        inner.may_take_free_step = true;
+        inner.last_instant = Instant::now();
     }
 
     /// Returns the stamp for a new batch: the current cluster time, and the calendar for the given zone and current
     /// day.
-    pub(crate) fn stamp(&self, name: &str, zone: &TimeZone, open: Day) -> Stamp {
+    pub(crate) fn stamp(&self, name: &str, zone: &TimeZone, open_day: Day) -> Stamp {
         let mut inner = self.inner.lock();
-        let at = if inner.held { inner.last } else { inner.advance(Reading::now()) };
-        Stamp { at, calendar: inner.calendar(name, zone, at, open), times_set: inner.times_set, after_outage: false }
+        let at = if inner.is_frozen { inner.last } else { inner.advance(Reading::now()) };
+        Stamp {
+            at,
+            calendar: inner.calendar(name, zone, at, open_day),
+            times_set: inner.times_set,
+            after_outage: false,
+        }
     }
 
     /// Returns the current cluster time. Does not advance the clock.
     pub(crate) fn now(&self) -> Moment {
         let inner = self.inner.lock();
-        inner.last.plus_ms(ms(inner.read.elapsed()))
+        inner.last.plus_ms(ms(inner.last_instant.elapsed()))
     }
 
     /// Returns the result of the last poll, or `None` if the clocks must be polled again.
@@ -249,10 +254,11 @@ impl Clock {
         if lag > FREE_STEP_MS { lag } else { 0 }
     }
 
-    /// Returns true if `moment` will have passed once the pending step is taken. Takes no lock for a future moment.
+    /// Returns true if `moment` will have passed once the pending step is taken. The wall clock rules out future
+    /// moments without a lock, unless it is known to be slow.
     pub(crate) fn has_passed(&self, moment: Moment) -> bool {
-        (moment <= wall() || self.is_slow.load(Ordering::Relaxed))
-            && moment <= self.now().plus_ms(self.pending_step_ms())
+        let may_have_passed = moment <= wall() || self.is_slow.load(Ordering::Relaxed);
+        may_have_passed && moment <= self.now().plus_ms(self.pending_step_ms())
     }
 
     /// Returns the wall clock minus cluster time in milliseconds, which is the error that slewing has yet to correct.
@@ -271,7 +277,7 @@ impl Default for Clock {
 impl ClockState {
     /// Returns the cluster time without any correction toward the wall clock.
     fn natural(&self, now: Reading) -> Moment {
-        self.last.plus_ms(now.ms_since(self.read))
+        self.last.plus_ms(now.ms_since(self.last_instant))
     }
 
     /// Returns the result of the last poll, unless the wall clock has jumped since (as when a paused machine resumes).
@@ -287,7 +293,7 @@ impl ClockState {
         // After a restart, cluster time resumes at the last record, so it lags by the downtime. A lag that is too small
         // to count as a pending step is added here, or reads would use the old time.
         let lag = self.lag_ms(when);
-        if is_first && !self.held && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
+        if is_first && !self.is_frozen && (PRECISION_MS..=FREE_STEP_MS).contains(&lag) {
             self.last = self.last.plus_ms(lag);
         }
     }
@@ -315,15 +321,16 @@ impl ClockState {
     /// Returns the size of the next step, if it is large and a majority supports it.
     fn step_ms(&self, now: Reading) -> Option<u64> {
         let ahead = self.target(now).0.saturating_sub(self.natural(now).0);
-        (ahead > FREE_STEP_MS && self.clocks(now)? != Clocks::Disagree).then_some(ahead)
+        let has_majority = || matches!(self.clocks(now), Some(Clocks::Agree(_) | Clocks::NoEarlier));
+        (ahead > FREE_STEP_MS && has_majority()).then_some(ahead)
     }
 
-    fn is_too_far(&self, step_ms: u64) -> bool {
+    fn needs_approval(&self, step_ms: u64) -> bool {
         must_be_set(i64::try_from(step_ms).unwrap_or(i64::MAX), self.rules)
     }
 
     fn status(&self, now: Reading, leads: bool) -> TimeStatus {
-        if self.held || self.last == Moment(0) {
+        if self.is_frozen || self.last == Moment(0) {
             return TimeStatus::InSync;
         }
         let Some(clocks) = self.clocks(now) else { return TimeStatus::Unpolled };
@@ -336,7 +343,7 @@ impl ClockState {
         };
 
         match step {
-            Some(step) if !self.is_too_far(step) => TimeStatus::Behind,
+            Some(step) if !self.needs_approval(step) => TimeStatus::Behind,
             Some(_) if matches!(clocks, Clocks::Agree(_)) => TimeStatus::MustBeSet,
             _ if self.stepping.is_some() => TimeStatus::Behind,
             _ => TimeStatus::InSync,
@@ -345,17 +352,17 @@ impl ClockState {
 
     /// Advances cluster time to the reading `now`, and returns it.
     fn advance(&mut self, now: Reading) -> Moment {
-        let elapsed = now.ms_since(self.read);
+        let elapsed = now.ms_since(self.last_instant);
         let natural = self.natural(now);
         let wall = self.target(now);
         let ahead = wall.0.saturating_sub(natural.0);
 
-        let at = if self.last == Moment(0) || (self.fresh && ahead <= FREE_STEP_MS) {
+        let at = if self.last == Moment(0) || (self.may_take_free_step && ahead <= FREE_STEP_MS) {
             // A new cluster starts at the wall clock, and a new leader may take a small step on its own.
             wall.max(natural_or_slower(self.last, elapsed, wall))
         } else if wall < natural {
             natural_or_slower(self.last, elapsed, wall)
-        } else if self.step_ms(now).is_some_and(|step| !self.is_too_far(step)) {
+        } else if self.step_ms(now).is_some_and(|step| !self.needs_approval(step)) {
             tracing::warn!(cluster = %natural, clock = %wall, "stepping cluster time to match the clocks \
                 of the majority");
             self.stepping = Some(wall);
@@ -369,15 +376,16 @@ impl ClockState {
 
         self.last = at;
         // Advance by whole milliseconds, so that the remainder counts at the next reading.
-        self.read += Duration::from_millis(elapsed);
-        self.fresh = false;
+        self.last_instant += Duration::from_millis(elapsed);
+        self.may_take_free_step = false;
         at
     }
 
-    /// Returns the calendar, using the zone data that was current when the day began.
-    fn calendar(&mut self, name: &str, zone: &TimeZone, at: Moment, open: Day) -> Calendar {
-        if self.zone != name || open != self.calendar.today || at >= self.calendar.ends {
-            self.calendar = calendar(zone, at, open);
+    /// Returns the calendar. It is cached until the day or the zone's name changes, so an update of the time zone
+    /// database does not move the end of the current day.
+    fn calendar(&mut self, name: &str, zone: &TimeZone, at: Moment, open_day: Day) -> Calendar {
+        if self.zone != name || open_day != self.calendar.today || at >= self.calendar.ends {
+            self.calendar = calendar(zone, at, open_day);
             name.clone_into(&mut self.zone);
         }
         self.calendar
@@ -403,10 +411,10 @@ mod tests {
 
     use super::*;
 
-    fn running(last: u64, fresh: bool) -> (ClockState, Instant) {
+    fn running(last: u64, may_take_free_step: bool) -> (ClockState, Instant) {
         let clock = Clock::new().inner.into_inner();
-        let read = clock.read;
-        (ClockState { last: Moment(last), fresh, rules: NEWEST_RULES, ..clock }, read)
+        let read = clock.last_instant;
+        (ClockState { last: Moment(last), may_take_free_step, rules: NEWEST_RULES, ..clock }, read)
     }
 
     fn after(start: Instant, ms: u64, wall: u64) -> Reading {

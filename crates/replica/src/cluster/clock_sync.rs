@@ -64,7 +64,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let reading = Reading::now();
         let (clocks, is_final) = poll_clocks(&shared, reading).await;
         let previous = shared.clock.clocks();
-        // The wait for missing responses only counts while this node has a quorum but no usable result.
+        // `MAJORITY_TIMEOUT` runs only while this node has a quorum but no earlier result, so restart it otherwise.
         if previous.is_some() || stats::quorum_lost(&shared).is_some() {
             waiting_since = Instant::now();
         }
@@ -127,7 +127,7 @@ async fn poll_clocks(shared: &Shared, reading: Reading) -> (Clocks, bool) {
 
     let mut clocks = vec![None; voters.len()];
     while let Some(clock) = responses.next().await {
-        // The order does not matter, so the number of outstanding responses serves as a free index.
+        // Fill the list from the back. The order of the clocks does not matter.
         clocks[responses.len()] = clock;
         if let Some(ahead) = majority(&clocks) {
             return (Clocks::Agree(ahead), true);

@@ -150,7 +150,7 @@ impl Agent<'_> {
     /// Sends reports until they are counted, and returns the time at which the cluster wants the next ones.
     async fn deliver(&self, reports: &[Report]) -> Result<Instant, Failure> {
         let mut pace = Pace::default();
-        // A real agent lists the clusters that it has left here. A simulated one never leaves its cluster.
+        // A real agent skips clusters that a restore has superseded. A simulated one knows of none.
         let clusters_to_skip = Arc::default();
         loop {
             let request = Request::report(reports).key(self.new_id());

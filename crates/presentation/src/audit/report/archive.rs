@@ -132,8 +132,9 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ver
         let entry = archive.entry().map_err(unreadable)?;
         let name = &entry.name;
         // If two files had the same name, the first would be verified but the second extracted.
-        let is_plain = !name.contains(['/', '\\']) && !files.iter().any(|other| other.name.eq_ignore_ascii_case(name));
-        if !is_plain
+        let has_safe_name =
+            !name.contains(['/', '\\']) && !files.iter().any(|other| other.name.eq_ignore_ascii_case(name));
+        if !has_safe_name
             || signed_line != checksum_line(name, &HashingReader::new(&mut archive).finish().map_err(unreadable)?)
         {
             return Err(invalid(format!("{} was modified", name.escape_debug())));
@@ -141,7 +142,7 @@ pub(super) fn open<R: Read + Seek>(mut source: R, authority: &str) -> Result<Ver
         files.push(entry);
     }
 
-    // Headers are not signed, but they follow from what is, so they are built again and compared.
+    // The tar headers are not signed, but they depend only on signed data, so they are built again and compared.
     for file in &files {
         archive.compare(file, header(&file.name, file.bytes, position.time));
     }

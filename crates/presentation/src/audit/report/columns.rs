@@ -5,7 +5,8 @@
 
 use super::table::{Column, Layout};
 
-/// Maximum number of printed rows per table, enough for one stack in the longest report.
+/// Maximum number of a table's rows on the printable page, enough for one stack in the longest report. A table with
+/// `printed: 0` appears only as a CSV file.
 const MAX_PRINTED_ROWS: usize = super::MAX_REPORT_DAYS as usize;
 
 const RECORD: Column = (

@@ -6,8 +6,7 @@
 //!
 //! The report is a signed usage summary for a vendor, and *audit records* are the journal records that are kept
 //! forever. They are replayed in order: `Days::before` sees each event, `Days::after` the state after each record, and
-//! `Days::finish` returns the result. A cited record is included in the report in full, so totals only cite the records
-//! that close a day.
+//! `Days::finish` returns the result. The vendor sees cited records in full, so only those that close a day are cited.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -104,8 +103,9 @@ pub(super) struct DayFacts {
 }
 
 impl DayFacts {
-    /// Replaces what licenses grant at the moment with what they granted for the day.
-    fn entitle(&mut self, licenses: &Entitlement<'_>) {
+    /// Sets the quotas and seats to what the licenses granted for the whole day, including those that expired during
+    /// it.
+    fn set_entitlement(&mut self, licenses: &Entitlement<'_>) {
         let quotas = licenses.quotas();
         for (stack, quota) in &mut self.quotas {
             *quota = quotas.get(stack).copied().unwrap_or(0);
@@ -127,12 +127,12 @@ impl DayFacts {
 /// Collects all days from the start of a report. Days after its end are kept too, because their date may be corrected.
 pub(super) struct Days {
     from: Day,
-    /// The days that the state has at the report's position, with all late reports so far.
+    /// The totals of the recent days in the latest state, with all late reports so far.
     retained: Map<Day, DayTotals>,
     period: Period,
     /// The seats held at the start of the current day, if it began before rules version 7. Since then the state tracks
     /// this itself.
-    carried: Map<Name, Tally>,
+    held_at_day_start: Map<Name, Tally>,
     /// The last record that closed a day.
     closed_by: u64,
     /// The time of a restore during the current day, or 0 if there was none.
@@ -166,7 +166,7 @@ impl Days {
             from,
             retained,
             period: Period::default(),
-            carried: Map::new(),
+            held_at_day_start: Map::new(),
             closed_by: 0,
             restored_at: Moment(0),
             peak_accounts: 0,
@@ -205,8 +205,8 @@ impl Days {
         if let Some((day, totals)) = totals_in(event).filter(|(day, _)| *day >= self.from) {
             let facts = self.period.days.entry(day).or_default();
             // Days are normally settled by the record that closes a later day, which can be cited. An upgrade settles
-            // days too, but its record names a person. The earlier citation then stays, provided that it has the same
-            // totals.
+            // days too, but citing its record would show the administrator's name to the vendor. The earlier citation
+            // then stays, provided that it has the same totals.
             if seq == self.closed_by {
                 facts.record = Some(seq);
             } else if facts.totals != *totals {
@@ -217,8 +217,8 @@ impl Days {
         }
     }
 
-    /// Counts clients who left the queue before the current day against the day on which they waited, as the state
-    /// does.
+    /// Counts queued requests whose lease ran out before the current day began. As in the state, they are denials of
+    /// the last closed day.
     fn count_unserved(&mut self, state: &State, ids: &[u64]) {
         let Some(facts) = self.period.days.values_mut().next_back() else { return };
         for entry in ids.iter().filter_map(|id| state.seats.queue_entries.get(id)) {
@@ -249,7 +249,7 @@ impl Days {
 
         // Prepare for the next day even if this one is before the report.
         let held = if state.rules.has_exact_seat_history() { Map::new() } else { seats.tallies.clone() };
-        let carried = std::mem::replace(&mut self.carried, held);
+        let held_at_day_start = std::mem::replace(&mut self.held_at_day_start, held);
         let peak_accounts = std::mem::take(&mut self.peak_accounts);
         if today < self.from {
             return;
@@ -259,11 +259,11 @@ impl Days {
         let own = seats.types.keys().chain(counted).filter(|seat_type| !seats.bindings.is_external(seat_type));
         let used = own.map(|seat_type| {
             let day = seats.days.get(&(today, seat_type.clone())).copied().unwrap_or_default();
-            let carried = carried.get(seat_type).copied().unwrap_or_default();
+            let held_at_day_start = held_at_day_start.get(seat_type).copied().unwrap_or_default();
             let used = SeatUse {
                 seats: seats.types.get(seat_type).map_or(0, |kind| kind.count),
-                peak_held: day.peak_held.max(carried.held),
-                peak_workers: day.peak_workers.max(carried.workers),
+                peak_held: day.peak_held.max(held_at_day_start.held),
+                peak_workers: day.peak_workers.max(held_at_day_start.workers),
                 granted: day.granted,
                 served: day.served,
                 true_denials: day.no_seats + day.no_workers + day.expired + day.unserved,
@@ -282,7 +282,7 @@ impl Days {
             ..DayFacts::default()
         };
         if state.rules.covers_last_day() {
-            facts.entitle(&Entitlement::today(state));
+            facts.set_entitlement(&Entitlement::today(state));
         }
         self.period.days.insert(today, facts);
     }

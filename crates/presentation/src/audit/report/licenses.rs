@@ -56,8 +56,8 @@ impl Licenses {
                     self.update(state, *license, state.now);
                 }
                 Event::KeyTrusted { .. } | Event::KeyDistrusted { .. } | Event::TimeSet { .. } => {
-                    // The state is only earlier than its record if that record has set the time back.
-                    if state.now < record.at {
+                    let was_time_set_back = state.now < record.at;
+                    if was_time_set_back {
                         self.rewind(state);
                     }
                     for id in state.licensing.licenses.keys() {

@@ -91,14 +91,14 @@ pub struct Report {
     corrections: Corrections,
     excerpt: Excerpt,
     has_short_excerpt: bool,
-    /// The listed refusals on the page, and in their file.
+    /// The refusals on the printable page. `refusal_rows` has those for the CSV file.
     refusals: Table,
     refusal_rows: Draft,
     refused_by_code: BTreeMap<&'static str, u64>,
-    /// The current day's refusals that no audit record has counted yet.
-    uncounted: Vec<RefusalCount>,
-    /// The number of counted refusals that have no audit record.
-    repeated: u64,
+    /// The current day's unlisted refusals, whose number is so far only in the state.
+    unlisted_today: Vec<RefusalCount>,
+    /// The number of refusals that are counted but not listed, because they have no audit record of their own.
+    unlisted_count: u64,
     notes: Vec<String>,
     /// The time up to which the notes already mention the time zone.
     zone_noted: Moment,
@@ -124,8 +124,8 @@ impl Report {
             refusals: Table::new(&columns::REFUSALS),
             refusal_rows: Draft::new(Kind::Refusals(describe), columns::REFUSALS.head()),
             refused_by_code: BTreeMap::new(),
-            uncounted: state.fair_use.unlisted().cloned().collect(),
-            repeated: 0,
+            unlisted_today: state.fair_use.unlisted().cloned().collect(),
+            unlisted_count: 0,
             zone_noted: Moment(0),
         }
     }
@@ -152,7 +152,7 @@ impl Report {
         self.trail.apply(&record, |state, event| {
             self.days.before(state, record.seq, event);
             self.corrections.before(&self.scope, state, event);
-            // Setting the time can also close a day. That record names a person, so only `CloseDay` is shown.
+            // Setting the time can also close a day, but that record would show the administrator's name to the vendor.
             is_shown |= record.kind == CommandKind::CloseDay
                 && days::totals_in(event).is_some_and(|(day, _)| self.scope.has(day));
             self.notes.extend(remark(&self.scope, state, record.seq, event, &mut self.zone_noted));
@@ -169,37 +169,39 @@ impl Report {
         let today = self.trail.state.calendar.today;
         for event in record.outcome.events().iter() {
             if let Event::RefusalsCounted(counted) = event {
-                self.count_repeated(counted);
+                self.count_unlisted(counted);
             }
         }
         let row = if self.scope.has(today) { self.list_refusal(&record) } else { None };
         self.refusal_rows.add(record.seq, row.is_some(), row.as_deref().unwrap_or_default());
         is_shown |= row.is_some();
 
-        self.excerpt.add(&before, &self.chain, stored, today >= self.scope.from, is_shown);
+        let has_period_begun = today >= self.scope.from;
+        self.excerpt.add(&before, &self.chain, stored, has_period_begun, is_shown);
         Ok(())
     }
 
     /// Counts the current day's license-related refusals that have no audit record.
-    fn count_repeated(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
-        if self.scope.has(self.trail.state.calendar.today) && is_licensed(*kind, refusal) {
+    fn count_unlisted(&mut self, RefusalCount { kind, refusal, count, .. }: &RefusalCount) {
+        if self.scope.has(self.trail.state.calendar.today) && is_license_related(*kind, refusal) {
             let (code, _) = (self.describe)(refusal);
             *self.refused_by_code.entry(code).or_default() += count;
-            self.repeated += count;
+            self.unlisted_count += count;
         }
     }
 
     /// Counts a license-related refusal, and returns its row if it should be listed.
     fn list_refusal(&mut self, record: &Record) -> Option<String> {
         let Outcome::Refused(refusal) = &record.outcome else { return None };
-        if !is_licensed(record.kind, refusal) {
+        if !is_license_related(record.kind, refusal) {
             return None;
         }
 
         let (code, _) = (self.describe)(refusal);
         *self.refused_by_code.entry(code).or_default() += 1;
 
-        // Refused account changes are left out for selected users, because they are about somebody else's account.
+        // A report about selected users lists only their requests for seats. Their refused account changes would reveal
+        // somebody else's account.
         if let Some(people) = &self.scope.people
             && !(wants_seat(record.kind) && people.contains(&record.actor.user))
         {
@@ -217,14 +219,14 @@ impl Report {
     /// # Errors
     /// Fails if the records do not match the report's position, or signing fails.
     pub fn finish(mut self, signer: &Signer) -> Result<SignedReport, VerifyError> {
-        for counted in std::mem::take(&mut self.uncounted) {
+        for counted in std::mem::take(&mut self.unlisted_today) {
             history::count_refusals(&mut self.trail.state, counted.kind, &counted.refusal, counted.count);
-            self.count_repeated(&counted);
+            self.count_unlisted(&counted);
         }
-        if self.repeated > 0 {
+        if self.unlisted_count > 0 {
             let note =
                 "refusals are counted but not listed, because the account had reached its daily audit record limit.";
-            self.notes.push(format!("{} {note}", self.repeated));
+            self.notes.push(format!("{} {note}", self.unlisted_count));
         }
 
         let Report {
@@ -278,7 +280,7 @@ const fn wants_seat(kind: CommandKind) -> bool {
 }
 
 /// Returns true if the refusal is about something that licenses grant.
-const fn is_licensed(kind: CommandKind, refusal: &Refusal) -> bool {
+const fn is_license_related(kind: CommandKind, refusal: &Refusal) -> bool {
     wants_seat(kind) || matches!(refusal, Refusal::NoAccountSeat { .. })
 }
 

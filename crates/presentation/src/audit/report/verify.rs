@@ -179,7 +179,8 @@ impl<'a> Rows<'a> {
         Ok(Rows { file, rest: rest.peekable(), proved: 0, signed: 0 })
     }
 
-    /// Checks the rows up to record `seq`. That record proves the rows that start with the cells in `proved`.
+    /// Checks the rows up to record `seq`, which proves those that begin with the cells in `proved`. `start` is the
+    /// last record before the excerpt.
     fn check(&mut self, start: u64, seq: u64, proved: &[(&str, Vec<String>)]) -> Result<(), VerifyError> {
         let own = proved.iter().filter(|(file, _)| *file == self.file);
         // Each prefix ends with a comma, so that a last cell of `10` does not match `100`.

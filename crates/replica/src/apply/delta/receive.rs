@@ -33,10 +33,10 @@ pub(crate) fn base(shared: &Shared) -> Option<DeltaBase> {
         return None;
     }
 
-    // The sender's newest checkpoint saves replaying the records, so it is normally requested. But if this node has
-    // applied nothing since it installed a snapshot, the leader has probably purged its log during that transfer.
-    // Leaving out the checkpoint then makes each further transfer shorter than the one before, so that the node catches
-    // up as long as the link is faster than the writes.
+    // The sender's newest checkpoint is normally requested, so that this node need not replay the records. But if it
+    // has applied nothing since it installed the last snapshot, that transfer probably took so long that the leader
+    // purged the following log entries. Without the checkpoint, each further transfer is shorter than the one before,
+    // so the node catches up as long as the link is faster than the writes.
     let wants_checkpoint = shared.snapshots.installed() != Some(published.index());
     Some(DeltaBase { heads: state.heads, rules: state.rules, wants_checkpoint })
 }

@@ -52,7 +52,8 @@ pub(crate) async fn run(shared: Arc<Shared>, raft: Raft, log: LogHandle) {
 /// acknowledgement is already old when it arrives.
 pub(crate) fn has_lease(shared: &Shared, raft: &Raft) -> bool {
     let is_recent = |ago| ago < shared.timing.lease() || ago < shared.timing.leader_lease(shared.network_delays());
-    acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || shared.commits.overdue().is_some_and(is_recent))
+    let has_recent_commit = || shared.commits.overdue().is_some_and(is_recent);
+    acknowledged_ago(shared, raft).is_some_and(|ago| is_recent(ago) || has_recent_commit())
 }
 
 /// Waits until a new leader has its first response from a majority. Writes often arrive a moment before that.
@@ -102,8 +103,9 @@ impl Elections<'_> {
         let mut leadership = self.shared.leadership.subscribe();
         loop {
             let leads = leadership.borrow_and_update().leader == Some(node);
-            // A leader that has begun a transfer accepts no writes, and ignores requests to campaign. If the transfer
-            // fails, only openraft's own timer can end that state. It does not run on any other leader.
+            // openraft's own election timer is enabled only on the leader, where it has no effect except during a
+            // leadership transfer. The leader then accepts no writes and ignores requests to campaign, and if the
+            // transfer fails, only that timer can end this state.
             self.raft.runtime_config().elect(leads);
             host::select! {
                 _ = leadership.changed() => {}
@@ -163,14 +165,17 @@ impl Elections<'_> {
                 // restart, so end it.
                 undocumented::end_lease(self.raft, vote).await?;
             }
+            // Until it has caught up once, this node's disk may be a rolled-back one. It must then not campaign without
+            // an entry that another voter has applied.
             if may_elect(self.shared, state.last_log) {
-                // The argument `true` asks for a pre-vote first.
-                self.raft.trigger().elect(true).await?;
+                let with_pre_vote = true;
+                self.raft.trigger().elect(with_pre_vote).await?;
             }
 
             random = host::random();
             let pause = match state.role {
-                // The other nodes may notice the leader's exit slightly later, so retry soon.
+                // The other nodes may notice the leader's exit slightly later, so retry soon. `TURN` is the delay
+                // between the campaigns of two nodes.
                 Role::Leaderless { since, .. } if since < timing.lease() => 3 * TURN + state.delays.election(),
                 _ => timing.election_timeout(random, 0),
             };

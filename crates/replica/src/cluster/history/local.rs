@@ -112,7 +112,7 @@ pub(super) async fn read_journal<T: Send + 'static>(
     task.await.ok()
 }
 
-/// Returns the end of what this node has applied, without the audit record.
+/// Returns the end of what this node has applied. The field `audit` is left empty, because it may need a disk read.
 pub(super) fn applied(shared: &Shared) -> AppliedPosition {
     let published = shared.published.newest();
     let heads = published.state.heads;
@@ -124,7 +124,8 @@ fn last_audit_record(shared: &Shared, upto: u64) -> Option<(u64, Hash)> {
     page.first().map(|record| (record.seq, record.digest))
 }
 
-/// Returns true if it is certain that the two nodes have different histories. `own` must be the later summary.
+/// Returns true if it is certain that the two nodes have different histories. `own` must have been created after
+/// `theirs`.
 fn has_diverged(shared: &Shared, log: &WeakLog, own: &Summary, theirs: &Summary) -> bool {
     // A leader must have every entry that the peer has applied. If it lacks the last one, it would overwrite it.
     if own.must_hold_entries_of(theirs)
@@ -175,9 +176,10 @@ pub(super) fn history(shared: &Shared, has_entries: bool, newest: &StoredMembers
     let published = shared.published.newest();
     let index = |membership: &StoredMembershipOf<TypeConfig>| membership.log_id().map(|id| id.index);
 
-    // Peers take `membership` as proof that a change was committed, so it is normally the applied one. After a crash,
-    // that may be older than before. But voters change in two steps, and a single set of several voters is only written
-    // once the first step is committed, so such an entry is proof even before it is applied.
+    // Peers take `membership` as proof that a change was committed, so it is normally the applied one. That can fall
+    // back after a crash, so `newest` is used if it is proof too. Voters change in two log entries: the first has both
+    // the old and the new set, and the second only the new one. An entry with one set of several voters therefore
+    // proves that the first entry was committed.
     let has_several_voters = matches!(&newest.membership().get_joint_config()[..], [voters] if voters.len() > 1);
     History {
         bootstrap: shared.journal.first_digest(),
