@@ -196,7 +196,9 @@ async fn remove(shared: &Arc<Shared>, raft: &Raft, node: u64) -> Result<(), Unav
         }
         joint::change_voters(raft, &roles.members, rest).await?;
     } else if roles.learners.contains(&node) {
-        change_result(raft.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await)?;
+        let keep_as_learner = false;
+        let removal = ChangeMembers::RemoveNodes(BTreeSet::from([node]));
+        change_result(raft.change_membership(removal, keep_as_learner).await)?;
     }
     record_removal(shared, node).await
 }
@@ -335,7 +337,9 @@ async fn update(
 
     let command = Command::Node(NodeCommand::Update { node, address: address_of(&member) });
     if member != *current {
-        change_result(raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await)?;
+        let keep_removed_voters = true;
+        let new_addresses = ChangeMembers::SetNodes(BTreeMap::from([(node, member)]));
+        change_result(raft.change_membership(new_addresses, keep_removed_voters).await)?;
     }
 
     if !shared.published.newest().state.rules.records_address_changes() {
@@ -374,8 +378,8 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
         Some(_) | None => return PeerReply::NotLeader { leader: shared.leadership.borrow().leader },
     };
 
-    // A node only repeats its join request if it has never run. A voter that joins again has lost its disk and its
-    // votes.
+    // A node only asks to join while it has no data. If a voter asks, it has therefore lost its disk, including the
+    // record of its votes, and could vote twice in one term.
     if member_roles(raft).voters.contains(&node) {
         return PeerReply::Refused(format!("node {node} is already a voter, and node ids are never reused"));
     }
@@ -388,7 +392,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
     match answer.map(|answer| answer.outcome) {
         Ok(Outcome::Done(_) | Outcome::Counted(_) | Outcome::Repeated { .. }) => {}
         // The rules accept a repeated join request only for a short time, and a reboot can take longer.
-        Ok(Outcome::Refused(Refusal::NoSuchTicket { .. })) if was_interrupted(shared, raft, &join) => {
+        Ok(Outcome::Refused(Refusal::NoSuchTicket { .. })) if resumes_interrupted_join(shared, raft, &join) => {
             if !member_roles(raft).learners.contains(&node) && !all_voters_know_the_members(raft) {
                 return PeerReply::Busy;
             }
@@ -418,7 +422,7 @@ pub(crate) async fn join_as_leader(shared: &Arc<Shared>, node: u64, secret: &str
 
 /// Returns true if a node is repeating an accepted join and has neither voted nor stored anything for this leader. Such
 /// a node has not acknowledged anything, so it can safely rejoin with an empty disk.
-fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
+fn resumes_interrupted_join(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
     let published = shared.published.newest();
     let nodes = &published.state.nodes;
     nodes.tickets.get(&join.node).is_some_and(|ticket| ticket.hash == join.hash)
@@ -427,8 +431,9 @@ fn was_interrupted(shared: &Shared, raft: &Raft, join: &JoinNode) -> bool {
         && shared.peers.acknowledged(join.node).is_none()
 }
 
-/// Returns true if every voter has stored the newest membership. A joined node that is missing from that membership
-/// could be a voter whose removal was interrupted, and a voter with an older membership would still count its vote.
+/// Returns true if every voter has stored the newest membership. Until then, a node that has joined before but is
+/// missing from that membership must not rejoin with an empty disk. It could be a former voter whose removal was
+/// interrupted, and a voter with an older membership would still count its vote.
 fn all_voters_know_the_members(raft: &Raft) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -441,12 +446,12 @@ fn all_voters_know_the_members(raft: &Raft) -> bool {
 async fn add_or_update_learner(raft: &Raft, node: u64, member: Member) -> Result<(), Unavailable> {
     let roles = member_roles(raft);
     if roles.voters.contains(&node) || roles.learners.contains(&node) {
-        return change_result(
-            raft.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(node, member)])), true).await,
-        );
+        let keep_removed_voters = true;
+        let new_addresses = ChangeMembers::SetNodes(BTreeMap::from([(node, member)]));
+        return change_result(raft.change_membership(new_addresses, keep_removed_voters).await);
     }
-    // `false` means not to wait until the learner has caught up.
-    change_result(raft.add_learner(node, member, false).await)
+    let wait_until_caught_up = false;
+    change_result(raft.add_learner(node, member, wait_until_caught_up).await)
 }
 
 fn change_result<T>(result: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>) -> Result<(), Unavailable> {

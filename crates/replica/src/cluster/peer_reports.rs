@@ -15,7 +15,8 @@ const RECENT: Duration = Duration::from_secs(5);
 /// If a peer has not polled this node for this long, it is assumed to be unable to connect. Peers poll at
 /// least every 2 seconds.
 const UNREACHED_AFTER: Duration = Duration::from_millis(2_250);
-/// A link counts as broken once this many reports in a row have lacked it. Peers notice a restart at different times.
+/// A peer counts as unable to reach a member once this many of its reports in a row have said so. One report is not
+/// enough, because the peers of a restarted node reconnect to it at different times.
 const MIN_MISSES: u32 = 3;
 
 /// The last report of one node.
@@ -31,7 +32,8 @@ pub(crate) struct LastReport {
 }
 
 impl LastReport {
-    /// Returns the node's wall clock minus this node's, which may have been corrected since the report.
+    /// Returns the peer's wall clock minus this node's. The reported time is advanced by the report's age and compared
+    /// with the current time, because this node's clock may have been corrected since the report.
     fn skew_ms(&self) -> i64 {
         let age_ms = i64::try_from(self.at.elapsed().as_millis()).unwrap_or(i64::MAX);
         self.report.status.wall_ms.saturating_add(age_ms).saturating_sub_unsigned(clock::wall().0)
@@ -60,7 +62,8 @@ impl PeerReports {
         running.insert(own_id);
         running.remove(&node);
 
-        // A member's count rises with each report that does not reach it, and is dropped by the first one that does.
+        // Count the consecutive reports in which `node` says that it cannot reach each member. The count is dropped as
+        // soon as it reaches that member again.
         let previous_misses = self.get(node).map(|last| last.misses).unwrap_or_default();
         let misses = match &report.reaches {
             Some(reaches) => {
@@ -131,7 +134,8 @@ impl PeerReports {
         self.by_node.lock().iter().filter(|(_, last)| last.at.elapsed() < RECENT).map(|(&node, _)| node).collect()
     }
 
-    /// Returns what is known about a node now. That is little if it has gone silent, and nothing if it never responded.
+    /// Returns a node's last report. If that is no longer recent, only lasting facts such as its version are kept. If
+    /// the node has never responded, the report is empty.
     #[must_use]
     pub(crate) fn current(&self, node: u64) -> NodeReport {
         match self.by_node.lock().get(&node) {

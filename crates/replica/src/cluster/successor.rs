@@ -1,6 +1,6 @@
 //! Chooses the voter to which a leader transfers leadership.
 //!
-//! A leader accepts no writes once it has begun a transfer. Unless it is stopping, it therefore only gives up for a
+//! A leader accepts no writes once it has begun a transfer. Unless it is stopping, it therefore only transfers to a
 //! voter that can win the election.
 
 use std::collections::BTreeSet;
@@ -35,6 +35,7 @@ pub(crate) enum Reason {
 #[derive(Debug, Clone, Copy, Default)]
 struct Candidate {
     node: u64,
+    /// True if it reaches too few voters to win an election.
     is_cut_off: bool,
     is_lagging: bool,
     has_damaged_files: bool,
@@ -135,9 +136,11 @@ fn is_cut_off(shared: &Shared, node: u64, report: &NodeReport) -> bool {
 /// Returns the candidate with the least serious flaws, if it is good enough for `reason`.
 fn best(leader: u64, reason: Reason, candidates: impl IntoIterator<Item = Candidate>) -> Option<u64> {
     let best = candidates.into_iter().min_by_key(|candidate| {
-        // A node that can connect to this leader while most cannot may be just as unreachable for them.
+        // If most nodes cannot connect to this leader, one that can may be behind the same firewall. It would then be
+        // just as unreachable as a leader.
         let may_share_firewall = reason == Reason::Unreachable && candidate.reaches_leader;
-        // Equal candidates take turns, so that two nodes do not keep passing leadership to each other.
+        // Among equal candidates, choose the next id after the leader's, wrapping around to the lowest. This keeps two
+        // nodes from passing leadership back and forth.
         let turn = (candidate.node < leader, candidate.node);
         // The most serious flaw comes first, and `false` sorts before `true`.
         (candidate.is_cut_off, may_share_firewall, candidate.is_lagging, candidate.has_damaged_files, turn)

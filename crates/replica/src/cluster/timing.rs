@@ -55,8 +55,8 @@ impl Delays {
         self.round_trip
     }
 
-    /// Returns the expected time from a vote to the winner's first heartbeat: the voters save their votes and respond,
-    /// and the winner connects to them (TCP, TLS and greeting).
+    /// Returns the expected time from a vote request to the winner's first heartbeat. That is the time to save a vote,
+    /// plus one round trip for the request and three for the winner to connect (TCP, TLS and the peer handshake).
     pub(crate) fn election(self) -> Duration {
         self.vote + 4 * self.round_trip
     }
@@ -88,8 +88,8 @@ impl Timing {
         Duration::from_millis(self.election_max_ms)
     }
 
-    /// Returns how long a leader accepts writes after sending a message that a majority acknowledged. The next
-    /// acknowledgement may arrive two round trips later.
+    /// Returns how long a leader accepts writes after sending a message that a majority acknowledged. Two round trips
+    /// are added to the lease: one for that acknowledgement, and one for the acknowledgement of the next message.
     pub(crate) fn leader_lease(&self, delays: Delays) -> Duration {
         self.lease() + 2 * delays.round_trip
     }
@@ -102,8 +102,9 @@ impl Timing {
         Duration::from_millis(base_ms * factor.min(max_factor))
     }
 
-    /// Returns the time without a majority after which a leader pauses its heartbeats. This is also the length of the
-    /// pause, which must give the nodes that still receive its heartbeats time to elect another leader.
+    /// Returns the time without a majority after which a leader pauses its heartbeats. Followers that still receive
+    /// them would otherwise never vote for another node. The pause is equally long, which gives them time for an
+    /// election.
     pub(crate) fn quorum_loss(&self, delays: Delays) -> Duration {
         MIN_QUORUM_LOSS.max(3 * self.lease()) + delays.election()
     }

@@ -44,8 +44,8 @@ pub type LogId = LogIdOf<TypeConfig>;
 pub(crate) type Entry = EntryOf<TypeConfig>;
 pub(crate) type Vote = VoteOf<TypeConfig>;
 
-/// Default for [`LogOptions::move_interval`]. Each entry of an idle cluster takes a whole page of the WAL, about 6 MB
-/// in this time, and would otherwise fill the file within a day.
+/// Default for [`LogOptions::move_interval`]. In an idle cluster, each entry takes a whole page of the WAL, which adds
+/// up to about 6 MB in 30 minutes. If entries were not moved, they would fill the file within a day.
 const MOVE_INTERVAL: Duration = Duration::from_secs(30 * 60);
 
 /// Called with the time it took to make each group of writes durable.
@@ -82,7 +82,7 @@ impl Default for LogOptions {
 /// Statistics collected since the log store was opened.
 #[derive(Debug, Default)]
 pub struct LogStats {
-    /// Syncs of the `log` database, either to save named values or to flush entries.
+    /// Syncs of the `log` database, either to save metadata such as the vote, or to flush entries.
     pub log_syncs: AtomicU64,
     /// Syncs of the WAL: one for each group of acknowledgements.
     pub syncs: AtomicU64,
@@ -180,7 +180,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.shared.refuse_after_failure()?;
 
         let previous = self.shared.view_mut().vote.replace(*vote);
-        // Skipping the write saves each node two syncs before the new leader's first entry.
+        // A vote is not written again if the only change is that its candidate has won. This saves each node two syncs
+        // before the new leader's first entry.
         if !undocumented::must_be_durable(*vote, previous) {
             return Ok(());
         }

@@ -47,11 +47,12 @@ impl LogReader {
         let cached = view.cache.read(start, end, if read_all { usize::MAX } else { MAX_READ_BYTES });
 
         let is_complete = cached.len() as u64 == end.saturating_sub(start);
-        (is_complete || (!read_all && !cached.is_empty())).then_some(cached)
+        let is_usable_prefix = !read_all && !cached.is_empty();
+        (is_complete || is_usable_prefix).then_some(cached)
     }
 
-    /// Returns the entries in a range: all of them, or as many as fit into one read. Entries that are purged or not yet
-    /// appended are omitted, but a gap is an error. This function blocks.
+    /// Returns the entries in a range: all of them with `read_all`, and otherwise up to about `MAX_READ_BYTES`. Entries
+    /// that are purged or not yet appended are omitted, but a gap is an error. This function blocks.
     pub(super) fn read(&self, start: u64, end: u64, read_all: bool) -> io::Result<Vec<Entry>> {
         host::may_block();
         loop {
@@ -115,7 +116,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
         range: RB,
     ) -> io::Result<Vec<Entry>> {
         let (start, end) = bounds(&range);
-        self.fetch(start, end, true).await
+        let read_all = true;
+        self.fetch(start, end, read_all).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -123,7 +125,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.fetch(start, end, false).await
+        let read_all = false;
+        self.fetch(start, end, read_all).await
     }
 }
 

@@ -61,7 +61,8 @@ pub(super) fn bytes_of(entries: &[WalEntry]) -> usize {
 /// Recovers the log and returns its view and the last WAL record, without entries. Fails if the log lacks anything
 /// that was acknowledged.
 pub(super) fn recover(db: &LogDb, wal: &mut Wal) -> Result<(View, WalRecord), StoreError> {
-    // A WAL that is older than the database (for example, a restored copy) may be missing later acknowledgements.
+    // The database stores the sequence number (LSN) that the WAL had at the database's last sync. A WAL that ends
+    // before it, such as a restored copy, may lack entries that this node has acknowledged.
     if read_value(db, LSN)?.is_some_and(|seen: u64| seen > wal.lsn()) {
         let detail = format!("it ends at record {}, but the log database refers to later records", wal.lsn());
         return Err(damaged_wal(wal.path(), detail));
@@ -108,8 +109,8 @@ fn replay(db: &LogDb, wal: &mut Wal, view: &mut View) -> Result<WalRecord, Store
     Ok(last_record)
 }
 
-/// Drops the cached entries at and after `end`. If that leaves a gap before `end`, clears the cache, because the
-/// database holds the earlier entries.
+/// Drops the cached entries at and after `end`. If the remaining ones do not reach up to `end`, they are dropped too.
+/// Such a gap means that entries bypassed the WAL, and the database then holds everything before `end`.
 fn truncate_cache(cache: &mut Cache, end: u64) {
     cache.truncate(end.checked_sub(1));
     if next_index(cache.last()) != end {
@@ -139,9 +140,10 @@ fn check_database(db: &LogDb, view: &mut View, last_record: &WalRecord) -> Resul
 
     // The log has lost data if the database ends too early, or if another entry has replaced the acknowledged one.
     let Some(acknowledged) = last_record.last else { return Ok(()) };
+    let ends_too_early = next < end;
     let found = match last_in_db {
-        None if next < end => "is empty".to_owned(),
-        Some(last_in_db) if next < end => format!("ends at {last_in_db}"),
+        None if ends_too_early => "is empty".to_owned(),
+        Some(last_in_db) if ends_too_early => format!("ends at {last_in_db}"),
         _ => match view.last {
             Some(last) if last != acknowledged && last.index == acknowledged.index => format!("holds {last} instead"),
             _ => return Ok(()),

@@ -271,7 +271,8 @@ impl Worker {
             self.flush(LogDb::flush)?;
         }
 
-        // Free the oldest segments. Their entries must be durable in the database before they are overwritten.
+        // The WAL reuses its oldest space. The entries there must be durable in the database before they are
+        // overwritten.
         while self.wal.is_full() {
             self.write_oldest()?;
             self.flush(LogDb::flush)?;
@@ -325,8 +326,8 @@ impl Worker {
         let Some(last) = entries.last() else { return Ok(false) };
 
         let mut batch = LogBatch::default();
-        // Purged entries are skipped, but the purge job may still be queued. The database must record the purge before
-        // the WAL releases those entries, or recovery would find a gap.
+        // Purged entries are not copied, and the job that records their purge may still be queued. Record it here,
+        // before the WAL releases those entries, or recovery would take their absence for a gap.
         if let Some(purged) = purged {
             batch.put_meta(PURGED, &encoding::encode(VALUE_FORMAT, &purged));
         }
@@ -379,7 +380,8 @@ impl Worker {
         }
     }
 
-    /// Writes these values to the database, and syncs it.
+    /// Writes metadata, such as the vote, to the database and syncs it. The WAL's sequence number (LSN) is included, so
+    /// that recovery can detect an outdated copy of the WAL.
     fn sync(&self, mut values: LogBatch) -> Result<(), StoreError> {
         values.put_meta(LSN, &encoding::encode(VALUE_FORMAT, &self.wal.lsn()));
         self.shared.write(values)?;

@@ -72,7 +72,8 @@ pub(crate) async fn confirm_leader(shared: Arc<Shared>) {
         let has_failed = shared.reads.fresh(&shared, Instant::now() + CONFIRM_TIMEOUT).await.is_err();
         let lost = stats::quorum_lost(&shared);
         shared.is_unconfirmed.store(has_failed || lost.is_some(), Ordering::Relaxed);
-        shared.outages.follows(!has_failed && lost.is_none() && !shared.leads());
+        let follows_confirmed_leader = !has_failed && lost.is_none() && !shared.leads();
+        shared.outages.follows(follows_confirmed_leader);
 
         match lost {
             Some(age) if !was_lost && shared.peers.is_removed() => {
@@ -150,16 +151,16 @@ pub(crate) async fn hand_over(shared: &Arc<Shared>, raft: &Raft) {
 pub(crate) async fn advance_time(shared: Arc<Shared>) {
     let mut applied = shared.published.applied();
     loop {
-        let (due, has_leases) = {
+        let (due, has_leases_to_extend) = {
             let state = &shared.published.newest().state;
             (next_deadline(state), state.rules.extends_leases_after_outage() && !state.seats.deadlines.is_empty())
         };
         let now = shared.clock.now();
 
-        // Propose no ticks while an administrator has to set the time. No lease can be renewed until then, so each tick
-        // would count as another outage.
-        let awaits_admin = has_leases && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
-        let must_record_outage = || has_leases && shared.outages.unrecorded().is_some();
+        // If cluster time is so far off that an administrator has to set it, no lease can be renewed until then. No
+        // ticks are proposed meanwhile, because each would record another outage and extend the leases again.
+        let awaits_admin = has_leases_to_extend && shared.clock.status(shared.leads()) == TimeStatus::MustBeSet;
+        let must_record_outage = || has_leases_to_extend && shared.outages.unrecorded().is_some();
         if shared.leads() && !awaits_admin && (due <= now || must_record_outage()) {
             applied.borrow_and_update();
             shared.proposals.tick();

@@ -111,15 +111,15 @@ impl Counters {
     }
 
     /// Returns the log index up to which entries may be purged, so that about `keep` bytes of the newest ones stay.
-    /// `live` is the size of the whole log in bytes. For example, with entries 1 to 10 of 100 bytes each, keeping 300
-    /// bytes allows a purge up to index 7.
+    /// `log_size` is in bytes too. For example, with entries 1 to 10 of 100 bytes each, keeping 300 bytes allows a
+    /// purge up to index 7.
     #[must_use]
-    pub(crate) fn purge_to(&self, keep: u64, live: u64) -> Option<u64> {
+    pub(crate) fn purge_to(&self, keep: u64, log_size: u64) -> Option<u64> {
         let mut sizes = self.sizes.lock();
         if sizes.total <= keep {
             // All remembered groups must stay. The log may also have older entries, for example from before a restart.
             // Their individual sizes are unknown, so they are purged together once they exceed `keep`.
-            let older_bytes = live.saturating_sub(sizes.total);
+            let older_bytes = log_size.saturating_sub(sizes.total);
             if older_bytes <= keep {
                 return None;
             }

@@ -58,7 +58,7 @@ pub struct Cluster {
     /// Dropped at shutdown, because it keeps the log database open.
     log: Mutex<Option<LogHandle>>,
     phase: Arc<watch::Sender<Phase>>,
-    end: Mutex<Option<oneshot::Sender<ShutdownRequest>>>,
+    shutdown_sender: Mutex<Option<oneshot::Sender<ShutdownRequest>>>,
     thread: Mutex<Option<host::Thread>>,
 }
 
@@ -71,12 +71,12 @@ impl Cluster {
     pub fn start(options: Options, listener: std::net::TcpListener) -> io::Result<Arc<Cluster>> {
         listener.set_nonblocking(true)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (cluster, ended) = Cluster::new(options.node, runtime.handle().clone());
+        let (cluster, shutdown_receiver) = Cluster::new(options.node, runtime.handle().clone());
 
         let thread_cluster = Arc::clone(&cluster);
         let thread = host::spawn_thread("replica", move || {
             let listener = runtime.block_on(async { host::TcpListener::from_std(listener) });
-            let done = runtime.block_on(thread_cluster.run(options, listener, ended));
+            let done = runtime.block_on(thread_cluster.run(options, listener, shutdown_receiver));
             runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
             if let Some(done) = done {
                 ignore(done.send(()));
@@ -89,10 +89,10 @@ impl Cluster {
     /// Like [`Cluster::start`], but returns the replica as a future for a simulation to run.
     #[cfg(test)]
     pub(crate) fn simulated(options: Options, listener: host::TcpListener) -> (Arc<Cluster>, impl Future<Output = ()>) {
-        let (cluster, ended) = Cluster::new(options.node, Handle::current());
+        let (cluster, shutdown_receiver) = Cluster::new(options.node, Handle::current());
         let running = Arc::clone(&cluster);
         let replica = async move {
-            if let Some(done) = Box::pin(running.run(options, Ok(listener), ended)).await {
+            if let Some(done) = Box::pin(running.run(options, Ok(listener), shutdown_receiver)).await {
                 ignore(done.send(()));
             }
         };
@@ -100,17 +100,17 @@ impl Cluster {
     }
 
     fn new(node: u64, runtime: Handle) -> (Arc<Cluster>, oneshot::Receiver<ShutdownRequest>) {
-        let (end, ended) = oneshot::channel();
+        let (shutdown_sender, shutdown_receiver) = oneshot::channel();
         let cluster = Arc::new(Cluster {
             node,
             runtime,
             shared: OnceLock::new(),
             log: Mutex::default(),
             phase: Arc::new(watch::Sender::new(Phase::Opening)),
-            end: Mutex::new(Some(end)),
+            shutdown_sender: Mutex::new(Some(shutdown_sender)),
             thread: Mutex::default(),
         });
-        (cluster, ended)
+        (cluster, shutdown_receiver)
     }
 
     /// Runs the replica until it is told to stop. Returns the sender to notify once the runtime has shut down.
@@ -118,7 +118,7 @@ impl Cluster {
         &self,
         options: Options,
         listener: io::Result<host::TcpListener>,
-        ended: oneshot::Receiver<ShutdownRequest>,
+        shutdown_receiver: oneshot::Receiver<ShutdownRequest>,
     ) -> Option<oneshot::Sender<()>> {
         let phase = Arc::clone(&self.phase);
         let running = match listener {
@@ -147,8 +147,8 @@ impl Cluster {
         };
 
         // The handle owns the sender, so an error means that the handle was dropped and the replica can stop.
-        let end = ended.await.ok();
-        let (done, graceful) = match end {
+        let request = shutdown_receiver.await.ok();
+        let (done, graceful) = match request {
             Some(ShutdownRequest::Stop(done)) => (Some(done), true),
             Some(ShutdownRequest::Abandon(done)) => (Some(done), false),
             None => (None, true),
@@ -164,11 +164,11 @@ impl Cluster {
     }
 
     /// Asks the replica to shut down, and waits for its thread to exit.
-    async fn end(&self, end: impl FnOnce(oneshot::Sender<()>) -> ShutdownRequest) {
+    async fn shut_down(&self, make_request: impl FnOnce(oneshot::Sender<()>) -> ShutdownRequest) {
         let (done, wait) = oneshot::channel();
-        let sender = self.end.lock().take();
+        let sender = self.shutdown_sender.lock().take();
         if let Some(sender) = sender
-            && sender.send(end(done)).is_ok()
+            && sender.send(make_request(done)).is_ok()
         {
             ignore(wait.await);
         }
@@ -190,12 +190,12 @@ impl Cluster {
 
     /// Stops the replica: transfers leadership, then flushes and closes the databases.
     pub async fn stop(&self) {
-        self.end(ShutdownRequest::Stop).await;
+        self.shut_down(ShutdownRequest::Stop).await;
     }
 
     /// Simulates a crash: stops the replica without transferring leadership or flushing.
     pub async fn abandon(&self) {
-        self.end(ShutdownRequest::Abandon).await;
+        self.shut_down(ShutdownRequest::Abandon).await;
     }
 
     /// Subscribes to the replica's phase.

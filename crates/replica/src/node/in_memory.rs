@@ -249,6 +249,8 @@ impl Archive for InMemory {
 
 impl Inner {
     fn apply(&mut self, intent: Option<Intent>) -> Vec<AppliedRecord> {
+        // The ledger ignores a stamp with an outdated count of how often cluster time was set, so use the current
+        // count. Only the first batch after an outage reports that outage.
         let stamp = Stamp { times_set: self.ledger.state.times_set, ..self.stamp };
         self.stamp.after_outage = false;
 

@@ -39,7 +39,7 @@ impl PeerRequests {
     }
 
     fn raft(&self) -> Result<&Raft, HandlerError> {
-        // openraft is shut down a moment later, and must not vote in the meantime.
+        // When the node fails, openraft keeps running for a moment. It must not vote during that time.
         if let Phase::Failed(reason) = &*self.shared.phase.borrow() {
             return Err(HandlerError(reason.clone()));
         }
@@ -54,12 +54,12 @@ impl PeerRequests {
         PeerReply::NotLeader { leader: self.shared.leadership.borrow().leader }
     }
 
-    /// Tells a follower which log index it must apply before it serves a linearizable read. `follows` is its leader.
-    async fn read_index(&self, from: u64, follows: LeaderId) -> PeerReply {
+    /// Tells a follower which log index it must apply before it serves a linearizable read.
+    async fn read_index(&self, from: u64, followed_leader: LeaderId) -> PeerReply {
         if !clock_sync::allows_reads(&self.shared) {
             return PeerReply::Busy;
         }
-        match leadership::read_index(&self.shared, Some((from, follows))).await {
+        match leadership::read_index(&self.shared, Some((from, followed_leader))).await {
             Some(log_index) => {
                 self.shared.peers.send_commit_now(from);
                 PeerReply::ReadIndex { log_index }
@@ -113,16 +113,16 @@ impl RequestHandler for PeerRequests {
             return state.nodes.tickets.contains_key(&node) || state.nodes.by_id.contains_key(&node);
         }
 
-        // Ids are assigned by the log. An id that this node does not know yet may belong to the leader, so it is
-        // accepted: if a lagging node relied on its outdated member list, no leader could bring it up to date.
-        let unheard_of = node >= state.nodes.next || state.nodes.tickets.contains_key(&node);
+        // A node that may have joined after this node's last applied entry is accepted, because it may be the leader by
+        // now. If a lagging node relied on its outdated member list, no leader could bring it up to date.
+        let may_have_joined_since = node >= state.nodes.next || state.nodes.tickets.contains_key(&node);
         let members = &published.membership;
-        unheard_of || members.get_node(&node).is_some() || state.nodes.by_id.contains_key(&node)
+        may_have_joined_since || members.get_node(&node).is_some() || state.nodes.by_id.contains_key(&node)
     }
 
     fn followed_leader(&self) -> Option<LeaderId> {
-        // A leader counts this response as a confirmation for its reads. openraft is only set once the startup check
-        // for lost data has passed, and until then this node must confirm nothing.
+        // A leader counts this response as a confirmation for its reads. This node must confirm nothing until the
+        // startup check for lost data has passed, and `raft()` returns `None` until then.
         self.shared.raft()?;
         self.log.voted_leader()
     }

@@ -135,8 +135,9 @@ impl Replica {
         }
     }
 
-    /// Returns the next audit records after a position, and the position of the journal's end. An empty page means that
-    /// there are no audit records up to that end. Bulk records are not read.
+    /// Returns the next audit records after a position, and the position of the journal's end. Audit records are all
+    /// but the high-volume ones, such as usage reports and heartbeats. An empty page means that there are none up to
+    /// that end.
     ///
     /// # Errors
     /// Fails if this node is not serving requests, or the records cannot be read.

@@ -119,7 +119,7 @@ pub(crate) struct Shared {
     pub timing: Timing,
     /// All records that this node has.
     pub journal: Arc<Journal>,
-    /// The queue and cache of as-of queries.
+    /// The queue and cache of queries about an earlier state.
     pub as_of: AsOf,
     /// The state that readers see.
     pub published: PublishedState,
@@ -129,7 +129,7 @@ pub(crate) struct Shared {
     pub clock: Clock,
     /// The callers that are waiting for a write to be applied.
     pub waiters: PendingProposals,
-    /// The queue of intents to propose.
+    /// The queue of intents (submitted commands) to propose.
     pub proposals: Proposals,
     /// The queue of linearizable reads.
     pub reads: Reads,
@@ -153,7 +153,8 @@ pub(crate) struct Shared {
     pub sync_times: Arc<SyncTimes>,
     /// Detects stalled commits.
     pub commits: Commits,
-    /// Detects that a change of leader leaves this node behind.
+    /// Detects that the leader has changed, but that this node's disk or connections keep it from following the new
+    /// one.
     pub succession: Succession,
     /// Set while this node has a leader but cannot get writes committed.
     pub busy: BusyFlag,
@@ -258,7 +259,8 @@ impl Shared {
         });
     }
 
-    /// Re-proposes pending intents after a snapshot install, which may have skipped the entries that contained them.
+    /// Proposes the pending intents again after a snapshot is installed. This node never applies the entries that the
+    /// snapshot covers, so it would not learn the outcome of an intent in one of them.
     pub(crate) fn propose_again(self: &Arc<Self>) {
         for number in self.waiters.proposed_numbers() {
             self.proposals.propose(number);

@@ -76,7 +76,8 @@ pub struct Options {
     pub flush_policy: FlushPolicy,
     /// True if this node can make scheduled backups. Peers are told, so that they can warn if no node can.
     pub has_backup_folder: bool,
-    /// The name of the machine that this node runs on. Peers are told, so that they can warn if it has a majority.
+    /// The name of the machine that this node runs on. Peers are told, so that they can warn if a majority of the
+    /// voters run on one machine.
     pub machine: Option<String>,
     /// The threads that read the state.
     pub readers: Readers,
@@ -170,8 +171,8 @@ pub(crate) async fn start(
         bootstrap::make_only_member(&mut log, options.node, &options.member).await.map_err(StartError::other)?;
     }
 
-    let (proposals, queue) = batcher::queue();
-    let (reads, readers) = linearizable::queue();
+    let (proposals, write_queue) = batcher::queue();
+    let (reads, read_queue) = linearizable::queue();
     let (flusher, orders) = Flusher::new(&position, day_starts);
     let published = PublishedState::new(applied_state.publish(&position), options.readers);
     let shared = Arc::new(Shared {
@@ -227,12 +228,13 @@ pub(crate) async fn start(
     ignore(shared_slot.set(Arc::clone(&shared)));
 
     let raft = build_raft(&shared, config, log, Machine::new(Arc::clone(&shared), applied_state, position)).await?;
-    // Nodes that start together must answer each other's comparisons. Raft's messages are refused until `run`.
+    // The server starts before `check_history`, because nodes that start together need each other's responses for that
+    // check. It refuses Raft's messages until `run` is called.
     let mut server = PeerServer::start(&shared, &handle, listener);
     if !restores {
         check_history(&shared, &mut server).await?;
     }
-    run(shared, raft, handle, server, first, Queues { writes: queue, reads: readers }, options.flush_policy)
+    run(shared, raft, handle, server, first, Queues { writes: write_queue, reads: read_queue }, options.flush_policy)
 }
 
 fn peers(options: &Options, known_addresses: KnownAddresses) -> Peers {
@@ -292,7 +294,7 @@ fn run(
     let peers = shared.peers.clone();
     let mut tasks = tokio::task::JoinSet::new();
     for (name, task) in [
-        // This task ends when openraft does, even after a panic.
+        // This task ends when openraft stops or panics, so its end is reported under the name of Raft.
         ("Raft", background::track_leadership(node(), raft.clone()).boxed()),
         ("replication", async move { peers.replication_panicked().notified().await }.boxed()),
         ("failure watch", background::watch_failure(node(), raft.clone()).boxed()),
@@ -318,7 +320,7 @@ fn run(
         ("name lookup", addresses::watch(node()).boxed()),
         ("known addresses", known_addresses::watch(node()).boxed()),
         ("handover", handover::run(node(), raft.clone()).boxed()),
-        // This is the only task that is meant to finish.
+        // A task that ends counts as a failure of the node, so this one waits forever once its work is done.
         ("startup", become_ready(node(), raft.clone(), first).then(|()| std::future::pending()).boxed()),
     ] {
         host::spawn_in(&mut tasks, supervise(node(), name, task));

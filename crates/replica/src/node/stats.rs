@@ -94,9 +94,10 @@ pub(crate) fn age(shared: &Shared) -> Duration {
 /// takes, but short enough not to keep the node's clients waiting.
 const CUT_OFF: Duration = Duration::from_secs(3);
 
-/// Returns how long the quorum has been lost, or `None` if there is a quorum. The quorum is lost if no majority
-/// confirms the leader or commits pending entries. Heartbeats do not count, because a leader also sends them without a
-/// majority. It is lost at once if this node cannot follow a new leader.
+/// Returns how long the quorum has been lost, or `None` if there is a quorum. It is lost if no majority has confirmed
+/// the leader, or committed the pending entries, for `CUT_OFF`. Receiving heartbeats is not enough, because a leader
+/// also sends them without a majority. The quorum counts as lost without that delay if the leader has changed, and this
+/// node's disk or connections keep it from following the new one.
 ///
 /// Readiness, status and metrics use this to tell whether this node accepts writes.
 /// [`super::background::confirm_leader`] requests the confirmations.

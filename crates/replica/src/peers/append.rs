@@ -108,7 +108,7 @@ impl Appender {
             self.open = None;
             return Err(conflict);
         }
-        if self.open.as_mut().is_some_and(|open| open.catch_up(&self.peer).is_ok()) {
+        if self.open.as_mut().is_some_and(|open| open.read_late_responses(&self.peer).is_ok()) {
             return Ok(());
         }
 
@@ -136,9 +136,10 @@ impl Appender {
 
 impl OpenLink {
     /// Reads responses that arrived after their session ended. An error means that the connection is unusable.
-    fn catch_up(&mut self, peer: &Peer) -> Result<(), LinkError> {
+    fn read_late_responses(&mut self, peer: &Peer) -> Result<(), LinkError> {
         while let Some(appended) = self.link.reader.expect::<AppendResponse>().now_or_never() {
-            if let Err(conflict @ LinkError::Conflict(_)) = self.take_answer(peer, appended?)?.result {
+            let response = self.take_answer(peer, appended?)?;
+            if let Err(conflict @ LinkError::Conflict(_)) = response.result {
                 return Err(conflict);
             }
         }
@@ -260,7 +261,8 @@ impl<S> Session<'_, S>
 where
     S: Stream<Item = AppendRequest> + Send + Unpin + 'static,
 {
-    /// Ends the session and closes the connection, which discards the requests in flight. Returns the last item.
+    /// Ends the session and closes the connection, which discards the requests in flight. Returns the error that the
+    /// stream should yield as its last item, or `None` if it has already ended.
     pub(super) fn abort(&mut self) -> Option<Result<AppendResult, LinkError>> {
         if self.ended {
             return None;

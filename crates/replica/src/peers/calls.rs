@@ -30,7 +30,7 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the oldest message set that contains the request.
-const fn messages_needed(request: &RequestBody) -> u8 {
+const fn required_message_set(request: &RequestBody) -> u8 {
     match request {
         RequestBody::Call(PeerCall::Report) => REPORT_MESSAGES,
         RequestBody::Call(PeerCall::Compare(_) | PeerCall::Includes(_) | PeerCall::Details) => 5,
@@ -62,7 +62,7 @@ struct PendingRequests {
     /// The newest message set that the peer supports.
     messages: u8,
     /// The id of the latest request.
-    last: u64,
+    last_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Result<ResponseBody, RequestError>>>,
     /// The time at which each unanswered ping was sent.
     pings: HashMap<u64, Instant>,
@@ -134,7 +134,7 @@ impl Peers {
                 .await
                 .map_err(|error| CallError::Unreachable { node, reason: error.to_string() })?;
 
-            let request = Request { id: 1, within_ms: left_ms(deadline), body: RequestBody::Call(call) };
+            let request = Request { id: 1, within_ms: remaining_ms(deadline), body: RequestBody::Call(call) };
             let answered = async {
                 link.writer.send(WIRE_FORMAT, &request).await?;
                 link.reader.expect::<Response>().await
@@ -158,7 +158,7 @@ pub(super) fn as_reply(node: u64, body: ResponseBody) -> Result<PeerReply, CallE
     }
 }
 
-fn left_ms(deadline: Instant) -> u32 {
+fn remaining_ms(deadline: Instant) -> u32 {
     let left = deadline.saturating_duration_since(Instant::now()).as_millis();
     u32::try_from(left).unwrap_or(u32::MAX).max(1)
 }
@@ -263,22 +263,22 @@ impl PendingRequests {
         if job.reply.is_closed() {
             return None;
         }
-        if self.messages < messages_needed(&job.body) {
+        if self.messages < required_message_set(&job.body) {
             drop(job.reply.send(Err(RequestError::NotSent(LinkError::OlderBuild))));
             return None;
         }
 
-        self.last += 1;
-        self.waiting.insert(self.last, job.reply);
-        Some(Request { id: self.last, within_ms: left_ms(job.deadline), body: job.body })
+        self.last_id += 1;
+        self.waiting.insert(self.last_id, job.reply);
+        Some(Request { id: self.last_id, within_ms: remaining_ms(job.deadline), body: job.body })
     }
 
     /// Creates a ping, and discards the requests whose callers are gone.
     fn ping(&mut self) -> Request {
         self.waiting.retain(|_, reply| !reply.is_closed());
-        self.last += 1;
-        self.pings.insert(self.last, Instant::now());
-        Request { id: self.last, within_ms: 0, body: RequestBody::Ping }
+        self.last_id += 1;
+        self.pings.insert(self.last_id, Instant::now());
+        Request { id: self.last_id, within_ms: 0, body: RequestBody::Ping }
     }
 
     fn refuse(&mut self, id: u64, error: LinkError) {

@@ -3,7 +3,7 @@
 //! Each peer has one connection for *calls* (small requests), and others for log entries and snapshots. A connection
 //! begins with a *greeting*, in which the nodes agree on a *message set* (a protocol version) and compare their
 //! *histories* (what they have applied) to detect a rolled-back disk. A peer's *announced* address is the one in the
-//! membership, where it may not have moved yet.
+//! membership. The peer may still be listening at an earlier one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -142,7 +142,7 @@ struct Inner {
     local: LocalNode,
     /// Alternative peer addresses, by node id.
     other_addresses: BTreeMap<u64, String>,
-    /// What [`Peers::known_addresses`] returned before this node started.
+    /// The result of [`Peers::known_addresses`] that this node saved during its previous run.
     recalled: BTreeMap<u64, Vec<String>>,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Changes whenever a heartbeat is due.
@@ -309,7 +309,8 @@ impl Peers {
         Some(self.get(node)?.messages.load(Ordering::Relaxed)).filter(|&messages| messages > 0)
     }
 
-    /// Ends the stream of log entries to `node`. openraft does not purge entries that a stream still has to send.
+    /// Ends the stream of log entries to `node`, so that the log can be purged. openraft keeps all entries that a
+    /// stream still has to send.
     pub(crate) fn interrupt_entries(&self, node: u64) {
         if let Some(peer) = self.get(node) {
             peer.entries_interrupted.notify_waiters();
@@ -332,12 +333,12 @@ impl Peers {
         self.get(node).and_then(|peer| peer.rollback_guard.lock().acknowledged().cloned())
     }
 
-    /// Returns true if a member reports that this node was removed, and no member contradicts it.
+    /// Returns true if at least one peer has rejected this node as a non-member, and all others have done so too or
+    /// cannot be reached.
     #[must_use]
     pub fn is_removed(&self) -> bool {
         let peers = self.inner.peers.lock();
         let says_removed = |peer: &Arc<Peer>| peer.says_removed.load(Ordering::Relaxed);
-        // A peer that cannot be reached contradicts nothing.
         peers.values().any(says_removed)
             && peers.values().all(|peer| says_removed(peer) || peer.pause.lock().failures > 0)
     }
@@ -348,7 +349,8 @@ impl Peers {
         self.inner.peers.lock().values().map(|peer| (peer.node, peer.traffic())).collect()
     }
 
-    /// Returns the addresses on which this node depends. Those that were mistyped and corrected are not among them.
+    /// Returns each peer's announced address, the one at which it was last seen, and the one from the settings, if any.
+    /// Other addresses that were announced earlier are omitted, because they may be typos that were since corrected.
     pub(crate) fn addresses(&self) -> Vec<String> {
         let addresses_of = |peer: Arc<Peer>| {
             let addresses = peer.addresses.lock();
@@ -405,7 +407,8 @@ impl Peers {
         self.inner.snapshots_cancelled.notified().await;
     }
 
-    /// Cuts the backoff of failed snapshot transfers short, because the cluster may need their receivers to commit.
+    /// Retries failed snapshot transfers without waiting for their backoff, because the cluster may lack a majority
+    /// until those peers have caught up.
     pub(crate) fn retry_snapshots(&self) {
         self.inner.snapshots_needed.notify_waiters();
     }

@@ -37,6 +37,7 @@ pub struct Health {
     pending_sync: Duration,
     damaged_files: Vec<String>,
     snapshot_errors: BTreeMap<u64, String>,
+    /// Set if the node has dropped days that are still within its retention period.
     short_past: Option<ShortPast>,
 }
 
@@ -45,6 +46,7 @@ pub struct Health {
 pub struct Obstacles {
     is_busy: bool,
     lookups: Vec<LookupProblem>,
+    /// The state of the node's free disk space.
     room: Room,
     lacks_backup_folder: bool,
 }
@@ -104,10 +106,11 @@ pub(super) async fn request_parts(peers: &Peers, node: u64, deadline: Instant) -
     assemble(peers.messages(node)?, replies)
 }
 
-/// Combines the replies, which are in the order of their message sets. Returns `None` if one that the peer supports is
-/// missing, so that a late reply does not clear a warning.
+/// Combines the replies, which are in the order of their message sets. `messages` is the peer's set, and so also the
+/// number of parts that it supports. Returns `None` if one of those is missing, because default values in its place
+/// would hide the problems that the peer has reported before.
 fn assemble(messages: u8, replies: Vec<Result<PeerReply, CallError>>) -> Option<NodeReport> {
-    // Only version 0.1 cannot name its build.
+    // Version 0.1 has no `Build` reply. For all later versions, that reply overwrites these defaults.
     let mut report =
         NodeReport { version: Some("0.1.0".to_owned()), newest_rules: Some(FIRST_RULES), ..NodeReport::default() };
 

@@ -34,10 +34,10 @@ pub(super) async fn connect_any<'a>(
     node: u64,
     addresses: &'a [String],
     purpose: Purpose,
-    count: &Arc<ByteCounters>,
+    byte_counters: &Arc<ByteCounters>,
 ) -> Result<(&'a str, Link), LinkError> {
     let attempt = |index: usize| {
-        let connecting = connect(local.clone(), node, addresses[index].clone(), purpose, Arc::clone(count));
+        let connecting = connect(local.clone(), node, addresses[index].clone(), purpose, Arc::clone(byte_counters));
         async move { (index, connecting.await) }
     };
 
@@ -55,7 +55,7 @@ pub(super) async fn connect_any<'a>(
             if untried.is_empty() { Ok(running.next().await) } else { timeout(HEAD_START, running.next()).await };
         match finished {
             Ok(Some((index, Ok(link)))) => return Ok((&addresses[index], link)),
-            // This is the peer's own verdict, which another address would not change.
+            // The right peer was reached and says that this node is not a member. It would say the same at any address.
             Ok(Some((_, Err(error @ LinkError::Rejected(Rejection::NoMember))))) => return Err(error),
             Ok(Some((0, Err(error)))) => first_error = error,
             Ok(Some(_)) | Err(_) => {}
@@ -70,7 +70,7 @@ pub(super) async fn connect(
     node: u64,
     address: String,
     purpose: Purpose,
-    count: Arc<ByteCounters>,
+    byte_counters: Arc<ByteCounters>,
 ) -> Result<Link, LinkError> {
     // A lookup that times out continues in the background, and a later attempt uses its result.
     let resolved = resolver().resolve_address(&address, CONNECT_TIMEOUT).await?;
@@ -90,7 +90,7 @@ pub(super) async fn connect(
         resolver().confirm(host, socket);
     }
     let mut link = response?;
-    link.trust(&count);
+    link.trust(&byte_counters);
     Ok(link)
 }
 

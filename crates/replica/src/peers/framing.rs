@@ -57,10 +57,10 @@ pub(crate) enum LinkError {
     /// The peer is in backoff after a recent failure.
     #[error("waiting to retry after a failed connection attempt")]
     Paused,
-    /// The peer cannot be the member that it claims to be.
+    /// The peer's data conflicts with the cluster's history, for example because its disk was rolled back.
     #[error("rejected the peer: {0}")]
     Conflict(Conflict),
-    /// The peer has shown that this node cannot be the member that it claims to be.
+    /// The peer has shown that this node's data conflicts with the cluster's history.
     #[error("the peer rejected this node: {0}")]
     OwnConflict(Conflict),
     /// The peer has opened newer connections for the same purpose.

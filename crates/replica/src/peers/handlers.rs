@@ -3,7 +3,7 @@
 //!
 //! An append connection carries Raft log entries, which are passed to openraft as a stream. The leader sends requests
 //! without waiting, and labels each series with a *session* number. Once a request fails, the rest of its session is
-//! answered with errors, and the next session gets a new stream. *Calls* are all small requests, such as votes.
+//! answered with errors, and the next session gets a new stream. A *call* is any small request, such as a vote.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -168,6 +168,7 @@ pub(super) async fn serve_calls<I: RequestHandler>(
             let Some(request) = request.unwrap_or(Err(LinkError::Slow("waiting for the next call")))? else {
                 return Ok::<(), LinkError>(());
             };
+            // Remove the finished calls from the set.
             while running_calls.try_join_next().is_some() {}
             state.admit(from, purpose)?;
 

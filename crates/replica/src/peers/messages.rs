@@ -25,8 +25,8 @@ pub const WIRE_FORMAT: u8 = 1;
 ///
 /// - 2: [`PeerCall::Build`], [`MembersCall::Update`]
 /// - 3: [`PeerCall::Health`], and a [`PeerCall::Join`] that a member forwards
-/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides describe their founding and membership,
-///   except on a connection for joining
+/// - 4: [`PeerCall::Obstacles`]; and after the [`Welcome`], both sides send a digest of their first record and their
+///   membership, except on a connection for joining
 /// - 5: [`PeerCall::Compare`], [`PeerCall::Includes`], [`PeerCall::Details`] and [`SnapshotPart::BeginDelta`]. The
 ///   greeting ends with a [`Summary`] from each side, and the receiver of a snapshot begins with
 ///   [`SnapshotAnswer::Base`]
@@ -124,8 +124,9 @@ pub enum Rejection {
     /// Too many connections.
     #[error("it has too many connections")]
     Full,
-    /// The caller's log lacks entries that the caller had acknowledged. Only version 0.4 and older send this. It
-    /// proves nothing about the caller's current disk, because they remember it by node id.
+    /// The caller's log lacks entries that the caller had acknowledged. Only version 0.4 and older send this. Those
+    /// versions remember a rollback by node id, and keep sending this even after the right disk is back, so it proves
+    /// nothing about the caller's current disk.
     #[error("this node's disk was rolled back and lacks entries that it had acknowledged; replace this node")]
     WentBack,
 }
@@ -133,7 +134,7 @@ pub enum Rejection {
 /// A request to a peer that is not part of Raft. New variants must be added at the end.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerCall {
-    /// To the leader: propose these encoded intents. Response: [`PeerReply::Proposed`].
+    /// To the leader: propose these encoded intents (submitted commands). Response: [`PeerReply::Proposed`].
     Propose {
         /// Intents as `domain` encodes them.
         intents: Vec<Bytes>,
@@ -167,8 +168,8 @@ pub enum PeerCall {
     /// Requests the receiver's health. Response: [`PeerReply::Health`]. Only sent to peers that support this call
     /// ([`NEWEST_MESSAGES`]).
     Health,
-    /// Requests the receiver's obstacles. Response: [`PeerReply::Obstacles`]. Only sent to peers that support this call
-    /// ([`NEWEST_MESSAGES`]).
+    /// Requests the receiver's obstacles, such as failed name lookups or a lack of disk space. Response:
+    /// [`PeerReply::Obstacles`]. Only sent to peers that support this call ([`NEWEST_MESSAGES`]).
     Obstacles,
     /// Compares the caller's history with the receiver's. Response: [`PeerReply::Compared`].
     Compare(Box<Summary>),
@@ -303,7 +304,8 @@ pub struct VoteRequest {
     pub vote: Vote,
     #[serde(with = "encoding")]
     pub last_log_id: Option<LogId>,
-    /// True if a leader has told the candidate to take over, so that no lease applies.
+    /// True if a leader has told the candidate to take over. A voter may then grant its vote even though it has
+    /// recently heard from that leader.
     pub leadership_transfer: bool,
 }
 

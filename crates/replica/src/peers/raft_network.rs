@@ -41,6 +41,7 @@ pub struct Network {
     /// The retry state; set once a snapshot transfer has failed.
     retries: Option<Retries>,
     is_for_heartbeats: bool,
+    /// Reports a panic of the openraft task that owns this client, when it is dropped during unwinding.
     _alarm: PanicAlarm,
 }
 
@@ -71,7 +72,7 @@ struct Endpoints {
 
 impl Endpoints {
     /// Converts the failure of an established connection. openraft retries immediately unless the peer is unreachable.
-    fn broken(self, error: &LinkError, action: RPCTypes) -> RpcError {
+    fn rpc_error(self, error: &LinkError, action: RPCTypes) -> RpcError {
         match error {
             LinkError::Slow(_) => RPCError::Timeout(self.timeout(action, STALL_TIMEOUT)),
             LinkError::Closed | LinkError::Io(_) | LinkError::Unexpected => RPCError::Network(NetworkError::new(error)),
@@ -93,7 +94,7 @@ impl Endpoints {
 }
 
 impl Network {
-    fn ends(&self) -> Endpoints {
+    fn endpoints(&self) -> Endpoints {
         Endpoints { id: self.peers.local().node, target: self.peer.node }
     }
 
@@ -101,13 +102,13 @@ impl Network {
         self.peers.request(&self.peer, body, Instant::now() + within).await.map_err(|failed| match failed {
             CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::new(&failed)),
             CallError::Lost { .. } => RPCError::Network(NetworkError::new(&failed)),
-            CallError::Deadline { .. } => RPCError::Timeout(self.ends().timeout(action, within)),
+            CallError::Deadline { .. } => RPCError::Timeout(self.endpoints().timeout(action, within)),
         })
     }
 
     /// Sends a heartbeat, and repeats it whenever another is due, until the first response arrives.
     async fn send_heartbeat(&mut self, heartbeat: AppendRequest) -> Result<AppendResult, RpcError> {
-        let ends = self.ends();
+        let endpoints = self.endpoints();
 
         // The stream yields the heartbeat once at the start, and again whenever another one is due.
         let mut due = self.peers.heartbeats();
@@ -117,7 +118,7 @@ impl Network {
 
         let mut session = self.appender.session(repeated).await.map_err(unreachable)?;
         let response = session.next().await.unwrap_or(Err(LinkError::Closed));
-        response.map_err(|error| ends.broken(&error, RPCTypes::AppendEntries))
+        response.map_err(|error| endpoints.rpc_error(&error, RPCTypes::AppendEntries))
     }
 
     async fn request_vote(&self, body: RequestBody, option: &RPCOption) -> Result<VoteResponse, RpcError> {
@@ -177,11 +178,11 @@ impl NetStreamAppend<TypeConfig> for Network {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let ends = self.ends();
+            let endpoints = self.endpoints();
             // Connect only once there is something to send.
             let mut input = input.peekable();
             let first = Pin::new(&mut input).peek().await;
-            let broken = move |error: LinkError| ends.broken(&error, RPCTypes::AppendEntries);
+            let to_rpc_error = move |error: LinkError| endpoints.rpc_error(&error, RPCTypes::AppendEntries);
 
             if self.is_for_heartbeats
                 && let Some(heartbeat) = first.cloned()
@@ -189,8 +190,8 @@ impl NetStreamAppend<TypeConfig> for Network {
                 // openraft leaves the timeout to the transport, and starts no other heartbeat until this one ends.
                 let limit = option.hard_ttl();
                 let response = timeout(limit, self.send_heartbeat(heartbeat)).await;
-                let response =
-                    response.map_err(|_elapsed| RPCError::Timeout(ends.timeout(RPCTypes::AppendEntries, limit)))?;
+                let response = response
+                    .map_err(|_elapsed| RPCError::Timeout(endpoints.timeout(RPCTypes::AppendEntries, limit)))?;
                 return Ok(stream::iter([response]).boxed());
             }
 
@@ -205,7 +206,7 @@ impl NetStreamAppend<TypeConfig> for Network {
                 }
                 session.poll_next_unpin(context)
             });
-            Ok(responses.map_err(broken).boxed())
+            Ok(responses.map_err(to_rpc_error).boxed())
         })
     }
 }

@@ -70,7 +70,7 @@ pub(super) struct ServerState<I> {
     timeouts: Timeouts,
     connection_permits: Arc<Semaphore>,
     connection_limit: Arc<ConnectionLimit>,
-    snapshot_turn: TransferLock,
+    snapshot_lock: TransferLock,
     /// The time at which a rejected connection was last logged.
     rejection_logged: Mutex<Option<Instant>>,
 }
@@ -93,7 +93,7 @@ pub(crate) async fn serve<I: RequestHandler>(
         timeouts,
         connection_permits,
         connection_limit,
-        snapshot_turn: TransferLock::default(),
+        snapshot_lock: TransferLock::default(),
         rejection_logged: Mutex::default(),
     });
 
@@ -139,7 +139,9 @@ async fn handle_connection<I: RequestHandler>(
         let (mut link, hello, _permit) = greeted.unwrap_or(Err(LinkError::Slow("the greeting")))?;
         drop(greeting_permit);
 
+        // The peer counts as connected for as long as this guard exists.
         let _incoming = state.peers.incoming(hello.node);
+        // The slot is evicted if the same peer opens too many newer connections for this purpose.
         let slot = state.connection_limit.add(hello.node, hello.purpose);
         host::select! {
             () = slot.evicted() => Err(LinkError::Replaced),
@@ -180,7 +182,7 @@ impl<I: RequestHandler> ServerState<I> {
             Purpose::Snapshot => {
                 self.peers.history().allows_raft(hello.node)?;
                 let snapshots = &self.snapshots;
-                let turn = &self.snapshot_turn;
+                let turn = &self.snapshot_lock;
                 let progress = self.peers.incoming_snapshot();
                 let receiver = SnapshotReceiver { snapshots, turn, progress, timeout: self.timeouts.snapshot };
                 receiver.receive(link, &*self.handler, hello.node).await

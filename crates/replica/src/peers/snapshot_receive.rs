@@ -41,6 +41,7 @@ enum Refusal {
     #[error("cannot write the snapshot: {0}")]
     Disk(#[from] std::io::Error),
     #[error(transparent)]
+    /// A full snapshot would not fit on the disk, or an incremental one could not be built.
     Unusable(std::io::Error),
     #[error(transparent)]
     Link(#[from] LinkError),
@@ -120,6 +121,7 @@ impl SnapshotReceiver<'_> {
 
         let answer = match with_keepalive(&mut link.writer, received).await? {
             Ok(ReceivedSnapshot { vote, meta, files }) => {
+                // Only an incremental snapshot is already verified at this point.
                 tracing::info!(from, %meta, incremental = files.is_verified, "received a snapshot");
                 install(link, handler, vote, meta, files).await?
             }
@@ -280,8 +282,8 @@ async fn with_keepalive<T>(writer: &mut Writer, work: impl Future<Output = T>) -
     }
 }
 
-/// Checks that all file names are plain and unique. Their number is limited only by the frame size (to a few million),
-/// because version 0.2 adds a file every few seconds.
+/// Checks that the file names are unique and cannot refer to another directory. There is no limit on their number other
+/// than the frame size, because version 0.2 adds a file to its database every few seconds.
 fn check_names(files: &[FileHead]) -> Result<(), Refusal> {
     let mut seen = BTreeSet::new();
     for FileHead { name, .. } in files {

@@ -96,8 +96,8 @@ impl Peers {
         let mut sender = PartSender { writer, progress: &progress };
         let sending = async {
             match snapshot.delta.zip(base) {
-                Some((source, base)) => {
-                    sender.send_delta(&SnapshotPart::BeginDelta { vote, meta }, dir, source, base).await
+                Some((read_delta, base)) => {
+                    sender.send_delta(&SnapshotPart::BeginDelta { vote, meta }, dir, read_delta, base).await
                 }
                 None => sender.send_all(&SnapshotPart::Begin { vote, meta, files: files.clone() }, dir, &files).await,
             }
@@ -127,7 +127,7 @@ impl Peers {
         Ok(response)
     }
 
-    /// Version 0.4 and older would fill their disk instead of refusing a snapshot.
+    /// Checks that the snapshot fits on the peer's disk. Version 0.4 and older do not check that themselves.
     async fn check_room_of_old_version(&self, node: u64, files: &[FileHead]) -> Result<(), SendError> {
         let report = self.report(node, Instant::now() + FREE_SPACE_TIMEOUT).await;
         let Some(disk) = report.and_then(|report| report.disk) else { return Ok(()) };
@@ -142,7 +142,8 @@ pub(super) fn total_bytes(files: &[FileHead]) -> u64 {
 
 /// Fails unless a disk has room for a snapshot of this size.
 pub(crate) fn check_space(disk: Disk, bytes: u64) -> std::io::Result<()> {
-    // No margin is added to the size, because a new node must be able to join with the same disk as its peers have.
+    // The reserve does not grow with the snapshot, because a new node must be able to join with a disk of the same size
+    // as those of its peers.
     let needed = bytes.saturating_add(MIN_FREE_BYTES.min(disk.total_bytes / 16));
     if needed <= disk.free_bytes {
         return Ok(());
@@ -237,7 +238,7 @@ impl PartSender<'_> {
         &mut self,
         begin: &SnapshotPart,
         dir: &Path,
-        source: DeltaSource,
+        read_delta: DeltaSource,
         base: DeltaBase,
     ) -> Result<(), SendError> {
         self.send(begin).await?;
@@ -245,7 +246,7 @@ impl PartSender<'_> {
         // If this future is dropped, the channel closes and the thread ends.
         let (stream, mut chunks) = mpsc::channel(MAX_QUEUED_CHUNKS);
         let dir = dir.to_owned();
-        let reading = host::spawn_blocking(move || source(&dir, &base, &stream));
+        let reading = host::spawn_blocking(move || read_delta(&dir, &base, &stream));
         while let Some(chunk) = chunks.recv().await {
             self.send(&SnapshotPart::Chunk(chunk)).await?;
         }

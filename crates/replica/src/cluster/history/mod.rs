@@ -40,9 +40,10 @@ pub(crate) async fn includes(shared: &Arc<Shared>, log: &LogHandle, theirs: Appl
 
 /// Returns false if this node must not help to elect a candidate, even itself, whose log ends at `last_log`.
 ///
-/// A candidate that lacks an entry which another voter has applied can only win with the vote of a rolled-back disk. A
-/// node cannot rule out that it has such a disk until it has caught up once. It is not stopped, because lacking the
-/// entry proves nothing: even the leader that wrote it may have lost power before its own sync.
+/// A candidate that lacks an entry which another voter has applied can only win if a voter's disk was rolled back.
+/// Until this node has caught up once, its own disk might be that one, so it withholds its vote. The node keeps
+/// running, because a missing entry does not prove a rollback: even the leader that wrote the entry may have lost power
+/// before it synced it.
 pub(crate) fn may_elect(shared: &Shared, last_log: Option<LogId>) -> bool {
     if shared.has_served.load(Ordering::Relaxed) {
         return true;
@@ -52,8 +53,9 @@ pub(crate) fn may_elect(shared: &Shared, last_log: Option<LogId>) -> bool {
     membership.voter_ids().all(|voter| shared.peers.history().applied_by(voter) <= last_log)
 }
 
-/// Returns false, and suspends the leader, if one of its entries contradicts what this node has applied. openraft would
-/// skip or replace the applied entries. The greeting detects this earlier, unless the leader runs an older version.
+/// Returns false if one of the leader's entries contradicts what this node has applied, and then exchanges no Raft
+/// messages with that leader for a few seconds. Without this check, openraft would skip or replace the applied entries.
+/// The greeting detects the conflict earlier, unless the leader runs an older version.
 pub(crate) fn accepts_entries(
     shared: &Shared,
     log: &LogHandle,
@@ -68,7 +70,8 @@ pub(crate) fn accepts_entries(
         (entry.index <= applied.index && entry > applied) || (entry.index >= applied.index && entry < applied)
     };
 
-    // A deposed leader may have entries that were never committed, and openraft rejects it anyway.
+    // A contradiction is ignored if this node knows of a newer leader. The deposed one may have entries that were never
+    // committed, and openraft rejects its request anyway.
     if !entries.into_iter().any(contradicts) || Some(leader.leader_id) < log.voted_leader() {
         return true;
     }

@@ -67,10 +67,10 @@ pub struct Query {
 }
 
 impl Query {
-    /// Creates a query for a reader whose current state is `today`. `when` must not be later than that state.
+    /// Creates a query for a reader who sees the state `current`. `when` must not be later than that state.
     #[must_use]
-    pub const fn new(today: &State, when: When, scope: Scope) -> Query {
-        Query { when, scope, last: today.heads.seq, times_set: today.times_set }
+    pub const fn new(current: &State, when: When, scope: Scope) -> Query {
+        Query { when, scope, last: current.heads.seq, times_set: current.times_set }
     }
 }
 
@@ -180,7 +180,8 @@ impl Cache {
         let AppliedState { mut ledger, mut usage } = rebuilt.clone();
 
         if let When::Time(at) = query.when {
-            // Days that ended and licenses that expired during an outage have no record yet, so advance the time here.
+            // If `at` falls into an outage, days may have ended and licenses expired since the last record before it.
+            // Advance the rebuilt state to `at`, so that it includes those changes.
             let zone = zone_or_utc(&ledger.state.settings.zone);
             let calendar = next_calendar(&ledger.state, &zone, at).unwrap_or(ledger.state.calendar);
             let stamp = Stamp { at, calendar, times_set: ledger.state.times_set, after_outage: false };
