@@ -37,7 +37,8 @@ pub struct AgentStatus {
     pub counted_bytes: u64,
     /// Bytes of reports that the cluster has refused for good.
     pub set_aside_bytes: u64,
-    /// Bytes that predate their watch, and were not counted because their days were final.
+    /// Bytes that were written before the agent began to watch their file, and were not counted because the cluster no
+    /// longer accepted ordinary reports for their days.
     pub left_out_bytes: u64,
     /// Counted reports that are kept, because no backup of the cluster covers them yet.
     pub kept_reports: usize,
@@ -163,6 +164,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         pending_reports: state.slaves().map(|(_, slave)| slave.sealed.len() + usize::from(slave.open.is_some())).sum(),
         pending_bytes: state.pending_bytes(),
         counted_bytes: total(state.slaves().map(|(_, slave)| slave.counted_bytes)),
+        // The spool includes the left-out bytes in this total, but the status shows them separately.
         set_aside_bytes: total(state.slaves().map(|(_, slave)| slave.set_aside_bytes)).saturating_sub(left_out_bytes),
         left_out_bytes,
         slave: state.slave,

@@ -39,7 +39,7 @@ struct UnwatchedFiles {
     files: Vec<FoundFile>,
     /// Indexes of `files`, by the names that their originals may have.
     by_name: BTreeMap<Vec<u8>, Vec<usize>>,
-    /// The same by their beginnings, which are read on first use.
+    /// Indexes of `files`, by the hashes of their heads. The heads are read on first use.
     by_head: Option<BTreeMap<Fingerprint, Vec<usize>>>,
 }
 
@@ -120,18 +120,19 @@ impl Listings {
         })
     }
 
-    /// Returns the files that no watch selects and that begin with the content of a truncated one. Log rotation made them,
-    /// and they may hold bytes that were appended to the log after its last scan. They are searched for around `beside`.
+    /// Returns the unwatched files that begin with `content`, the counted bytes of a truncated log. Such a copy may
+    /// hold bytes that were appended after the log's last scan. The search covers the directory of `log_path` and its
+    /// subdirectories.
     pub(crate) fn unwatched_copies(
         &mut self,
         scan: &ScanResult<'_>,
         content: FileId,
-        beside: &Path,
+        log_path: &Path,
         watches: &[Watch],
     ) -> Vec<FoundFile> {
         let Some(log) = scan.file(content) else { return Vec::new() };
         let Some(watch) = watches.iter().position(|watch| watch.covers(log.origin())) else { return Vec::new() };
-        let Some(directory) = beside.parent() else { return Vec::new() };
+        let Some(directory) = log_path.parent() else { return Vec::new() };
         let unwatched = self.unwatched_files(scan, directory);
 
         let copies_among = |files: &[FoundFile], indexes: &[usize]| -> Vec<FoundFile> {
@@ -144,7 +145,7 @@ impl Listings {
         };
 
         // Try the files that are named after the log first. Any other name needs a full head as evidence.
-        let named = unwatched.by_name.get(file_name(beside)).cloned().unwrap_or_default();
+        let named = unwatched.by_name.get(file_name(log_path)).cloned().unwrap_or_default();
         let copies = copies_among(&unwatched.files, &named);
         if !copies.is_empty() || log.mark.head.length < HEAD_BYTES {
             return copies;

@@ -85,8 +85,8 @@ impl<'a> Lookup<'a> {
     pub(super) fn overlap(&self, contents: &Contents) -> io::Result<Overlap> {
         // Candidates are searched by head only if it is a full kilobyte and selects few files. A head of NUL bytes does
         // not identify a log, but it is rare enough to compare all files that have it.
-        let identifies = self.is_distinct || self.begins_with_hole;
-        let head = (self.new.mark.head.length == HEAD_BYTES && identifies).then_some(self.new.mark.head);
+        let is_rare = self.is_distinct || self.begins_with_hole;
+        let head = (self.new.mark.head.length == HEAD_BYTES && is_rare).then_some(self.new.mark.head);
 
         let mut best = Overlap::Nothing;
         let mut best_rank = (0, false);
@@ -96,7 +96,7 @@ impl<'a> Lookup<'a> {
             else {
                 continue;
             };
-            if id == self.new.found.id || self.begins_otherwise(original) {
+            if id == self.new.found.id || self.is_ruled_out_by_head(original) {
                 continue;
             }
             let overlap = if self.scan.present.contains(&id) {
@@ -141,7 +141,7 @@ impl<'a> Lookup<'a> {
 
     /// Returns true if the file's first bytes rule out this content. They cannot if the file has the same path, because
     /// it may have been edited.
-    fn begins_otherwise(&self, original: &FileEntry) -> bool {
+    fn is_ruled_out_by_head(&self, original: &FileEntry) -> bool {
         let is_comparable = original.mark.head.length <= self.head.len() as u64;
         !self.is_in_place_of(original) && is_comparable && !original.mark.has_head(&self.head)
     }
@@ -173,7 +173,9 @@ impl<'a> Lookup<'a> {
             // After a renumbering (`app.log.1` to `app.log.2`), the path belongs to another rotated file and not to a
             // new log, so the files are compared in any case.
             let is_renumbered = rotated_log_path(original.path()) == rotated_log_path(original.origin());
-            if rotated || !is_renumbered && (!whole_head || !self.is_distinct) {
+            let may_be_saved_again = whole_head && self.is_distinct;
+            let needs_comparison = is_renumbered || may_be_saved_again;
+            if rotated || !needs_comparison {
                 return Ok(Overlap::Nothing);
             }
         }
@@ -198,7 +200,8 @@ impl<'a> Lookup<'a> {
 
         // If the original is itself a copy, its bytes beyond its mark may not be counted anywhere yet. They are left to
         // its own lookup, so the match ends at the mark.
-        let is_beyond = original.copy_of.is_some() && self.score(shared).min(self.new.mark.offset) > known.offset;
+        let shared_bytes = self.score(shared).min(self.new.mark.offset);
+        let is_beyond = original.copy_of.is_some() && shared_bytes > known.offset;
         Ok(if is_beyond { Overlap::UpTo(known.offset, id) } else { shared })
     }
 
@@ -263,7 +266,8 @@ impl<'a> Lookup<'a> {
 
         // The file does not have the original's end. If it has the same head and is shorter, it may be an older copy,
         // all of whose bytes are counted. A head alone could be a common header, so that needs further evidence.
-        let comparable = self.is_distinct || self.begins_with_hole && in_place && self.is_restored;
+        let is_restored_with_hole = self.begins_with_hole && in_place && self.is_restored;
+        let comparable = self.is_distinct || is_restored_with_hole;
         let alike = comparable && known.head.length == HEAD_BYTES && known.shares_head(&self.new.file, size)?;
         if alike && !self.is_second_pass {
             return Ok(Overlap::Later);
@@ -291,7 +295,8 @@ impl<'a> Lookup<'a> {
 
         // The file was changed in place, as databases and login tables are.
         let is_same_file = in_place && known.is_same_file(&self.new.mark);
-        let is_changed = is_same_file && self.edit().is_in_place(known, alike && size == known.offset)?;
+        let has_same_head_and_size = alike && size == known.offset;
+        let is_changed = is_same_file && self.edit().is_in_place(known, has_same_head_and_size)?;
         Ok(if is_changed { Overlap::Edited(known.offset, id) } else { Overlap::Nothing })
     }
 

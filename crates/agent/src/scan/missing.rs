@@ -68,9 +68,10 @@ impl fmt::Display for MissingData {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct UnreadablePath {
     pub(super) data: MissingData,
-    /// The file at this path, if its deletion would leave a gap.
+    /// The unreadable file. If it is deleted before it has been read, a gap is recorded. `None` turns that check off,
+    /// as for a directory.
     pub(super) file: Option<FileId>,
-    /// That file's size, which shows a truncation.
+    /// That file's size. If a later scan finds it smaller, it has been truncated.
     #[serde(default)]
     pub(super) size: u64,
 }
@@ -113,7 +114,7 @@ impl MissingList {
         all
     }
 
-    /// Adds a gap, or extends one that begins at the same scan. A full list loses its oldest gap.
+    /// Adds a gap, or extends the log's gap that has the same `from_ms`. A full list loses its oldest gap.
     pub(super) fn add_gap(&mut self, log: &Path, from_ms: u64, to_ms: u64, reason: String) {
         let path = log.to_string_lossy().into_owned();
         let gaps = &mut self.entries.gaps;

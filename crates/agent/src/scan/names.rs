@@ -36,8 +36,8 @@ pub(crate) fn original_names(name: &[u8]) -> BTreeSet<Vec<u8>> {
     names
 }
 
-/// Returns the log that was rotated to this name, as `app.log` for `app.log.1` and `app.log-20261125`; else the name
-/// itself.
+/// Strips a trailing number or date, which gives `app.log` for `app.log.1` and `app.log-20261125`. Any other name is
+/// returned unchanged.
 fn rotated_log(name: &[u8]) -> &[u8] {
     let end = name.iter().rposition(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte)).map_or(0, |at| at + 1);
     if end > 0 && name[end..].iter().any(u8::is_ascii_digit) { &name[..end] } else { name }
@@ -62,14 +62,14 @@ pub(crate) fn is_rotated(path: &Path, log: &Path) -> bool {
 fn is_rotated_name(name: &[u8], original: &[u8]) -> bool {
     let dot = original.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0).unwrap_or(original.len());
     let (stem, extension) = original.split_at(dot);
-    let between = |before: &[u8], after: &[u8]| -> bool {
+    let has_number_between = |before: &[u8], after: &[u8]| -> bool {
         let rest = name.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
         rest.is_some_and(|rest| {
             rest.iter().any(u8::is_ascii_digit)
                 && rest.iter().all(|byte| byte.is_ascii_digit() || b".-_T:".contains(byte))
         })
     };
-    between(original, b"") || between(stem, extension)
+    has_number_between(original, b"") || has_number_between(stem, extension)
 }
 
 /// Returns the names that a log can have had before rotation added a number or a date, either at the end or before the
@@ -105,7 +105,8 @@ pub(super) enum Naming {
     Usual,
     /// As in `app.1.log`, which may also be the live log of another worker.
     InnerNumber,
-    /// As in `app.log.gz` and `app-1.log.gz`.
+    /// An archive whose name has no rotation suffix, as in `app.log.gz` and `app-1.log.gz`. Such a name only suggests
+    /// which log it came from.
     Loose,
 }
 

@@ -78,6 +78,8 @@ impl Tailer {
                     Ok(Attempt::Added | Attempt::Vanished) => {}
                     Ok(Attempt::Deferred(Retry::AfterOtherFiles)) => files.push(found),
                     Ok(Attempt::Deferred(Retry::NextScan)) => {
+                        // Preserve what the next scan needs to treat the file as this one would have: whether to skip
+                        // its content, when it was last read, and how much of it predates the watch.
                         self.must_skip_again |= skips(scan.state, &self.watches[found.watch]);
                         self.history.postpone(&found.path);
                         self.history.keep_existing_part(found.id);
@@ -121,7 +123,8 @@ impl Tailer {
         // An empty file needs no lookup, and neither does one whose content is skipped anyway. The exception is a
         // rotated copy that is still being written: unless it is recognized now, its remainder would count as growth.
         let may_be_unfinished_copy = !new.is_settled && rotated_log_path(&found.path) != found.path;
-        let overlap = if new.mark.offset == 0 || age == Age::Skipped && !may_be_unfinished_copy {
+        let can_skip_lookup = age == Age::Skipped && !may_be_unfinished_copy;
+        let overlap = if new.mark.offset == 0 || can_skip_lookup {
             Overlap::Nothing
         } else {
             Lookup::new(scan, &self.open_files, &new, is_second_pass)?.overlap(contents)?
@@ -202,15 +205,15 @@ impl Tailer {
         Ok(Attempt::Added)
     }
 
-    /// Returns the entry for a file, as long as it does not continue one that is gone.
+    /// Returns a file's initial entry. `take_over` replaces it if the file continues one that is gone.
     fn first_entry(&self, scan: &ScanResult<'_>, new: &NewFile<'_>, facts: &Facts, decision: Decision) -> FileEntry {
-        // A file that had a rotated name before the watch knew it may be another program's log. Under its own path, which
-        // no watch selects, its growth does not count.
+        // A file that already had its rotated name when the watch started may be another program's log. Its origin is
+        // then its own path, which no watch selects, so that its growth does not count.
         let found = new.found;
         let predates_watch = new.before.is_none() && is_new(scan.state, &self.watches[found.watch]);
-        let is_stranger = facts.overlap == Overlap::Nothing
-            && (facts.age == Age::Foreign || facts.size > 0 && (predates_watch || facts.age == Age::RotatedEarlier));
-        let origin = if is_stranger && found.rotated_from.is_some() { found.path.as_path() } else { new.origin() };
+        let has_old_content = facts.size > 0 && (predates_watch || facts.age == Age::RotatedEarlier);
+        let may_be_other_log = facts.overlap == Overlap::Nothing && (facts.age == Age::Foreign || has_old_content);
+        let origin = if may_be_other_log && found.rotated_from.is_some() { found.path.as_path() } else { new.origin() };
 
         // An uncertain mark makes the file count from its first byte if it turns out not to be a copy.
         let mark = if decision.is_provisional { new.mark.uncertain() } else { new.mark };
@@ -230,14 +233,14 @@ impl Tailer {
         decision: Decision,
         mut original: Original,
     ) -> io::Result<bool> {
-        // The roles are reversed if a rotated copy, which may be incomplete, was found before its log.
+        // If a rotated copy was found before its log, the supposed original is really a copy of the new file.
         let is_prefix = matches!(facts.overlap, Overlap::CopyOf { .. });
         if original.is_contained && !is_prefix && is_rotated(original.tracked.path(), &new.found.path) {
             original.tracked.copy_of = Some(new.found.id);
             scan.put(original.id, original.tracked.clone());
         }
 
-        // What both files have must be counted before the original can be truncated.
+        // The shared bytes do not count in the new file. Count them in the original now, before it can be truncated.
         if original.tracked.mark.offset.max(facts.own_offset) < decision.first_new_byte {
             return self.catch_up(scan, original.id, original.tracked);
         }

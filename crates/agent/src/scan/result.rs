@@ -28,7 +28,7 @@ use crate::spool::state::{AgentState, FileEntry, Label, Step};
 /// remounted or a backup is restored. The limit is a number and not an age, because the clock may be wrong after a
 /// boot.
 pub(crate) const MAX_MISSING_FILES: usize = 100_000;
-/// How many of the newest contents stay in any case: their copies may not have been found yet.
+/// The number of newest contents that are never forgotten, because their copies may not have been found yet.
 const CONTENTS_KEPT: usize = 20_000;
 
 /// A scan in progress.
@@ -202,7 +202,7 @@ impl<'a> ScanResult<'a> {
         }
     }
 
-    /// Returns true if the size limit is reached.
+    /// Returns true if the rows have reached `max_weight`, so that the scan must end early.
     pub(crate) fn is_full(&self) -> bool {
         self.weight >= self.max_weight
     }

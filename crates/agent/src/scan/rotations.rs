@@ -123,6 +123,7 @@ impl Tailer {
             unseen.iter().partition(|at| is_own(&family.members[**at]));
         for member in unseen_own.iter().map(|at| &family.members[*at]) {
             scan.rotated.entry(family.log.clone()).or_default().push(member.path.clone());
+            // If somebody has decompressed an archive to this file, the disappearance of that archive is not a gap.
             if member.is_unpacked() && rotation.may_be_uncounted(member) {
                 self.archives.note_unpacked(&family.log, member);
             }
@@ -280,7 +281,8 @@ impl Tailer {
         (!may_be_gzip).then_some("is not in gzip format")
     }
 
-    /// Leaves the files alone that may be another program's. They are a gap if nothing else explains a rotation.
+    /// Skips the files that may be another program's. If the previous log has no successor, they may hold its bytes
+    /// after all, and are reported as a gap.
     fn report_foreign(&mut self, scan: &mut ScanResult<'_>, rotation: &Rotation<'_>, foreign: &[usize]) {
         let family = rotation.family;
         let was_rotated = rotation.fate == Fate::Unknown && (rotation.previous.is_some() || rotation.was_unreadable);
@@ -393,10 +395,12 @@ impl Rotation<'_> {
         // The oldest such file may be the previous log, of which nothing is lost while it is open.
         let is_oldest =
             self.family.members.iter().find(|other| is_written(other)).is_some_and(|oldest| oldest.id == member.id);
-        // A member that was not modified before its creation has the time of its copying or compression. It can then
-        // look recent although the open log has been idle.
-        let has_own_time = member.stamp.created_ms().is_some_and(|created_ms| created_ms <= member.stamp.modified_ms());
-        let is_open = self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_own_time);
+        // Compression can keep the log's modification time, which is then earlier than the member's creation.
+        // Otherwise, the time may only tell when the copy was made, so the member can look recent although the log was
+        // idle.
+        let has_time_of_copying =
+            member.stamp.created_ms().is_some_and(|created_ms| created_ms <= member.stamp.modified_ms());
+        let is_open = self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_time_of_copying);
         !(is_oldest && is_open)
     }
 

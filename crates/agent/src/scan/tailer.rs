@@ -48,7 +48,7 @@ pub(crate) struct ScanOutcome {
 pub(crate) struct Tailer {
     pub(super) watches: Vec<Watch>,
     /// The watches of license usage logs. Those files are parsed elsewhere, so their own bytes do not count.
-    others: Vec<Watch>,
+    usage_log_watches: Vec<Watch>,
     pub(super) observations: Observations,
     pub(super) open_files: OpenFiles,
     syncs: Syncs,
@@ -62,10 +62,10 @@ pub(crate) struct Tailer {
 }
 
 impl Tailer {
-    pub(crate) fn new(watches: Vec<Watch>, others: Vec<Watch>, spool: &Spool) -> Tailer {
+    pub(crate) fn new(watches: Vec<Watch>, usage_log_watches: Vec<Watch>, spool: &Spool) -> Tailer {
         Tailer {
             watches,
-            others,
+            usage_log_watches,
             observations: Observations::default(),
             open_files: OpenFiles::default(),
             syncs: Syncs::default(),
@@ -77,7 +77,8 @@ impl Tailer {
         }
     }
 
-    /// Returns true if the next scan may find bytes that it has to divide among earlier days.
+    /// Returns true if the next scan may find bytes that it has to divide among earlier days. Only the first scan of a
+    /// watch with an `existing` setting never does that.
     pub(crate) fn looks_back(&self, state: &AgentState) -> bool {
         self.watches.iter().any(|watch| watch.existing.is_none() || !is_new(state, watch))
     }
@@ -87,8 +88,8 @@ impl Tailer {
         self.observations = Observations::default();
     }
 
-    /// Scans all files once; stops when the rows reach about `budget` bytes. The unreadable usage `logs` join the list of
-    /// missing data.
+    /// Scans all files once, or until the resulting report rows would take about `budget` bytes in a request. `logs` is
+    /// the result of reading the license usage logs, whose unreadable paths are added to the list of missing data.
     ///
     /// Rotations come first, while the state still shows which file was the log. Tracked files follow, because a new file
     /// or an archive can only be recognized as a copy once it is known which contents have been truncated or deleted.
@@ -162,7 +163,7 @@ impl Tailer {
 
     /// Returns true if a file is a license usage log, whose lines are parsed instead of its bytes being counted.
     pub(super) fn is_read_elsewhere(&self, path: &Path) -> bool {
-        self.others.iter().any(|other| other.covers(path) || other.covers(&rotated_log_path(path)))
+        self.usage_log_watches.iter().any(|other| other.covers(path) || other.covers(&rotated_log_path(path)))
     }
 
     /// Walks again if existing content is skipped, because rotation may have moved it to a name that the first walk did

@@ -46,6 +46,7 @@ impl Tailer {
 
             match self.update_file(scan, &found) {
                 Ok(true) => {}
+                // The file was rewritten, or may be a growing copy.
                 Ok(false) => unknown.push(found),
                 Err(error) => scan.add_problem(&found.path, &error),
             }
@@ -178,8 +179,8 @@ impl Tailer {
         self.update_open(scan, id, &moved, &file)
     }
 
-    /// Updates a file that no watch finds. It may only grow: if it was rewritten, it is another file with the same
-    /// inode, which is not watched. Returns it if it may be a copy, of which only what the original does not have counts.
+    /// Updates a file that no watch finds. Only growth counts: if it was rewritten, an unwatched file has reused its
+    /// inode. Returns the file if it may be a growing copy, which must be looked up so that no bytes count twice.
     fn update_open(
         &mut self,
         scan: &mut ScanResult<'_>,
@@ -283,8 +284,8 @@ impl Tailer {
         Ok(true)
     }
 
-    /// Returns the log that a growing file was renamed from before its watch started, if its program has never reopened
-    /// the log. That is then empty and younger than the file.
+    /// Detects a program that still writes to `app.log.1`, because it did not reopen its log after a rotation that
+    /// preceded the watch. Returns the path `app.log` if that file is missing, or is empty and no older than this one.
     fn abandoned_log(&self, tracked: &FileEntry, stamp: &Stamp) -> Option<PathBuf> {
         let path = tracked.path();
         if self.watch_of(tracked.origin()).is_some() || self.watch_of(path).is_some() {

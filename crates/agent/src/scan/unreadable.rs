@@ -99,7 +99,7 @@ impl Tailer {
 
     /// Returns true if an unreadable file's size and time show that it has uncounted bytes from after `since_ms`.
     fn has_grown(&self, scan: &ScanResult<'_>, path: &Path, id: FileId, stamp: &Stamp, since_ms: u64) -> bool {
-        // The queue of archives reports those that matter.
+        // Unreadable archives are reported by the code that unpacks them, unless their compressed size is what counts.
         let is_archive = path.file_name().and_then(unpacked_name).is_some();
         if stamp.size == 0 || is_archive && !self.watch_of(path).is_some_and(|watch| watch.count_compressed) {
             return false;
@@ -140,7 +140,8 @@ fn was_truncated(scan: &ScanResult<'_>, id: FileId, path: &Path, size: u64) -> b
         return false;
     }
 
-    // A rotated file whose inode was reused has been renumbered or compressed along with its log.
+    // A new or unreadable rotated file of the same log may hold the bytes. This also covers a rotated file that only
+    // looks smaller because it was compressed and its inode was reused.
     let mut logs = possible_log_paths(path);
     logs.push(path.to_owned());
     let is_copy = |other: &Path| other != path && possible_log_paths(other).iter().any(|log| logs.contains(log));

@@ -162,6 +162,7 @@ impl Walk {
                     self.step(watch, &path.join(name), rest, depth);
                 }
             }
+            // `**` matches either no directory, or a subdirectory below which it applies again.
             Some((Part::Deep, after)) => {
                 self.step(watch, path, after, depth);
                 for (name, _) in self.entries(path).into_iter().filter(|(_, kind)| kind.is_dir()) {
@@ -261,7 +262,7 @@ impl Walk {
                 let name = entry.file_name();
                 seen.add(&name, entry.file_type().is_ok_and(|kind| kind.is_dir()));
                 for log in names_before_rotation(&name) {
-                    // Such a name alone does not make a file the log's.
+                    // A name such as `app.1.log` may be another worker's live log, so it is left to `rotations`.
                     if Naming::of(&name, &log) == Naming::InnerNumber {
                         seen.has_inner_numbers = true;
                     } else {

@@ -41,14 +41,14 @@ struct RefusedLogin {
 #[derive(Debug)]
 pub(crate) struct Login {
     disk: Disk,
-    /// The file in the state directory.
+    /// The name of the file in the state directory that stores `refused`.
     record: String,
     /// The name of the server, for log messages.
     server: String,
     /// The files with the credential; none if it was typed.
     files: Vec<PathBuf>,
     /// The files as they were when the credential was read.
-    read: Vec<Stamp>,
+    stamps_when_read: Vec<Stamp>,
     refused: Option<RefusedLogin>,
 }
 
@@ -57,7 +57,7 @@ impl Login {
         Login::named(disk, files, NAME.to_owned(), "the cluster".to_owned())
     }
 
-    /// Returns the login at a source. `key` tells its record from the others.
+    /// Returns the login at a source, which is another license server. `key` makes the name of its state file unique.
     pub(crate) fn of_source(disk: Disk, files: Vec<PathBuf>, name: &str, key: &str) -> Login {
         Login::named(disk, files, format!("{NAME}-{key}"), format!("source {name}"))
     }
@@ -68,7 +68,7 @@ impl Login {
         // A credential that is typed interactively may be different this time.
         let typed = files.is_empty() && std::io::stdin().is_terminal();
         let refused = if typed { None } else { serde_json::from_slice(&bytes).ok() };
-        Login { disk, record, server, files, read: Vec::new(), refused }
+        Login { disk, record, server, files, stamps_when_read: Vec::new(), refused }
     }
 
     /// Returns true if the credential is in files, and can be read again.
@@ -95,19 +95,19 @@ impl Login {
     /// empty.
     pub(crate) fn will_read(&mut self) {
         let stamps = self.stamps();
-        if stamps != self.read {
+        if stamps != self.stamps_when_read {
             for path in self.files.iter().filter(|path| path.is_file()) {
                 if let Err(error) = watched::open(path).and_then(|file| file.sync()) {
                     tracing::debug!(path = %path.display(), %error, "cannot sync the credential file");
                 }
             }
         }
-        self.read = stamps;
+        self.stamps_when_read = stamps;
     }
 
     /// Returns true if the files have changed since the credential was read.
     pub(crate) fn has_changed(&self) -> bool {
-        self.read != self.stamps()
+        self.stamps_when_read != self.stamps()
     }
 
     /// Returns the remaining backoff after a rejected login, if any.
@@ -138,7 +138,7 @@ impl Login {
             self.server
         );
 
-        let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.read.clone() };
+        let refused = RefusedLogin { at_ms: now_ms, wait_ms, lock_out_ms, files: self.stamps_when_read.clone() };
         self.write(&serde_json::to_vec(&refused).unwrap_or_default());
         self.refused = Some(refused);
     }

@@ -107,17 +107,17 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         Ok(client)
     }
 
-    /// Sends reports. Nodes of the clusters in `left` are passed over.
+    /// Sends reports, but not to nodes of the `superseded` clusters, which a restore from a backup has replaced.
     pub(crate) async fn report(
         &mut self,
         reports: Reports<'_>,
-        left: &Arc<LeftClusters>,
+        superseded: &Arc<LeftClusters>,
     ) -> Result<Delivery, ClientError> {
         self.check_login()?;
-        let mut result = self.try_nodes(reports, left).await;
+        let mut result = self.try_nodes(reports, superseded).await;
         if result.as_ref().is_err_and(ClientError::is_denied) && self.login.has_changed() {
             self.client = None;
-            result = self.try_nodes(reports, left).await;
+            result = self.try_nodes(reports, superseded).await;
         }
 
         if let Ok(delivery) = &result {
@@ -189,8 +189,12 @@ impl<C: Fn() -> Result<Client, ClientError>> Connection<C> {
         }
     }
 
-    async fn try_nodes(&mut self, reports: Reports<'_>, left: &Arc<LeftClusters>) -> Result<Delivery, ClientError> {
-        self.nodes()?.report(reports, left).await
+    async fn try_nodes(
+        &mut self,
+        reports: Reports<'_>,
+        superseded: &Arc<LeftClusters>,
+    ) -> Result<Delivery, ClientError> {
+        self.nodes()?.report(reports, superseded).await
     }
 
     /// Keeps the members' URLs, if the cluster named any.

@@ -170,7 +170,7 @@ impl Reader {
             failures.push(failure);
         }
 
-        // While one of the URLs is down, it is not known that none of them is the license manager.
+        // Report `NotManager` only if every URL said so. One that failed for another reason may be the license manager.
         let problem = failures.iter().map(|failure| failure.problem).find(|one| *one != SourceProblem::NotManager);
         let reasons: Vec<String> = failures.into_iter().map(|failure| failure.reason).collect();
         self.build_failure_report(ReadError::new(problem.unwrap_or(SourceProblem::NotManager), reasons.join("; ")))
@@ -224,7 +224,8 @@ impl Reader {
 
     /// Builds the report for a source that could not be read.
     fn build_failure_report(&self, ReadError { problem, reason, .. }: ReadError) -> CheckedSource {
-        // A license peer has no licenses in use. After any other failure, the cluster keeps what it knows.
+        // A license peer uses another server's licenses, so empty lists clear what the cluster has stored for it. After
+        // any other failure, `None` makes the cluster keep its data.
         let is_peer = problem == SourceProblem::NotManager;
         let licenses = is_peer.then(Vec::new);
         let meters = is_peer.then(Vec::new);

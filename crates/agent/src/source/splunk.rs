@@ -120,6 +120,7 @@ pub(super) async fn read(server: Server<'_>, zone: Option<&TimeZone>) -> Result<
 async fn check_local(server: Server<'_>, findings: &mut Findings) -> Result<(), ReadError> {
     let local = renamed_page(server, ["localpeer", "localslave"], "count=1").await;
     let Some(local) = findings.optional("the server's role", local) else {
+        // Continue if the server does not offer this route to the user. Any other error is now in `partial`.
         return findings.partial.take().map_or(Ok(()), Err);
     };
 
@@ -197,7 +198,7 @@ fn warnings((id, stack): &Entry, licenses: &[Entry], pools: &[Entry], peers: &[E
     let counts =
         peers.iter().filter(|(_, peer)| uses_stack(peer)).filter_map(|(_, peer)| number(&peer["warning_count"]));
 
-    // Older versions only have these terms in the licenses.
+    // Older versions of Splunk state the warning limit and its window only in the licenses, and not in the stack.
     let term = |field: &str| {
         let valid = licenses.iter().filter(|(_, license)| stack_of(license) == *id && is_valid(license));
         let from_licenses = valid.filter_map(|(_, license)| number(&license[field])).max();
@@ -220,8 +221,9 @@ fn add_messages(findings: &mut Findings, messages: &[Entry]) {
         findings.verdict.violation |= is_violation;
 
         let severity = Severity::from(message["severity"].as_str().unwrap_or_default());
-        let is_shown = is_violation || COUNTED.contains(&&*category);
-        let needs_attention = !is_shown && (severity == Severity::Error || category.starts_with("orphan_"));
+        let is_reported_elsewhere = is_violation || COUNTED.contains(&&*category);
+        let needs_attention =
+            !is_reported_elsewhere && (severity == Severity::Error || category.starts_with("orphan_"));
         let text = text(&message["description"]).unwrap_or(category);
         if seen.insert((text.clone(), needs_attention)) {
             findings.verdict.messages.push(SourceMessage { severity, text, needs_attention });

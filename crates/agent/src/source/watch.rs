@@ -161,7 +161,7 @@ impl Reader {
             Method::Program(_) => return Login::of_source(disk.clone(), Vec::new(), &self.config.name, "program"),
         };
 
-        // Changed settings allow a new login attempt.
+        // The backoff is stored under a hash of the settings, so changing them allows a new login attempt at once.
         let urls: Vec<&str> = endpoint.urls.iter().map(|url| url.as_str()).collect();
         let settings = format!("{} {} {:?}", self.config.name, urls.join(" "), endpoint.credential);
         let files = endpoint.credential.iter().map(|(_, file)| file.clone()).collect();

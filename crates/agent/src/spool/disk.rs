@@ -66,7 +66,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Returns the time of the last write, unless an archive has reset it.
+    /// Returns a file's modification time, or `None` if it is unknown. A time of 0 counts as unknown, because files
+    /// that were extracted from an archive can have it.
     pub(crate) fn modified_ms(&self, name: &str) -> Option<u64> {
         let modified = fs::metadata(self.path(name)).ok()?.modified().ok()?;
         let modified_ms = millis(since_epoch(modified));

@@ -39,7 +39,7 @@ const SEGMENT_MS: u64 = 12 * 3_600_000;
 const REFUSED_MS: u64 = 3_600_000;
 /// How long reports are kept after they were acknowledged.
 const KEPT_MS: u64 = (4 * 24 + 2) * 3_600_000;
-/// The age from which the cluster does not keep a report's day, so that resending it is pointless.
+/// The age at which resending a report becomes pointless, because the cluster has deleted the usage of its day.
 const MAX_RESENT_AGE_MS: u64 = (MAX_DAYS as u64 + 2) * 86_400_000;
 
 /// A counted report, and its slave.
@@ -148,8 +148,8 @@ impl RetainedReports {
         (reports, bytes)
     }
 
-    /// Keeps the reports of an answer that the journal position `record` covers. Returns when they are on disk. If that
-    /// fails, older ones give way. If it still fails, these are not kept: the agent can go on without them.
+    /// Stores the reports of a response, which the journal includes at position `record`, and returns when they are on
+    /// disk. If the write fails, old segments are deleted to free space. If it still fails, the reports are dropped.
     pub(crate) fn keep(&mut self, record: u64, backup: Option<u64>, reports: Vec<KeptReport>, now_ms: u64) {
         if reports.is_empty() {
             return;
@@ -204,8 +204,9 @@ impl RetainedReports {
         Ok(())
     }
 
-    /// Returns true if the next frame begins a segment: the last one is full, or old, or a backup covers a part of it,
-    /// so that the next backup covers the rest.
+    /// Returns true if the next frame must begin a new segment. That is so if the last one is full, old or due for
+    /// resending. A segment is also closed once a backup covers part of it, so that it can be deleted after the next
+    /// backup.
     fn is_last_complete(&mut self, backup: Option<u64>, now_ms: u64) -> bool {
         let Some(summary) = self.segments.len().checked_sub(1).and_then(|last| self.summary(last)) else { return true };
         let is_done = |last: &Segment| last.size >= self.segment_bytes || last.number <= self.resend_to;
@@ -347,7 +348,8 @@ fn name(number: u64) -> String {
     format!("{PREFIX}{number:08}")
 }
 
-/// Returns the frames of a segment that can be read. A crash cuts off the last one, and more may follow it.
+/// Returns the intact frames of a segment. A crash can leave a partial frame, after which the restarted agent appends
+/// new ones, so reading continues past any damage.
 fn read(disk: &Disk, number: u64) -> Vec<Frame> {
     let name = name(number);
     let bytes = disk.read(&name).unwrap_or_else(|error| {

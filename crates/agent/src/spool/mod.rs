@@ -66,7 +66,8 @@ pub(crate) struct Spool {
     file: File,
     /// The end offset of the last complete frame.
     end: u64,
-    /// The size of the file after its last compaction, or where its first frame ends if it was read from disk.
+    /// The size against which growth is measured to trigger a compaction. It is the file's size after the last one, or
+    /// the size of its first frame if the file was inherited from an earlier process.
     base: u64,
     /// True if a sync failed, so that the content on disk is unknown.
     unsure: bool,

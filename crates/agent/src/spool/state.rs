@@ -105,7 +105,7 @@ pub(crate) struct SealedReport {
 }
 
 impl SealedReport {
-    /// Returns the rows without the mark of their [`Origin`].
+    /// Returns the rows with real usage. This omits the zero-byte row that only records the report's [`Origin`].
     pub(crate) fn usage(&self) -> impl Iterator<Item = &(Label, u64)> {
         self.rows.iter().filter(|row| Origin::marked_by(row).is_none())
     }
@@ -158,7 +158,8 @@ pub(crate) struct AgentState {
     /// The lines of those logs. Version 0.2 did not keep them.
     #[serde(skip)]
     pub(crate) seen: BTreeMap<LogId, LineSummary>,
-    /// For each watch of usage logs, its start. With `existing = "recent"`, also the time before which lines do not count.
+    /// Up to two times for each watch of usage logs, under separate keys: when the watch started and, with `existing =
+    /// "recent"`, the time before which lines do not count.
     #[serde(skip)]
     pub(crate) cutoffs: BTreeMap<String, u64>,
     /// The counters that have been scraped, by key.
@@ -228,7 +229,7 @@ pub(crate) enum Step {
     ForgottenLog(LogId),
     /// The summary of a license usage log's lines was updated.
     Seen(LogId, LineSummary),
-    /// A watch treats the lines before this time differently.
+    /// Stores a time in `cutoffs`: either when a watch of usage logs started, or the time before which it skips lines.
     Cutoff(String, u64),
     /// A counter was scraped by version 0.4.
     ScrapedV4(String, CounterChangeV4),

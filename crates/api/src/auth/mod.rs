@@ -312,14 +312,14 @@ impl Access {
         let settings = &attempt.state.settings;
         let max_failures = settings.lockout_failures;
         let lockout_ms = settings.lockout_ms;
-        let unlocked = unlocked(attempt.state, user);
+        let unlock_version = unlock_version(attempt.state, user);
 
         // Earlier guesses may lock the user out while this job is queued, so it checks again when its turn comes.
         let check_lockout = {
             let failures = self.failures.clone();
             let user = user.to_owned();
             let address = attempt.address.to_owned();
-            move || match failures.locked(&user, &address, max_failures, unlocked) {
+            move || match failures.locked(&user, &address, max_failures, unlock_version) {
                 Some(retry_after_s) => Err(AuthError::LockedOut { retry_after_s }),
                 None => Ok(()),
             }
@@ -334,7 +334,7 @@ impl Access {
             let address = attempt.address.to_owned();
             move |is_correct: bool| {
                 if !is_correct {
-                    return Some(failures.count(&user, &address, Duration::from_millis(lockout_ms), unlocked));
+                    return Some(failures.count(&user, &address, Duration::from_millis(lockout_ms), unlock_version));
                 }
                 if let Some(key) = cache_key {
                     cache.insert(key);
@@ -364,7 +364,7 @@ impl Access {
         let replicated = account::locked_until(state, &user.into(), &address.into());
         match replicated {
             Some(until) => Some((until.0 - state.now.0).div_ceil(1000)),
-            None => self.failures.locked(user, address, state.settings.lockout_failures, unlocked(state, user)),
+            None => self.failures.locked(user, address, state.settings.lockout_failures, unlock_version(state, user)),
         }
     }
 
@@ -389,7 +389,7 @@ struct LoginAttempt<'a> {
 
 /// Returns a counter that increases each time the user is unlocked. When it changes, every node resets its local
 /// failure count.
-fn unlocked(state: &State, user: &str) -> Option<u64> {
+fn unlock_version(state: &State, user: &str) -> Option<u64> {
     state.accounts.locks.unlocked().get(user).copied()
 }
 
@@ -413,7 +413,8 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
     // Do not expire a leased seat's token based on the local clock. An outage extends the lease, so only a log entry
     // can end it.
     let has_lease = seat.is_some_and(|seat| !seat.borrowed);
-    // `step_ms` is 0 unless cluster time was lagging behind the clocks when the token was created.
+    // If cluster time was behind the nodes' clocks when the token was created, its expiry is too early by the same
+    // amount. The token's text carries that lag (`step_ms`), which is normally 0.
     let has_expired = !has_lease && replica.has_passed(token.expires.plus_ms(token::step_ms(text)));
     if !token.is_alive(state) || (has_expired && !state.accounts.derived.survives_expiry(token.id)) {
         return Err(if token.kind == TokenKind::Seat {

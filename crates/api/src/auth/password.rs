@@ -110,8 +110,8 @@ impl Hasher {
         });
 
         self.queue.try_send(job).map_err(|_full| AuthError::Busy)?;
-        let done = timeout(MAX_WAIT, result).await.map_err(|_elapsed| AuthError::Busy)?;
-        done.map_err(|_stopping| AuthError::Busy)
+        let received = timeout(MAX_WAIT, result).await.map_err(|_elapsed| AuthError::Busy)?;
+        received.map_err(|_stopping| AuthError::Busy)
     }
 
     /// Hashes a new password.

@@ -9,9 +9,9 @@
 //! to 11:05 are appended. The whole file is read again, but the retired summary covers everything up to 11:00, so only
 //! the last five minutes count.
 //!
-//! Lines from before the agent began to watch the log are treated differently if their license day is *final*, which
-//! means that the cluster no longer accepts ordinary reports for it. They count toward the current day if the operator
-//! has asked for existing content (`Origin::Requested`), and are otherwise left out.
+//! A license day is *final* once the cluster no longer accepts ordinary reports for it. Lines from such a day that
+//! predate the watch are left out, unless the operator has asked for existing content (`Origin::Requested`). They then
+//! count toward the current day.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,7 +31,7 @@ use crate::spool::state::{AgentState, LogId, LogPosition, Step};
 const MAX_SCAN_BYTES: u64 = 256 << 20;
 /// Maximum time by which a line may precede the previous one, since threads can log out of order.
 const JITTER_MS: u64 = 1_000;
-/// Maximum number of searches for a line per file and pass, so that an unsorted file cannot slow the pass down.
+/// Maximum number of searches for a line per pass, so that an unsorted file cannot slow the pass down.
 const MAX_SEARCHES: u32 = 8;
 
 /// The rules for which lines of a file count.
@@ -43,7 +43,7 @@ pub(super) struct CountingRules {
     pub(super) cutoff_ms: u64,
     /// Lines up to this time predate the watch.
     pub(super) started_ms: u64,
-    /// The origin of those lines.
+    /// Whether the operator has asked for the lines that predate the watch, which matters if their day is final.
     pub(super) existing: Origin,
     /// True for the first file with this log's id in the pass. Any later ones are copies.
     pub(super) is_main: bool,
@@ -261,6 +261,7 @@ impl<'a> Reading<'a> {
 
     /// Counts the bytes of a new line, depending on whether it was written before or after its watch started.
     fn count(&mut self, rules: CountingRules, series: usize, at_ms: u64, bytes: u64) {
+        // Lines from the last `RECENT_MS` are never cut off, even if the clock was ahead when the cutoff was stored.
         let cutoff_ms = rules.cutoff_ms.min(self.now_ms.saturating_sub(super::RECENT_MS));
         let final_ms = self.now_ms.saturating_sub(FINAL_AGE_MS);
         if at_ms < cutoff_ms {

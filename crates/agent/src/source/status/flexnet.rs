@@ -107,9 +107,9 @@ fn add_heading(status: &mut Status, name: &str, counts: &str, line: &str) -> boo
     if heading.is_none() {
         status.unclear.push(line.to_owned());
     }
-    let is_counted_again = matches!(heading, Some(Heading::Counted { issued: 1.., .. }))
+    let adds_to_earlier_seats = matches!(heading, Some(Heading::Counted { issued: 1.., .. }))
         && status.features.get(name).is_some_and(|feature| feature.issued > Some(0));
-    if is_counted_again {
+    if adds_to_earlier_seats {
         status.summed.insert(name.to_owned());
     }
 
@@ -174,7 +174,8 @@ fn host_position(words: &[&str]) -> Option<usize> {
         return Some(at);
     }
 
-    // Without a display, a first and last name leave it open where the host is. The last name must not be sent as one.
+    // No display was found. If the line begins with a full name such as `Ann Lee`, the host is left unknown, because
+    // the second word would reveal the user's last name.
     let is_name = |word: &&str| word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase);
     let has_full_name = words.len() > 2 && words[..2].iter().all(is_name);
     (words.len() > 1 && !has_full_name).then_some(1)

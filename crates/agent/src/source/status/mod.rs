@@ -179,7 +179,8 @@ impl StatusProgram {
             if let Some(expiries) = dates.by_feature.get(name) {
                 feature.expiries.clone_from(expiries);
             } else {
-                // Without the amounts, the earliest date is the one to warn of.
+                // Only the dates in the usage output are known, which do not say how many seats expire. Keep the
+                // earliest one, so that the expiry warning is not late.
                 let earliest = feature.expiries.keys().copied().min_by_key(|day| day.unwrap_or(Date::MAX));
                 feature.expiries.retain(|day, _| Some(*day) == earliest);
             }
@@ -224,7 +225,8 @@ fn end_of(day: Date, zone: &TimeZone) -> Option<Timestamp> {
     Some(Timestamp::from_millis(u64::try_from(end.as_millisecond()).unwrap_or(0)))
 }
 
-/// Returns as many hosts as version 0.4 accepts. Newer nodes use the survey instead.
+/// Returns the checked-out seats by feature and host, up to the limit that nodes of version 0.4 accept. Newer nodes use
+/// the survey instead.
 fn hosts(features: &BTreeMap<String, Feature>, interval: Duration) -> SourceHolders {
     let all = features.iter().flat_map(|(name, feature)| {
         let valid = feature.hosts().into_iter().filter(|(host, _)| check_text("host", host, MAX_NAME_CHARS).is_ok());

@@ -48,8 +48,8 @@ pub struct Feature {
     pub expiries: Expiries,
 }
 
-/// Numbers of seats by the last day on which they are valid. A day of `None` means that they never expire, and a number
-/// of `None` that it is unlimited.
+/// Maps the last valid day to the number of seats that expire after it. The key is `None` for seats that never expire,
+/// and the value is `None` if their number is unlimited or unknown.
 pub type Expiries = BTreeMap<Option<Date>, Option<u64>>;
 
 impl Feature {

@@ -116,10 +116,10 @@ impl Attempt<'_> {
     ) -> Result<Person, OidcError> {
         let settings = &self.provider.settings;
         let subject = claims.text("sub").unwrap_or_default();
-        let groups = settings.groups_claim();
-        let name = settings.name_claim.as_deref().unwrap_or("preferred_username");
+        let groups_claim = settings.groups_claim();
+        let name_claim = settings.name_claim.as_deref().unwrap_or("preferred_username");
 
-        let is_incomplete = claims.get(groups).is_none() || claims.get(name).is_none();
+        let is_incomplete = claims.get(groups_claim).is_none() || claims.get(name_claim).is_none();
         if is_incomplete
             && settings.userinfo != Some(false)
             && let Some(url) = &published.metadata.userinfo_endpoint
@@ -135,7 +135,7 @@ impl Attempt<'_> {
                 }
                 // AD FS rejects its own access tokens at the UserInfo endpoint. That is tolerated if the ID token has
                 // the groups. Otherwise the sign-in fails, because the person's groups are unknown.
-                Err(error) if error.is_unauthorized && claims.get(groups).is_some() => {}
+                Err(error) if error.is_unauthorized && claims.get(groups_claim).is_some() => {}
                 Err(RequestError { cause, .. }) => {
                     let cause =
                         format!("cannot read UserInfo: {cause}; if ID tokens have all claims, set userinfo = false");
@@ -144,18 +144,19 @@ impl Attempt<'_> {
             }
         }
 
-        let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(groups).is_some());
-        if is_elsewhere && claims.get(groups).is_none() {
+        // A provider lists a claim in `_claim_names` if it must be fetched from elsewhere, which nodes do not do.
+        let is_elsewhere = claims.get("_claim_names").is_some_and(|names| names.get(groups_claim).is_some());
+        if is_elsewhere && claims.get(groups_claim).is_none() {
             return Err(rejected(
                 "the provider left out the groups because there are too many (claim _claim_names); have it send only \
                  the groups of this application, or use application roles with groups_claim = \"roles\"",
             ));
         }
 
-        let mut name = claims.text(name);
+        let mut name = claims.text(name_claim);
         if name.is_none() && settings.name_claim.is_none() {
             name = claims.text("email");
         }
-        Ok(Person { subject, name, groups: claims.get(groups).map(|_| claims.list(groups)) })
+        Ok(Person { subject, name, groups: claims.get(groups_claim).map(|_| claims.list(groups_claim)) })
     }
 }

@@ -102,7 +102,9 @@ async fn client(settings: &ProviderSettings) -> Result<Client, String> {
         None => None,
     };
     let proxy = settings.proxy.as_deref().map(Proxy::new).transpose().map_err(|error| error.to_string())?;
-    blocking(move || http::client(ca.as_deref().map(str::as_bytes), false, proxy.as_ref())).await
+    // A provider on loopback may use plain HTTP, so the client must also work on a machine without CA certificates.
+    let needs_tls = false;
+    blocking(move || http::client(ca.as_deref().map(str::as_bytes), needs_tls, proxy.as_ref())).await
 }
 
 /// Reads and validates the provider's discovery document.

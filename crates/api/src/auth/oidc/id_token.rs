@@ -121,7 +121,8 @@ impl<'a> IdToken<'a> {
     }
 }
 
-/// Checks what the library does not: it accepts a list of issuers and additional audiences, and ignores `iat` and `azp`.
+/// Adds the checks that `jsonwebtoken` lacks. That library accepts a list of issuers and additional audiences, and
+/// ignores the claims `iat` (issue time) and `azp` (authorized party).
 fn check_further(claims: Claims, settings: &ProviderSettings) -> Result<Claims, OidcError> {
     let audience = settings.audience();
     let authorized_party = if settings.is_for_people() { claims.text("azp") } else { None };

@@ -161,10 +161,12 @@ impl ProviderSettings {
         if self.max_token_days.is_some_and(|days| !(1..=MAX_TOKEN_DAYS).contains(&days)) {
             return Err(format!("max_token_days must be between 1 and {MAX_TOKEN_DAYS}"));
         }
-        if let Some(redirect) = &self.redirect
-            && (secure_url("redirect", redirect)?.path() != CALLBACK_PATH || !redirect.ends_with(CALLBACK_PATH))
-        {
-            return Err(format!("redirect must be the console's address, followed by {CALLBACK_PATH}"));
+        if let Some(redirect) = &self.redirect {
+            let url = secure_url("redirect", redirect)?;
+            // The parsed path omits a query or fragment, so the end of the text is checked too.
+            if url.path() != CALLBACK_PATH || !redirect.ends_with(CALLBACK_PATH) {
+                return Err(format!("redirect must be the console's address, followed by {CALLBACK_PATH}"));
+            }
         }
         Ok(())
     }
