@@ -138,8 +138,8 @@ pub enum Event {
     NodeRemoved { node: u64 },
     /// Marks a position at which every node computes the digest of its state, excluding this record.
     StateMarked,
-    /// A slave's epoch had too many gaps in its sequence numbers, so the oldest gap was closed. Reports with those
-    /// numbers will be refused.
+    /// An epoch (one run of a slave's report sequence numbers) had too many gaps, so the cluster stopped waiting for
+    /// the oldest gap. Reports with those numbers will be refused.
     GapClosed {
         slave: SlaveId,
         epoch: Name,
@@ -220,7 +220,7 @@ pub enum Event {
     },
     /// The number of an account's requests that were refused today but not audited individually.
     RefusalsCounted(Box<RefusalCount>),
-    /// A user's source binding was set or removed.
+    /// A user was restricted to reporting on one source (another license server), or that restriction was removed.
     UserBound { name: Name, source: Option<Name> },
     /// The user group that owns a pool was set or removed.
     PoolOwnerSet { pool: Name, owner: Option<Name> },
@@ -228,9 +228,9 @@ pub enum Event {
     Oidc(Box<OidcEvent>),
     /// An event about gates or their agents.
     Gate(Box<GateEvent>),
-    /// An adjustment was set, or removed if it has no bytes.
+    /// A manual correction of a day's usage was stored. A correction of zero bytes removes the earlier one.
     UsageAdjusted(Arc<Adjustment>),
-    /// A usage report for a final day was counted or refused.
+    /// A usage report for a day that is too old for ordinary reports was counted or refused.
     LateUsageReported(Box<LateUsageReported>),
     /// An agent's notice was stored or withdrawn.
     Notice(Box<NoticeEvent>),

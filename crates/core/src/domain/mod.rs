@@ -73,6 +73,7 @@ fn decide_command<'a>(
     let events = match command {
         Command::InitCluster(init) => cluster::init(state, stamp, init),
         Command::ChangeSettings { settings, schedule } => {
+            // This decides the general settings as well as the backup schedule.
             cluster::backup::change(state, settings, schedule.unwrap_or_default())
         }
         Command::AdoptRules { rules } => cluster::legacy::adopt(state, *rules),
@@ -114,6 +115,7 @@ fn decide_command<'a>(
         Command::AdjustUsage(request) => accounting::adjustment::adjust(state, request),
         Command::ReportNotices(request) => accounting::notice::report(state, &actor.user, request),
         Command::Source(command) => source::decide(state, actor, command),
+        // The inner command is decided first, so that its "not found" can take precedence over a failed condition.
         Command::Conditional(inner) => return inner.check(state, decide_command(state, stamp, intent, &inner.command)),
     };
     events.map(Decision::from)

@@ -25,7 +25,8 @@ pub type Objects<'a> = SmallVec<[(Relation, Object<'a>); 3]>;
 /// Describes how an event concerns an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Relation {
-    /// Like `Affected`, and record lists show the object's name.
+    /// The event is chiefly about this object. Record lists show its name, a search for it finds the event, and the
+    /// event's explanation shows it.
     Main,
     /// A search for the object finds the event, and the event's explanation shows the object.
     Affected,

@@ -234,7 +234,7 @@ pub enum Refusal {
     NoAccountSeat {
         /// Number of accounts that use a seat.
         taken: u64,
-        /// Total number of seats in all valid licenses, including soft seats.
+        /// Total number of seats in all valid licenses, including the extra accounts that they tolerate (soft seats).
         seats: u64,
     },
     /// The license was removed, and its terms forbid installing it again.
@@ -325,7 +325,8 @@ pub enum Refusal {
     AccountLimit { limit: Limit, most: u64 },
     /// A refusal about OpenID Connect.
     Oidc(OidcRefusal),
-    /// The seat type is bound to a feature that has no recent reading.
+    /// The seat type gets its seats from a feature of another license server, for which there is no recent successful
+    /// poll.
     ReadingStale {
         seat_type: Name,
         source: Name,
@@ -333,13 +334,15 @@ pub enum Refusal {
         /// The time of the last good reading, if there was one.
         read: Option<Moment>,
     },
-    /// The seat type is bound to a source, so it cannot be licensed, borrowed or proven.
+    /// The seat type gets its seats from another license server (a source). It therefore cannot have a license, and its
+    /// seats cannot be borrowed or get signed proofs.
     SeatTypeBound { seat_type: Name, source: Name },
     /// A license provides the seat type, so it cannot be bound or unbound.
     SeatTypeLicensed { seat_type: Name },
     /// Another seat type is already bound to the feature.
     FeatureBound { feature: Name, seat_type: Name },
-    /// A limit in tokens of the user, or of one of their groups, has no room for the checkout.
+    /// The checkout would exceed the limit of the user, or of one of their groups. Here, tokens are the units in which
+    /// use of the seat type is counted, and not credentials.
     TokenLimit {
         seat_type: Name,
         user: Name,

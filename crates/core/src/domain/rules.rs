@@ -116,7 +116,8 @@ predicates! {
         has_sources,
     }
     RULES_8 {
-        /// Sessions of site-bound seat types are assigned to specific licenses, which are listed in their proofs.
+        /// If a seat type's licenses are restricted to sites, each session is assigned to specific licenses (its
+        /// *cover*), which its signed proof lists.
         has_covers,
         /// A borrow ends at the first license expiry that leaves too few seats or workers for it.
         checks_borrows_at_each_expiry,
@@ -146,7 +147,8 @@ predicates! {
         remembers_expired_tokens,
         /// Jobs and people can sign in with OpenID Connect.
         has_oidc,
-        /// Peers must send their founding mark.
+        /// Nodes must send each other the digest of their first journal record (the *founding mark*), which tells
+        /// separately founded clusters apart.
         requires_founding_mark,
         /// A node whose disk is full may drop usage records before their retention ends.
         drops_usage_when_full,
@@ -158,18 +160,19 @@ predicates! {
         has_gates,
         /// One command can install a license and remove others.
         replaces_licenses,
-        /// Slaves can be transient, in which case they are never silent and expire when they are idle.
+        /// Slaves can be transient. Such a slave is not flagged when it stops reporting, and is eventually removed.
         has_transient_slaves,
         /// One account can have enough seats and queue entries for a large job array.
         allows_job_arrays,
         /// The state records what admitted a person or a job, and which token a seat's token came from.
         tracks_access,
-        /// A full administrator who needs no provider must remain, deletion lifts no ban, and disabling needs no more
-        /// rights than deleting.
+        /// One administrator with all rights must remain who can sign in without OpenID Connect. A disabled person
+        /// cannot get a new account after the old one is deleted. Whoever may delete an account may also disable it.
         guards_accounts,
         /// New user names cannot contain invisible characters.
         refuses_invisible_names,
-        /// Sessions of bound types have a weight, and their seats are granted again only on evidence that they are free.
+        /// If a seat type is bound to another license server, a session can count as several seats. Those are granted
+        /// again only on evidence that they are free at that server.
         needs_seat_evidence,
         /// Readings of status programs are stored as changes and include the holders. Sources can be larger, and their
         /// history ends only by age.
@@ -182,11 +185,14 @@ predicates! {
         has_adjustments,
     }
     RULES_10 {
-        /// The version of a seat type covers the reservations of its binding, and that of a user the marks of trust rules.
+        /// The ETag of a seat type also covers the server reservations that its binding names. The ETag of a user also
+        /// covers which trust rules are marked as deliberately broad.
         versions_all_fields,
-        /// A refused request keeps its numbers even if it has a gate policy or names a server's reservations.
+        /// The record of a refused request has its numeric parameters even if the request has a gate policy or names a
+        /// server's reservations.
         records_all_parameters,
-        /// A client can ask for a short lease on a bound seat.
+        /// A client of a bound seat type can ask for a lease that is shorter than the default, so that its crash is
+        /// noticed sooner.
         has_short_leases,
         /// A bound seat is granted again before the next reading only if the server has listed it and its holder has
         /// returned it.
@@ -205,18 +211,20 @@ predicates! {
         computes_bulk_digests,
     }
     RULES_11 {
-        /// Late usage for a slave that the account may not report for does not make its day unknown.
+        /// If late usage is refused because the account may not report for that slave, its day is not flagged as having
+        /// unknown usage.
         ignores_foreign_late_usage,
         /// A change of a pool's members takes effect on its day, even for slaves that do not report on that day.
         dates_moves_by_edit,
-        /// A job that returns a seat unused keeps its place in the queue, and causes no seats to be withheld.
+        /// A job that returns a seat without having started, because it waits for another type, keeps its place in the
+        /// queue. Such a return casts no doubt on the other server's count of free seats.
         keeps_places_of_unused_seats,
         /// Users who change their own password keep the seats that they took with an API token that is still valid.
         keeps_api_seats,
         /// The record of a new password or a disabled user names the seats that end with it.
         records_seats_of_ended_logins,
-        /// The current rules, limits and groups apply to waiting jobs, queues can have a fair order and limits in
-        /// tokens, and a job can wait for the renewal of a license.
+        /// Changes to a seat type's rules and limits, and to user groups, also apply to jobs that are already waiting.
+        /// Queues can have a fair order and limits for each user or group, and a job can wait for a license's renewal.
         has_shared_queues,
     }
 }

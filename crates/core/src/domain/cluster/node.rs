@@ -162,6 +162,7 @@ pub(in crate::domain) fn join(state: &State, join: &JoinNode) -> Result<Vec<Even
     }
 }
 
+/// Applies `NodeJoined`. That event also records a change of addresses, in which case the node keeps its join time.
 pub(in crate::domain) fn joined(state: &mut State, node: u64, address: &NodeAddress) {
     let joined = state.nodes.by_id.get(&node).map_or(state.now, |member| member.joined);
     state.nodes.by_id.insert(node, Node { address: address.clone(), joined, removed: None });

@@ -41,13 +41,13 @@ pub(in crate::domain) fn set(state: &State, set: &SetTime) -> Result<Vec<Event>,
     let SetTime { to, calendar } = *set;
     check_range("time", to.0, calendar.starts[MAX_LATE_DAYS].0, calendar.ends.0.saturating_sub(1))?;
 
-    let by = state.calendar.today.0.saturating_sub(calendar.today.0);
-    if to >= state.now || by == 0 {
+    let days_back = state.calendar.today.0.saturating_sub(calendar.today.0);
+    if to >= state.now || days_back == 0 {
         let set = Event::TimeSet { to, calendar: state.calendar, wrong: None };
         return Ok(std::iter::once(set).chain(outage::end(state, to).map(Event::Seat)).collect());
     }
 
-    let wrong = Some(WrongDays { from: calendar.today, by });
+    let wrong = Some(WrongDays { from: calendar.today, by: days_back });
     Ok(vec![day::close(state, &calendar), Event::TimeSet { to, calendar, wrong }])
 }
 
@@ -191,8 +191,8 @@ fn keys_of<K: Ord + Clone, V: Clone>(map: &Map<K, V>) -> Vec<K> {
 }
 
 fn rewind_credentials(state: &mut State, rewind: Rewind) {
-    let wrong = state.accounts.tokens.by_id().values().filter(|token| token.created > rewind.to).cloned();
-    for token in wrong.collect::<Vec<_>>() {
+    let misdated = state.accounts.tokens.by_id().values().filter(|token| token.created > rewind.to).cloned();
+    for token in misdated.collect::<Vec<_>>() {
         let expires = rewind.end(token.created, token.expires);
         state.accounts.tokens.insert(Token { created: rewind.moment(token.created), expires, ..token });
     }
@@ -227,7 +227,8 @@ fn rewind_seats(state: &mut State, rewind: Rewind) {
         }
     }
 
-    // If a proof outlasts the longest possible borrow, it was issued under the wrong clock.
+    // A proof is the signed statement with which a borrowed seat is used offline. If it outlasts the longest possible
+    // borrow, it was issued under the wrong clock.
     for key in keys_of(&seats.proofs) {
         let max_borrow_ms = seats.rules_of(&key.0).borrow_ms;
         if let Some(until) = seats.proofs.get_mut(&key).filter(|until| **until > rewind.to.plus_ms(max_borrow_ms)) {
@@ -235,22 +236,23 @@ fn rewind_seats(state: &mut State, rewind: Rewind) {
         }
     }
 
-    let extended_at = seats.outages.last.map_or(Moment(0), |outage| outage.ended);
+    let outage_ended = seats.outages.last.map_or(Moment(0), |outage| outage.ended);
     if let Some(outage) = &mut seats.outages.last {
         outage.began = rewind.moment(outage.began);
         outage.ended = rewind.moment(outage.ended);
     }
 
-    rewind_sessions(state, rewind, extended_at);
+    rewind_sessions(state, rewind, outage_ended);
     rewind_queue_entries(state, rewind);
 }
 
-/// Shifts the sessions that were renewed under the wrong clock. The last outage ended at `extended_at`, which counts as
-/// a renewal for the sessions that it has extended.
-fn rewind_sessions(state: &mut State, rewind: Rewind, extended_at: Moment) {
+/// Shifts the sessions that were renewed under the wrong clock. The end of the last outage counts as a renewal for the
+/// sessions whose leases were extended then.
+fn rewind_sessions(state: &mut State, rewind: Rewind, outage_ended: Moment) {
     let seats = Arc::make_mut(&mut state.seats);
     for id in keys_of(&seats.sessions) {
-        let extended_at = if seats.outages.silent.contains(&id) { extended_at } else { Moment(0) };
+        // `silent` has the sessions that were extended after the outage, and have sent no heartbeat since.
+        let extended_at = if seats.outages.silent.contains(&id) { outage_ended } else { Moment(0) };
         let renewed = |session: &Session| session.last_heartbeat.max(extended_at);
         let max_borrow_ms = seats.sessions.get(&id).map_or(0, |session| seats.rules_of(&session.seat_type).borrow_ms);
         let Some(session) = seats.sessions.get_mut(&id).filter(|session| renewed(session) > rewind.to) else {
@@ -300,7 +302,9 @@ fn rewind_licenses(state: &mut State, rewind: Rewind) {
         }
 
         license.installed = rewind.moment(license.installed);
-        license.expired &= license.ends(state) <= rewind.to;
+        if license.ends(state) > rewind.to {
+            license.expired = false;
+        }
         license::schedule(state, &license);
         state.licensing.licenses.insert(license.id, Arc::new(license));
     }

@@ -110,11 +110,11 @@ pub enum Command {
         /// The license's content hash.
         license: LicenseId,
     },
-    /// Installs a built-in license, which needs no issuer. These are Splunk's free, forwarder and trial licenses.
+    /// Installs a built-in license, such as a free or trial license, which needs no issuer.
     GrantBuiltin {
         grant: super::license::BuiltinGrant,
     },
-    /// Activates a group.
+    /// Activates a license group, so that usage counts against its pools.
     ActivateGroup {
         /// The group's name, compared case-insensitively.
         group: Name,
@@ -185,11 +185,11 @@ pub enum Command {
     MoveSlaves(MoveSlaves),
     /// Records data from an external license server, or removes such a server.
     Source(SourceCommand),
-    /// A command about gates or their agents.
+    /// Manages gates, which tell log pipelines that a pool has spent its budget, or the agents that enforce them.
     Gate(GateCommand),
     /// Corrects the usage of a day.
     AdjustUsage(Box<AdjustUsage>),
-    /// Like [`Command::ReportUsage`], but also counts reports for days that are final.
+    /// Like [`Command::ReportUsage`], but also counts reports for final days, which are too old for ordinary reports.
     ReportLateUsage {
         reports: Vec<BacklogReport>,
     },

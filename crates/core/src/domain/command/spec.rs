@@ -141,6 +141,7 @@ fn installation(kind: Kind, license: &License) -> Spec<'static> {
 }
 
 fn ticket(command: &TicketCommand) -> Spec<'_> {
+    // The node that founds a cluster from a prepared file creates the tickets of the other nodes itself.
     let needs = Needs::FounderOr(Right::ManageCluster);
     match command {
         TicketCommand::Create(_) => undated(Kind::CreateTicket, needs),
@@ -201,6 +202,7 @@ fn oidc(command: &OidcCommand) -> Spec<'_> {
     const IDENTITIES: &str = "changing the identity of an account";
     match command {
         OidcCommand::SetTrust { intended, .. } => {
+            // `intended` lists the trust rules that an administrator has marked as deliberately broad.
             undated(Kind::SetTrust, USERS).since_if(intended.is_some(), RULES_9, "marking a trust rule")
         }
         OidcCommand::SetLinks { .. } => undated(Kind::SetLinks, USERS),
@@ -219,6 +221,7 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
     const BINDINGS: &str = "binding seat types";
     match command {
         SeatCommand::Checkout { short_lease, .. } => {
+            // A client can ask for a lease that is shorter than the default, so that its crash is noticed sooner.
             dated(Kind::TakeSeat, TAKE_SEATS).since_if(*short_lease, RULES_10, "a short lease")
         }
         SeatCommand::Heartbeat { .. } => dated(Kind::KeepSeat, TAKE_SEATS),
@@ -227,6 +230,7 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
         SeatCommand::Return { id, ending } => {
             let spec = dated(Kind::ReturnSeat, holder(Owner::OfSeat(*id)));
             let spec = spec.since_if(ending.is_some(), RULES_9, "a job's result");
+            // A seat is returned as `Unused` if its job has not started, because it still waits for another seat type.
             spec.since_if(*ending == Some(Ending::Unused), RULES_11, "returning an unused seat")
         }
         SeatCommand::Release { .. } => dated(Kind::ReleaseSeat, MANAGE_SEATS),
@@ -234,6 +238,7 @@ fn seat(command: &SeatCommand) -> Spec<'_> {
         SeatCommand::SetRules { order, .. } => {
             dated(Kind::SetSeatRules, MANAGE_SEATS).since_if(order.is_some(), RULES_11, "setting the order of a queue")
         }
+        // These tokens are the units in which a job's use of a seat type is counted, and not credentials.
         SeatCommand::Limit { .. } => dated(Kind::LimitSeats, MANAGE_SEATS).since(RULES_11, "a limit in tokens"),
         SeatCommand::CancelWaiting { user, .. } => {
             let needs = Needs::OwnerOr(Owner::User(user), Right::ManageSeats);

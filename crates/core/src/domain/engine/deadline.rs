@@ -32,7 +32,8 @@ pub(in crate::domain) fn cost(events: &[Event]) -> usize {
         Event::LocksEnded { locks } => locks.len(),
         Event::TicketsEnded { nodes } => nodes.len(),
         Event::Seat(SeatEvent::Ended { ids, .. }) => ids.len(),
-        // If leases remain to be extended, nothing else may expire in this batch.
+        // `next` is set if more leases remain to be extended after an outage. The event then uses up the whole budget,
+        // so that none of them expires in this batch.
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. })
         | Event::Oidc(_)
@@ -52,9 +53,10 @@ pub(in crate::domain) fn next(state: &State, stamp: &Stamp, budget: usize) -> Op
     }
 
     let day_has_ended = stamp.calendar.today > state.calendar.today;
-    let licenses_to = if day_has_ended { stamp.at.min(state.calendar.ends.minus_ms(1)) } else { stamp.at };
+    // License deadlines from midnight on must wait until the day has been closed.
+    let licenses_due_by = if day_has_ended { stamp.at.min(state.calendar.ends.minus_ms(1)) } else { stamp.at };
     if budget >= LICENSE_COST
-        && let Some(events) = license::due(state, licenses_to, stamp.at)
+        && let Some(events) = license::due(state, licenses_due_by, stamp.at)
     {
         let starts = state.rules.records_license_starts() && matches!(events[..], [Event::LicenseStarted { .. }, ..]);
         return Some((if starts { CommandKind::StartLicense } else { CommandKind::ExpireLicense }, events));
@@ -138,6 +140,7 @@ pub fn next_deadline(state: &State) -> Moment {
     let lock = state.accounts.locks.next_deadline();
     let ticket = state.nodes.tickets.values().map(|ticket| ticket.expires).min();
     let seat = state.seats.deadlines.get_min().map(|due| due.0);
+    // A queue that can advance is due immediately.
     let queue = (!state.seats.ready.is_empty()).then_some(state.now);
     let job = state.jobs.deadlines.get_min().map(|due| due.0);
     let outage = outage::next_deadline(state);

@@ -80,7 +80,8 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
         intent.command,
         Command::User(UserCommand::CreateToken { .. }) | Command::Seat(SeatCommand::Checkout { .. })
     );
-    if is_decided_again && before.token.is_some() { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
+    let has_token_or_seat = before.token.is_some();
+    if is_decided_again && has_token_or_seat { KeyStatus::New } else { KeyStatus::Replied { seq: before.seq } }
 }
 
 /// Returns the intent's idempotency key as its record stores it.
@@ -102,7 +103,8 @@ pub(in crate::domain) fn token_of_key(state: &State, intent: &Intent) -> Option<
     reply_for_key(state, &intent.actor.user, &intent.key.as_ref()?.key)?.token
 }
 
-/// Searches both tables, because a key may predate rules version 10, or be reused for another kind of request.
+/// Returns the unexpired reply for a key. The keys of reports have had their own table since rules version 10. Both
+/// tables are searched, because a key may be older than that, or be reused for another kind of request.
 fn reply_for_key(state: &State, user: &Name, key: &Name) -> Option<KeyReply> {
     [&state.replies.keys, &state.replies.report_keys].into_iter().find_map(|keys| {
         let (before, at) = keys.get(user, key)?;

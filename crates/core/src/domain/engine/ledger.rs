@@ -219,7 +219,8 @@ impl Ledger {
     pub fn replay_without_usage(&mut self, stored: &StoredRecord) -> Result<(), Malformed> {
         self.check_next(stored.seq)?;
 
-        if !matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT))) {
+        let is_report_batch = matches!(stored.bytes.first(), Some(&(batch::BATCH_FORMAT | batch::UNIFORM_FORMAT)));
+        if !is_report_batch {
             let record = Record::decode(&stored.bytes)?;
             if !matches!(
                 record.kind,
@@ -350,13 +351,14 @@ pub fn known_rules(rules: u32) -> Result<(), Malformed> {
     )))
 }
 
-/// Moves as many intents into `to` as can be prefetched together. Returns false if there are none left.
+/// Moves intents into `to` until they have `PREFETCHED` reports, whose slaves can be loaded into the CPU cache
+/// together. Any other command counts as one report. Returns false if no intents were left.
 fn take_chunk(intents: &mut impl Iterator<Item = Intent>, to: &mut Vec<Intent>) -> bool {
-    let mut reports = 0;
-    while reports < PREFETCHED
+    let mut report_count = 0;
+    while report_count < PREFETCHED
         && let Some(intent) = intents.next()
     {
-        reports += if let Command::ReportUsage { reports } = &intent.command { reports.len() } else { 1 };
+        report_count += if let Command::ReportUsage { reports } = &intent.command { reports.len() } else { 1 };
         to.push(intent);
     }
     !to.is_empty()

@@ -11,7 +11,7 @@ use crate::domain::command::IntentId;
 use crate::domain::name::{Map, Name, Set};
 use crate::domain::time::Moment;
 
-/// Maximum number of keys in a table for which an account does not count as busy.
+/// An account with more keys than this in a table is *busy*. A full table prefers to evict the keys of busy accounts.
 const MAX_KEYS_OF_QUIET_ACCOUNT: usize = 1_000;
 
 /// Recent replies, remembered so that no request is executed twice.
@@ -99,8 +99,8 @@ pub struct KeyReply {
     pub seq: u64,
     /// The hash of the original request, as its record stores it.
     pub body: Hash,
-    /// The id of the token, session or queue entry that the request created, if any. A retry gives that token a new
-    /// hash.
+    /// The id of the token, session or queue entry that the request created, if any. A token's secret is not stored and
+    /// cannot be returned twice, so a retry gives the same token a new secret.
     pub token: Option<u64>,
 }
 

@@ -36,7 +36,7 @@ pub const MAX_SHARED_AUDIT_BYTES: u64 = 256 << 20;
 /// Maximum number of bytes of records of any kind that an account adds to the journal in a day.
 pub const MAX_JOURNAL_BYTES: u64 = 4 << 30;
 /// Like [`MAX_JOURNAL_BYTES`], for an account that takes seats. Each waiting job sends 4,320 heartbeats a day, and this
-/// leaves 1 MiB for each job of the largest array.
+/// leaves 1 MiB for each of about 32,000 jobs.
 pub const MAX_SEAT_JOURNAL_BYTES: u64 = 32 << 30;
 /// Like [`MAX_JOURNAL_BYTES`], for an account that reports for many slaves: 1 MiB for each of a million slaves.
 pub const MAX_FLEET_JOURNAL_BYTES: u64 = 1 << 40;
@@ -90,11 +90,12 @@ pub struct FairUse {
     accounts: Map<Name, Consumption>,
     /// The number of similar audit records on the current day, by account and a hash of their common fields.
     repeats: Map<(Name, u64), u32>,
-    /// Refusals that no audit record has counted yet.
+    /// Refusals that were stored as bulk records because they recurred too often. An audit record will state their
+    /// number before the day closes.
     unlisted: Map<RefusalKey, RefusalCount>,
     /// The hour that `ids` refers to, counted from 1970.
     hour: u64,
-    /// Report ids by account and slave. An account's total is stored under an empty GUID.
+    /// The number of report ids in that hour, by account and slave. An account's total has an empty slave id.
     ids: Map<(Name, SlaveId), u32>,
 }
 
@@ -140,7 +141,7 @@ impl FairUse {
         }
     }
 
-    /// Changes an account's counters. Only its first record of a day needs a second lookup.
+    /// Changes an account's counters. Trying `get_mut` first avoids cloning the name if they already exist.
     fn update(&mut self, user: &Name, change: impl FnOnce(&mut Consumption)) {
         match self.accounts.get_mut(user) {
             Some(spent) => change(spent),

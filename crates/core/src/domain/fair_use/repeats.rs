@@ -29,7 +29,8 @@ pub const MAX_REPEATS: u32 = 100;
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
 /// Maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
-/// Maximum number of bytes of audit records with descriptions that a scoped account adds in a day.
+/// Maximum number of bytes of audit records with descriptions that an account adds in a day, if it is *scoped*
+/// (restricted to a slave or a source).
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
 /// Like [`MAX_DESCRIPTION_BYTES`], for an unscoped account. It is several times the size of all descriptions that a
 /// cluster accepts.
@@ -167,7 +168,7 @@ pub(super) fn count(state: &mut State, record: &Record, size: u64) {
 }
 
 /// Returns the events of the next record that counts demoted refusals, or `None` if all are counted. These events name
-/// users, so they are kept out of the record that closes the day, which appears in true-up reports.
+/// users, so they are kept out of the record that closes the day, which vendors see in signed usage summaries.
 pub(in crate::domain) fn next_counts(state: &State) -> Option<Vec<Event>> {
     let counts = state.fair_use.unlisted().take(MAX_DEADLINES_PER_BATCH);
     let events: Vec<Event> = counts.map(|count| Event::RefusalsCounted(Box::new(count.clone()))).collect();

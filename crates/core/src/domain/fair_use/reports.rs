@@ -22,15 +22,15 @@ use crate::domain::usage::report::{CountedReport, ReportRef};
 /// Maximum number of bytes per slave and day (8 PiB). Clients that parse JSON numbers as doubles get exact values up to
 /// this limit.
 pub const MAX_BYTES_PER_SLAVE: u64 = 1 << 53;
-/// Maximum number of bytes that an unscoped account reports in a day: 1 TiB for each of a million slaves. Each day
-/// accepts reports for four days, so one account can fill at most a quarter of the day's 64-bit total.
+/// Maximum number of bytes that an unscoped account reports in a day: 1 TiB for each of a million slaves. A day's usage
+/// can be reported on that day and the next three, so one account can add at most 2^62 bytes to its 64-bit total.
 pub const MAX_BYTES_PER_ACCOUNT: u64 = 1 << 60;
 /// Maximum number of report ids of one slave in an hour: ten a second.
 pub const MAX_IDS_PER_SLAVE: u32 = 36_000;
 /// Maximum number of report ids of an unscoped account in an hour.
 pub const MAX_IDS_PER_ACCOUNT: u32 = 1_000_000;
-/// Maximum number of report ids in the cluster. An id is kept for two hours, so one account holds at most three hours'
-/// worth.
+/// Maximum number of report ids in the cluster. An id is kept for two hours, which overlap at most three clock hours.
+/// One account can therefore hold three times its hourly limit, which leaves room for the others.
 pub const MAX_IDS: usize = 4 * MAX_IDS_PER_ACCOUNT as usize;
 /// Number of slaves in the cluster below which accounts may add slaves without limit.
 pub const MAX_SLAVES: u64 = 2_000_000;
@@ -51,9 +51,9 @@ pub(in crate::domain) struct Admission<'s, 'a> {
     bytes_left: u64,
     /// The bytes of this intent that have been admitted so far.
     bytes: u64,
-    /// Bytes by slave. They are moved into the map only when a slave may be near its limit, which does not happen in
-    /// normal use.
-    unsorted: Vec<(&'a str, u64)>,
+    /// The slave and bytes of each admitted report. They are summed into `by_slave` only when a slave may be near its
+    /// limit, which does not happen in normal use.
+    unsummed: Vec<(&'a str, u64)>,
     by_slave: BTreeMap<&'a str, u64>,
     /// Report ids by slave, with their total under an empty GUID.
     ids: BTreeMap<&'a str, u32>,
@@ -79,7 +79,7 @@ impl<'s, 'a> Admission<'s, 'a> {
             reports,
             bytes_left: max_bytes.saturating_sub(spent.usage_bytes),
             bytes: 0,
-            unsorted: Vec::with_capacity(if reports > 1 { reports } else { 0 }),
+            unsummed: Vec::with_capacity(if reports > 1 { reports } else { 0 }),
             by_slave: BTreeMap::new(),
             ids: BTreeMap::new(),
             slaves_left: usize::try_from(slaves_left).unwrap_or(usize::MAX),
@@ -116,7 +116,7 @@ impl<'s, 'a> Admission<'s, 'a> {
         }
         self.bytes += bytes;
         if self.reports > 1 {
-            self.unsorted.push((report.slave, bytes));
+            self.unsummed.push((report.slave, bytes));
         }
         Ok(())
     }
@@ -135,7 +135,7 @@ impl<'s, 'a> Admission<'s, 'a> {
             return true;
         }
 
-        for (id, bytes) in self.unsorted.drain(..) {
+        for (id, bytes) in self.unsummed.drain(..) {
             *self.by_slave.entry(id).or_default() += bytes;
         }
         self.by_slave.get(id).copied().unwrap_or(0) + bytes <= left

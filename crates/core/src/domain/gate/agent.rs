@@ -77,7 +77,7 @@ pub struct CheckIn {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedGate {
     pub pool: Name,
-    /// A slave of the pool, which shows that the agent's account has a say in it.
+    /// A slave of the pool. The gate is ignored unless the agent's account may report usage for this slave.
     pub slave: SlaveId,
     pub state: GateState,
     pub until: Moment,
@@ -156,7 +156,7 @@ impl Agents {
         }
     }
 
-    /// Returns a user's agents, starting with those on `host`.
+    /// Returns a user's agents ordered by host, skipping the hosts that sort before `host`. An empty `host` skips none.
     fn of_user<'a>(&'a self, user: &'a Name, host: Name) -> impl Iterator<Item = (&'a AgentKey, &'a Agent)> {
         let first = AgentKey { user: user.clone(), host, id: Name::default() };
         self.by_key.range(first..).take_while(move |(key, _)| key.user == *user)
@@ -200,11 +200,11 @@ pub(super) fn check_in(state: &State, user: &Name, check_in: &CheckIn) -> Result
 
 /// Returns the reported gates that are current, and whose pools have a budget that the user can report against.
 fn enforced(state: &State, user: &str, gates: &[ReportedGate]) -> Vec<(PoolUid, GateState)> {
-    let own = scope::own_slave(state, user);
+    let slave_scope = scope::own_slave(state, user);
     let mut pools = BTreeMap::new();
     for gate in gates.iter().filter(|gate| gate.state != GateState::Open && gate.until > state.now) {
         let slave = known_as(state, &gate.slave);
-        if own.as_ref().is_some_and(|own| !scope::allows(state, own, &slave)) {
+        if slave_scope.as_ref().is_some_and(|slave_scope| !scope::allows(state, slave_scope, &slave)) {
             continue;
         }
 

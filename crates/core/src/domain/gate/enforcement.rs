@@ -26,6 +26,7 @@ pub const MAX_AUDITED_CHANGES: u32 = 20;
 pub enum GateState {
     #[default]
     Open,
+    /// The pool is close to its budget.
     Near,
     Closed,
 }
@@ -42,7 +43,7 @@ impl GateState {
     }
 }
 
-/// The pools that are not open on one agent, in order.
+/// The gates that one agent reports as `Near` or `Closed`, sorted by pool.
 pub type EnforcedGates = Arc<Vec<(PoolUid, GateState)>>;
 
 /// The latest change of a pool in the journal.
@@ -164,6 +165,7 @@ pub(super) fn next_change(state: &State) -> Option<(CommandKind, Vec<Event>)> {
     let pool = state.pools.names.get(&uid)?.clone();
 
     let is_audited = today.recorded(uid).changes < MAX_AUDITED_CHANGES;
+    // The kind decides how long a record is kept: `ChangeGate` makes an audit record, and `PassTime` a bulk record.
     let kind = if is_audited { CommandKind::ChangeGate } else { CommandKind::PassTime };
     Some((kind, vec![GateEvent::Changed { pool, state: today.strictest(uid), until: state.calendar.ends }.into()]))
 }

@@ -2,7 +2,7 @@
 //!
 //! A pool has a [`policy`], from which each [`agent`] derives the state of its own gate. The agents report what they
 //! enforce, and the strictest report is the pool's state ([`enforcement`]). The cluster never derives that state from
-//! usage, because it would call a pool closed that no pipeline treats as such.
+//! usage, because it could then show a gate as closed while every pipeline still lets the data through.
 
 pub mod agent;
 pub mod enforcement;
@@ -203,7 +203,7 @@ pub(super) fn time_back(state: &mut State, ms: u64) {
 
 /// Returns the next record that is due at `at`: expired agents, or a change in a pool's state.
 pub(super) fn due(state: &State, at: Moment, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
-    if budget == 0 || next_deadline(state)? > at {
+    if budget == 0 || next_deadline(state).is_none_or(|deadline| deadline > at) {
         return None;
     }
 

@@ -30,7 +30,7 @@ pub const MAX_JOBS_PER_ACCOUNT: usize = 100_000;
 pub const MAX_JOBS: usize = 2 * MAX_JOBS_PER_ACCOUNT;
 /// Maximum run time of a job.
 pub const MAX_RUN_MS: u64 = 24 * 3_600_000;
-/// Time for which the result of a finished job is kept, as specified in the product's documentation.
+/// Time for which the result of a finished job is kept. It matches the documentation of the emulated vendor API.
 pub const RESULT_MS: u64 = 5 * 60_000;
 
 /// The kind of a job. New variants go at the end.
@@ -238,7 +238,8 @@ fn cancel(state: &State, actor: &Actor, key: &Name) -> Result<Vec<Event>, Refusa
     if job.user != actor.user {
         return Err(Refusal::NotYourSeat { id: job.session });
     }
-    Ok(if job.is_open() { end_job(state, job, state.now, true) } else { vec![] })
+    let cancelled = true;
+    Ok(if job.is_open() { end_job(state, job, state.now, cancelled) } else { vec![] })
 }
 
 /// Closes a session: at once if its jobs are done, otherwise when they are.
@@ -279,7 +280,8 @@ pub(super) fn due(state: &State, at: Moment) -> Option<Vec<Event>> {
     let (_, id) = *state.jobs.deadlines.get_min().filter(|due| due.0 <= at)?;
     let job = state.jobs.jobs.get(&id)?;
     if job.is_open() {
-        return Some(end_job(state, job, at, false));
+        let cancelled = false;
+        return Some(end_job(state, job, at, cancelled));
     }
 
     let mut events = vec![Event::Job(JobEvent::Forgotten { ids: vec![id] })];

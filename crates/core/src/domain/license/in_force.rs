@@ -2,8 +2,8 @@
 //!
 //! An Elasticsearch or Redis Enterprise license replaces the previous one. In all other respects (keys, validity,
 //! revocation) it is like any other license. The need for an acknowledgement is checked atomically with the
-//! installation, so the active license cannot change in between. Shards in use are counted by the node that accepts the
-//! request, because counting them here would require a scan of all slaves.
+//! installation, so the active license cannot change in between. Current use, such as the number of database shards, is
+//! summed by the node that accepts the request, because doing that here would require a scan of all slaves.
 
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,7 @@ pub struct StartGrant {
     pub acknowledged: bool,
 }
 
-/// The feature level of a license type, in the product's own order.
+/// The feature level of an Elasticsearch license type. The order is the vendor's, and does not rank the features.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Mode {
     /// No type.
@@ -153,6 +153,8 @@ pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<
     Ok(events)
 }
 
+/// Checks that a signed Elasticsearch license may replace the one in force. The caller must acknowledge a license that
+/// disables features, or that was issued before the signed license that it replaces.
 fn check_signed(state: &State, license: &License, acknowledged: bool) -> Result<(), Refusal> {
     // The order of refusals is: not yet valid, a signed basic license, expired.
     let validity = check_time(state, license);
@@ -259,6 +261,7 @@ pub(in crate::domain) fn unmetered(grant: BuiltinGrant, now: Moment) -> License 
         created: now,
         starts: now,
         expires: if trial { now.plus_ms(TRIAL_MS) } else { NEVER },
+        // The basic license has the same limits as the trial.
         terms: limits("trial"),
         installed: now,
         expired: false,

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use stack::TRIAL_GROUP;
 use term::{IssueOrder, LevelLimit};
 
-use super::account::license::{self, AccountGrant};
+use super::account::license::{self as account_license, AccountGrant};
 use super::event::Event;
 use super::job::limits::SeatLimits;
 use super::limits::Limits;
@@ -105,8 +105,8 @@ pub struct License {
     pub terms: Vec<Term>,
     /// The installation time. Set by `decide`.
     pub installed: Moment,
-    /// True if the expiry has been recorded. A license counts as expired as soon as its end has passed, even before
-    /// then.
+    /// True if the expiry has been recorded in the journal. A license counts as expired as soon as its end has passed,
+    /// even if this is still false.
     pub expired: bool,
 }
 
@@ -314,7 +314,7 @@ pub(super) fn checked(state: &State, license: &License) -> Result<License, Refus
     Ok(license)
 }
 
-/// Returns the built-in license of a group that may be installed any number of times. The trial is not one of them.
+/// Returns a group's built-in license, if it has one that can be installed repeatedly. That excludes the trial.
 pub(super) fn free_grant(group: &str) -> Option<BuiltinGrant> {
     [BuiltinGrant::SplunkFree, BuiltinGrant::SplunkForwarder]
         .into_iter()
@@ -386,7 +386,7 @@ pub(super) fn installed(state: &mut State, license: &License) {
 
     schedule(state, license);
     state.licensing.licenses.insert(license.id, Arc::new(license.clone()));
-    license::added(state, license);
+    account_license::added(state, license);
     refresh(state, license);
     seat::cover::license_changed(state, license);
 }
@@ -469,13 +469,14 @@ pub(super) fn removed(state: &mut State, id: &LicenseId) {
     {
         Arc::make_mut(&mut state.licensing.removed_today).push(kept);
     }
-    license::removed(state, *id);
+    account_license::removed(state, *id);
     refresh(state, &license);
 }
 
-/// Returns the events of the first license whose start or end is due.
-pub(super) fn due(state: &State, to: Moment, now: Moment) -> Option<Vec<Event>> {
-    let (moment, id) = *state.licensing.deadlines.get_min().filter(|due| due.0 <= to)?;
+/// Returns the events of the first license that starts or ends by `due_by`. A starting license only activates its group
+/// or resets warnings if it is valid at `now`, which can be later.
+pub(super) fn due(state: &State, due_by: Moment, now: Moment) -> Option<Vec<Event>> {
+    let (moment, id) = *state.licensing.deadlines.get_min().filter(|due| due.0 <= due_by)?;
     let license = state.licensing.licenses.get(&id)?;
     if moment == license.ends(state) {
         return Some(vec![Event::LicenseExpired { license: id }]);

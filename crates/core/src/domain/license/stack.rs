@@ -71,7 +71,7 @@ pub struct Stack {
 /// The only group whose licenses add up and whose stacks can be divided into custom pools. In the other groups, the
 /// largest license counts and the pools are fixed.
 pub const POOLABLE_GROUP: &str = "Enterprise";
-/// The trial's group. Once it has been left, it cannot be activated again.
+/// The trial's group. Once the cluster has switched from it to another group, it cannot be activated again.
 pub const TRIAL_GROUP: &str = "Trial";
 
 /// Returns the group with this name, ignoring case, in its official spelling.
@@ -130,7 +130,8 @@ pub fn active(state: &State) -> Arc<[Name]> {
 }
 
 pub(in crate::domain) fn activated(state: &mut State, group: &Name) {
-    state.licensing.trial_was_left |= *state.licensing.active_group == *TRIAL_GROUP && **group != *TRIAL_GROUP;
+    let leaves_trial = *state.licensing.active_group == *TRIAL_GROUP && **group != *TRIAL_GROUP;
+    state.licensing.trial_was_left |= leaves_trial;
     state.licensing.active_group = group.clone();
     state.licensing.active_stacks = active(state);
 }
@@ -165,7 +166,7 @@ pub(in crate::domain) fn refresh(state: &mut State, id: &Name) {
     state.licensing.active_stacks = active(state);
 }
 
-/// Recomputes the current day's quota of all stacks, by rules version 7.
+/// Recomputes the current day's quota of all stacks, including licenses that expired today (since rules version 7).
 pub(in crate::domain) fn refresh_quotas(state: &mut State) {
     let quotas = Entitlement::today(state).quotas();
     for id in state.licensing.stacks.keys().cloned().collect::<Vec<_>>() {

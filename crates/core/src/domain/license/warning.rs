@@ -57,8 +57,9 @@ pub fn counting_days<'a>(state: &State, history: &'a pool::PoolHistory) -> &'a [
         None => return &history.over_days,
     };
 
-    let first = state.calendar.today.back(window_days);
-    &history.over_days[history.over_days.partition_point(|day| *day < first || Some(*day) <= reset)..]
+    let window_start = state.calendar.today.back(window_days);
+    let no_longer_counts = |day: &Day| *day < window_start || reset.is_some_and(|through| *day <= through);
+    &history.over_days[history.over_days.partition_point(no_longer_counts)..]
 }
 
 /// Returns the warnings of each slave with this history: the day, and the pool that exceeded its quota.

@@ -29,7 +29,7 @@ pub type PoolUid = u32;
 /// A pool's daily quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Quota {
-    /// The volume that the stack's fixed-size pools leave over. At most one pool per stack has this quota.
+    /// The volume that the stack's sized pools leave over. At most one pool per stack has this quota.
     Max,
     /// This many bytes.
     Bytes(u64),
@@ -82,8 +82,8 @@ pub struct Pools {
     pub by_slave: Map<SlaveId, Set<Name>>,
     /// Maps each stack to its catch-all pool.
     pub catch_all: Map<Name, Name>,
-    /// The days on which pools were deleted, since rules version 7. A pool's history is kept as long as a kept day may
-    /// refer to it.
+    /// The days on which pools were deleted, since rules version 7. A deleted pool's history stays for as long as the
+    /// stored usage of some day may refer to it.
     #[serde(skip)]
     pub deleted_on: Map<PoolUid, Day>,
     /// Existing pools with enough warnings for a violation, and their stacks. Derived from pools, stacks and days.
@@ -201,7 +201,8 @@ impl Pool {
         }
     }
 
-    /// Returns true if the pool still has the settings of an automatic pool: all slaves, and no fixed size.
+    /// Returns true if the pool cannot be edited, or still has the name and settings of an automatic pool: all slaves,
+    /// and a `MAX` quota.
     pub(super) fn is_untouched(&self) -> bool {
         let automatic = *self.name == *format!("{AUTOMATIC_PREFIX}{}", self.stack);
         self.fixed || (automatic && self.quota == Quota::Max && self.members.all && self.members.named.is_empty())
@@ -332,17 +333,17 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
     let target = editable(state, &request.pool)?;
     check_range("slaves", request.slaves.len() as u64, 1, MAX_NAMED_SLAVES as u64)?;
 
-    let takes_all = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
-    let mut sources = BTreeMap::<&Name, Members>::new();
+    let is_default_pool = placement::pool_for_all(state).is_some_and(|pool| pool.uid == target.uid);
+    let mut old_pools = BTreeMap::<&Name, Members>::new();
     let mut members = target.members.clone();
     for requested in &request.slaves {
         let id = pattern::entered(state, requested).ok().filter(|id| is_movable(state, id));
         let id = id.ok_or_else(|| Refusal::NoSuchSlave { slave: shortened(requested) })?;
         for (listed, name) in listings(state, &id).filter(|(_, name)| **name != target.name) {
-            sources.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(listed);
+            old_pools.entry(name).or_insert_with(|| state.pools.by_name[name].members.clone()).named.remove(listed);
         }
 
-        let needs_listing = !takes_all
+        let needs_listing = !is_default_pool
             || pattern::prefix(&id).is_some()
             || state.pools.patterns.matching(&id).next().is_some()
             || state.slaves.get(&id).is_some_and(|slave| !slave.requested_pool.is_empty());
@@ -352,11 +353,11 @@ pub(super) fn move_slaves(state: &State, request: &MoveSlaves) -> Result<Vec<Eve
     }
 
     check_size(state, &members)?;
-    let remaining: usize = sources.values().map(|members| members.named.len()).sum();
+    let remaining: usize = old_pools.values().map(|members| members.named.len()).sum();
     check_range("slaves that stay in the pools they leave", remaining as u64, 0, MAX_NAMES_PER_MOVE as u64)?;
 
     let joined = (members != target.members).then_some((&target.name, members));
-    let edits = sources.into_iter().chain(joined).map(|(name, members)| {
+    let edits = old_pools.into_iter().chain(joined).map(|(name, members)| {
         let Pool { quota, description, .. } = &state.pools.by_name[name];
         Event::PoolEdited { name: name.clone(), quota: *quota, members, description: description.clone() }
     });

@@ -23,7 +23,7 @@ use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::{account, accounting, job};
 
-/// Roughly how many ended sessions the average of `pace_ms` covers.
+/// Roughly how many ended sessions are covered by `pace_ms`, the moving average of the time between freed seats.
 const PACE_WINDOW: u64 = 8;
 
 /// Applies an event to the seats, and to the tokens that belong to them.
@@ -156,7 +156,7 @@ pub(in crate::domain) fn user_gone(state: &mut State, user: &Name) {
 /// Starts the new day's history, and removes entries that are too old.
 pub(in crate::domain) fn day_closed(state: &mut State, closed: Day) {
     let today = state.calendar.today;
-    // When time is set back, this happens later, after the days have been redated.
+    // If the day closes because time is being set back, held seats are carried over after the days have been redated.
     if state.rules.has_exact_seat_history() && today > closed {
         history::carry_over(state);
     }
@@ -210,6 +210,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
             update_ready(seats, seat_type);
         }
         SeatEvent::OutageEnded { began, ended } => {
+            // `next` is the lowest id whose lease still has to be extended, so 0 covers all of them.
             seats.outages.last = Some(outage::Outage { began: *began, ended: *ended, next: Some(0) });
         }
         SeatEvent::Bound { seat_type, binding } => binding::bound(seats, seat_type, binding),
@@ -233,6 +234,7 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
 
 fn taken(seats: &mut Seats, session: &Session, today: Day) {
     let seat_type = &session.seat_type;
+    // If this grant overtakes a user who has waited longer, record that while the entry is still in the queue.
     turns::count_pass(seats, session);
 
     let queue_entry = seats.queue_entries.get(&session.id).cloned();
@@ -245,6 +247,7 @@ fn taken(seats: &mut Seats, session: &Session, today: Day) {
         }
         None => {
             count_in(seats, &session.user, seat_type, &session.address, session.id);
+            // If the client kept its place in the queue when it returned an earlier seat, that place is now used up.
             seats.evidence.use_place(seat_type, &session.user, &session.client);
         }
     }
@@ -288,6 +291,7 @@ fn queued(seats: &mut Seats, entry: &QueueEntry, today: Day) {
     seats.last = seats.last.max(entry.id);
     index::entry_joined(seats, entry);
 
+    // A wait that an access list or a limit causes does not count as a shortage in the history.
     let lacks_seats = !queue::is_restricted(seats, entry);
     history::day_entry(seats, today, seat_type).queued += u64::from(lacks_seats);
     update_ready(seats, seat_type);
@@ -315,6 +319,7 @@ fn renewed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) {
         session.last_heartbeat = now;
         session.ends = until;
         let seat_type = session.seat_type.clone();
+        // This call creates today's history entry if necessary, and updates its peaks.
         history::day_entry(seats, today, &seat_type);
     } else if let Some(entry) = seats.queue_entries.get_mut(&id) {
         seats.deadlines.remove(&(entry.ends, id));

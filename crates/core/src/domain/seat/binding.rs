@@ -97,8 +97,9 @@ impl BoundType {
         self.count.filter(|count| self.is_current && now < count.until)
     }
 
-    /// Returns the largest number of workers that one session can get. There is no maximum while the type has no seats
-    /// at all, so that clients can wait for a first reading or a renewal.
+    /// Returns the largest number of workers that one session can get, given the highest total that the server has
+    /// recently reported. There is no maximum while the type has no seats at all, so that clients can wait for a first
+    /// reading or a renewal.
     pub(super) fn max_workers(&self, recently_issued: u64) -> u64 {
         let usable = self.count.map_or(0, |count| count.issued.max(recently_issued).saturating_sub(self.binding.spare));
         if usable == 0 { u64::MAX } else { usable }
@@ -115,7 +116,8 @@ impl BoundType {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Bindings {
     pub types: Map<Name, BoundType>,
-    /// Types that were unbound, until the end of the day of their last session. Their use is not unlicensed use.
+    /// Types that were unbound. Each stays here until the end of the day of its last session, so that those sessions
+    /// are not reported as use without a license.
     pub former: Set<Name>,
     /// The times at which current readings become stale. This field and the next are derived.
     deadlines: Set<(Moment, Name)>,
@@ -194,7 +196,8 @@ impl Seats {
         count.is_some_and(|count| self.tally(seat_type).workers.saturating_add(count.outside) > count.issued)
     }
 
-    /// Returns the sessions of a bound type on a host, oldest first. An unknown host has none.
+    /// Returns the sessions of a bound type on a host, oldest first. An empty name means that the host is unknown, and
+    /// matches no session.
     pub(super) fn sessions_on(&self, seat_type: &Name, host: &Name) -> impl Iterator<Item = &Arc<Session>> {
         let key = |id| (seat_type.clone(), host.clone(), id);
         let keys = self.bindings.by_host.range(key(0)..=key(u64::MAX)).take_while(|(_, host, _)| !host.is_empty());
@@ -288,7 +291,8 @@ pub(in crate::domain) fn usable_reservations<'a>(state: &'a State, seat_type: &s
     state.seats.evidence.types.get(seat_type).map_or(&[], |evidence| &evidence.usable)
 }
 
-/// Counts the source's last reading for a new binding. Until the next one, all of its usage is outside.
+/// Derives a new binding's count from the source's last reading, if that has the feature. No seats are matched with
+/// sessions until the next reading, so all that are in use count as `outside`.
 fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Event> {
     let source = state.sources.get(&binding.source)?;
     let issued = issued(meter_of(&source.description, &binding.feature)?);
@@ -299,9 +303,9 @@ fn first_count(state: &State, seat_type: &Name, binding: &Binding) -> Option<Eve
 
     let until = series.at.plus_ms(VALID_INTERVALS * DEFAULT_INTERVAL_MS);
     let unmatched = state.seats.tally(seat_type).workers;
-    let idle = holders_of(&source.survey.holders, &binding.feature)
+    let reserved_or_queued = holders_of(&source.survey.holders, &binding.feature)
         .filter(|(holder, _)| holder.holding != Holding::CheckedOut);
-    let used = idle.map(|(_, seats)| seats).fold(series.latest, u64::saturating_add);
+    let used = reserved_or_queued.map(|(_, seats)| seats).fold(series.latest, u64::saturating_add);
     let count = Count { issued, outside: used.min(MAX_SEATS_PER_TERM), unmatched, at: series.at, until };
     Some(Event::Seat(SeatEvent::Counted { seat_type: seat_type.clone(), count }))
 }
