@@ -189,4 +189,14 @@ fn an_api_certificate_with_the_wrong_key_is_reported_and_the_old_one_stays_in_us
         let text = status().succeeds().text();
         if text.contains("certificate files") { Err(text) } else { Ok(()) }
     });
+
+    // The CA's certificate expires much later, but does not match the key.
+    let expiry = || {
+        let series = r#"quartermaster_tls_certificate_expiry_timestamp_seconds{use="server"}"#;
+        cluster.nodes[0].scrape().lines().find(|line| line.starts_with(series)).expect("the metric").to_owned()
+    };
+    let before = expiry();
+    fs::copy(identity.join("ca.pem"), &certificate).unwrap();
+    wait_for_text("has unusable certificate files: API certificate", || status().text());
+    assert_eq!(expiry(), before);
 }

@@ -75,10 +75,7 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     }
     let private_key = PrivateKeyDer::from_pem_slice(&read(key)?)
         .map_err(|_may_quote_secret| file_error(key, text::INVALID_PEM.to_owned()))?;
-
-    if let Some(expires) = chain.first().and_then(expiry) {
-        gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
-    }
+    let expires = chain.first().and_then(expiry);
 
     // SHA-256 makes a handshake cheaper than SHA-384, and agents make one for every report.
     let mut provider = rustls::crypto::aws_lc_rs::default_provider();
@@ -95,6 +92,11 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<rustls::ServerConfig>, T
     // key, so that clients see a renewed certificate. Early data stays disabled, because it could be replayed.
     config.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
     config.send_tls13_tickets = 1;
+
+    // This comes last, because a rejected certificate must not silence the alert about the one that stays in use.
+    if let Some(expires) = expires {
+        gauge!(metrics::TLS_EXPIRY, "use" => "server").set(metrics::value(expires));
+    }
     Ok(Arc::new(config))
 }
 
