@@ -118,6 +118,7 @@ fn the_last_voters_cannot_be_removed_below_a_quorum() {
     let mut cluster = Cluster::start(1);
     cluster.run("cluster remove 1 --yes").fails();
     cluster.run("cluster promote 77").fails();
+    cluster.run("cluster promote 77 --dry-run").fails().prints("node 77 is not a learner");
     cluster.report("STILL", 1);
 }
 

@@ -52,7 +52,7 @@ pub(in crate::native) async fn promote(call: &mut Call) -> Result {
     let node = call.number()?;
     call.no_body().await?;
     if call.head.dry_run {
-        check_member(call, node, |_role| true, "the node is not a learner; it must join the cluster first")?;
+        check_member(call, node, |_role| true, "not a learner; it must join the cluster first")?;
         check_responsive(call, node)?;
     } else {
         call.cx.replica.promote(node, call.head.deadline).await?;
