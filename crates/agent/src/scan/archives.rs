@@ -67,6 +67,8 @@ pub(super) enum Role {
 pub(super) struct PendingArchive {
     pub(super) file: FileId,
     pub(super) created_ms: Option<u64>,
+    #[serde(default)]
+    pub(super) modified_ms: u64,
     /// The path at which it was found. It may have been renumbered since.
     pub(super) path: OsString,
     /// The path under which its bytes are reported.
@@ -174,7 +176,7 @@ impl ArchiveQueue {
     pub(super) fn note_unpacked(&mut self, log: &Path, file: &Member) {
         for archive in &mut self.pending {
             let is_same_log = archive.source() == log || archive.source() == file.path;
-            if archive.is_missed && is_same_log && archive.to_ms == file.stamp.modified_ms() {
+            if archive.is_missed && is_same_log && archive.modified_ms == file.stamp.modified_ms() {
                 archive.is_missed = false;
                 self.is_saved = false;
             }

@@ -253,6 +253,7 @@ impl Tailer {
             self.archives.push(PendingArchive {
                 file: member.id,
                 created_ms: member.stamp.created_ms(),
+                modified_ms: member.stamp.modified_ms(),
                 path: member.path.clone().into(),
                 source: if is_dated { unpacked_path(&member.path) } else { family.log.clone() }.into(),
                 role,
