@@ -1,5 +1,7 @@
 //! Route tables. Each dialect has one, which drives dispatch, authorization, metrics, the OpenAPI document and tests.
 //! Adding an endpoint takes one route and one handler.
+//!
+//! A *dialect* is one of the APIs that a node serves: a vendor's, or Quartermaster's own *native* one.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -295,7 +297,8 @@ pub(super) const fn async_route(
     Route::new(method, path, needs, Handler::Async(handler))
 }
 
-/// Creates a dialect's OPTIONS route. The pipeline passes the `Allow` header as its only path parameter.
+/// Creates a dialect's OPTIONS route. It serves every known path, so its own path is a placeholder. `pipeline.rs`
+/// computes the response's `Allow` header, and hands it to the handler as `call.path_param(0)`.
 pub(super) const fn options(handler: fn(&Call) -> Result) -> Route {
     sync_route("OPTIONS", "options", Needs::Authenticated, handler)
         .operation("options", "List the methods that the path supports")

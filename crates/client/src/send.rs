@@ -220,9 +220,7 @@ impl Client {
                 // The foreign response that became the result has itself set `maybe_done`. Keep the flag only if
                 // another attempt may have applied the write.
                 let tried_other_addresses = self.inner.nodes.len() + attempts.round.members > 1;
-                if !maybe_done_earlier && !tried_other_addresses {
-                    *maybe_done = false;
-                }
+                *maybe_done &= maybe_done_earlier || tried_other_addresses;
                 return result;
             }
 

@@ -24,10 +24,12 @@ pub struct GateSettings {
     /// The format of that file: `csv`, or `rsyslog` for a lookup table with values such as `closed 1796169600`.
     /// [default: `csv`]
     pub format: Option<GateFormat>,
-    /// The share of the quota at which any pool is near on this host, such as `"90%"`. [default: each pool's setting]
+    /// The share of the quota at which this host gives a pool the state `near`, such as `"90%"`. Its logs still pass.
+    /// [default: each pool's setting]
     #[serde(deserialize_with = "percentage")]
     pub near_at: Option<String>,
-    /// The share of the quota at which any pool is closed on this host, such as `"98%"`. [default: each pool's setting]
+    /// The share of the quota at which this host gives a pool the state `closed`, such as `"98%"`. The pipeline then
+    /// diverts its logs. [default: each pool's setting]
     #[serde(deserialize_with = "percentage")]
     pub close_at: Option<String>,
     /// Interval between requests for the pools' usage, in milliseconds. [default: 10000]
@@ -49,7 +51,7 @@ pub enum GateFormat {
     Rsyslog,
 }
 
-/// The shares of a quota at which the state changes, in basis points. `None` leaves a share to the pool.
+/// The shares of a quota at which the state changes, in basis points. `None` means the pool's own setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Thresholds {
     pub(crate) near_at: Option<u64>,

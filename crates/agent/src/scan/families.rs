@@ -135,9 +135,9 @@ impl Tailer {
         let mut claimed = BTreeSet::new();
 
         for (home, directory) in walk.directories.iter().filter(|(_, directory)| directory.is_watched) {
-            // The walk already finds plain rotated files such as `app.log.1`. A directory without archives, names such
-            // as `app.1.log` or subdirectories is therefore skipped, unless the previous scan is old or could not read
-            // everything.
+            // The walk already finds plain rotated files such as `app.log.1`. A directory is therefore skipped if it
+            // has no archives, no subdirectories and no inner numbers (`app.1.log`), provided that the previous scan
+            // was recent and could read everything.
             let is_simple = !directory.has_archives && !directory.has_inner_numbers;
             let skips_home = is_simple && directory.subdirectories.is_empty() && self.history.is_up_to_date(now_ms);
             if skips_home {
@@ -193,6 +193,8 @@ impl Tailer {
                 continue;
             }
 
+            // Only rotation makes a `Usual` name (`app.log.1`), so it is certain in the log's own directory. A `Loose`
+            // name (`app-1.log.gz`) is always ambiguous. Any other file is ambiguous unless the watch selects it.
             let is_selected = naming != Naming::Loose && settings.covers(&plain_path);
             let member = Member {
                 id: FileId::from_metadata(&metadata),
@@ -224,6 +226,7 @@ impl Tailer {
             }
 
             let target = place.home.join(&log_name);
+            // If a watched symbolic link leads to `target`, the log is known by the link's path.
             let link = place.directory.links.get(&log_name).filter(|link| logs.live(link).is_some());
             let log = link.unwrap_or(&target).clone();
             // A program that puts the date into its file's name never writes to the undated path, so the watch may
@@ -231,6 +234,7 @@ impl Tailer {
             let plain_path = place.home.join(unpacked_name(name).unwrap_or(name));
             let dated_watch = || if naming == Naming::Usual { self.watch_index(&plain_path) } else { None };
             let Some(watch) = self.watch_index(&log).or_else(dated_watch) else { continue };
+            // Splunk's license usage logs are parsed elsewhere instead of being measured, so they have no family.
             if self.is_read_elsewhere(&log) || self.watches[watch].excludes(&log) {
                 return None;
             }

@@ -21,8 +21,9 @@ pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) 
     match watched::canonicalize(path) {
         // This is an ordinary file, and there is no entry to remove.
         Ok(target) if target.parent() == path.parent() && scan.file(key).is_none() => {}
-        // The link may already lead to the next log.
+        // The path has led to another file since `id` was read, for example after a rotation. Keep any recorded target.
         Ok(target) if !is_same_file(&target) => {}
+        // The file is now in the directory of `path` itself, so the recorded target is obsolete.
         Ok(target) if target.parent() == path.parent() => scan.forget(key),
         Ok(target) => scan.put(key, FileEntry::new(&target, Mark::default())),
         Err(_) => {}
@@ -32,7 +33,8 @@ pub(crate) fn record_target(scan: &mut ScanResult<'_>, id: FileId, path: &Path) 
 /// Returns the real path that a missing file had when it was last seen at `path`.
 pub(crate) fn last_target(scan: &ScanResult<'_>, id: FileId, path: &Path) -> Option<PathBuf> {
     let target = scan.file(FileId::of_link_target(id))?.path();
-    // Removing the link is how an operator stops watching its target.
+    // Return the target only while `path` or a directory above it is still a link, because removing the link is how an
+    // operator stops watching the target.
     let is_link = |path: &Path| watched::symlink_metadata(path).as_ref().is_ok_and(Metadata::is_symlink);
     path.ancestors().any(is_link).then(|| target.to_owned())
 }

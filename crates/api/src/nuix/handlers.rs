@@ -42,7 +42,8 @@ async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
         Ok(credentials) => call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await.ok(),
         Err(_) => None,
     };
-    // A token that remains valid only for its jobs or its seats does not count as a login.
+    // Two kinds of token still authenticate, but do not count as a login: a *closing* one has logged out and may only
+    // poll its Nuix jobs, and a *lapsed* one has ended and only lets a running job keep its seats.
     Ok((view, caller.filter(|caller| !caller.closing && !caller.is_lapsed)))
 }
 
@@ -58,7 +59,7 @@ pub(super) async fn licenses(call: &Call) -> Result {
     Ok(render(StatusCode::OK, media, &types))
 }
 
-/// Describes a seat type. Some members are shown only to authenticated callers.
+/// Describes a seat type. Some fields are shown only to authenticated callers.
 fn license_type(state: &State, view: &TypeView<'_>, is_authenticated: bool) -> LicenseType {
     let seat_type = view.seat_type;
     let limits = if is_authenticated { state.jobs.limits.get(&seat_type.name) } else { None };

@@ -1,8 +1,10 @@
 //! `renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
 //!
 //! The cluster computes all figures, and this module only formats them. A *verdict* says whether an amount, such as
-//! what is left without a license, would have been enough for the period's usage. A *contract* sums up the features of
-//! another license server that expire on the same date, and `separate_licenses` are those in no contract.
+//! what is left without a license, would have been enough for the period's usage.
+//!
+//! A monitored license server such as FlexNet has licenses for many *features* (kinds of seat). Those that expire on
+//! the same date are shown as one row, a *contract*. All other licenses (`separate_licenses`) are listed one by one.
 
 use clap::Args;
 use quartermaster_client::Request;
@@ -42,6 +44,7 @@ fn parse_days(text: &str) -> Result<u32, &'static str> {
 impl RenewalsCommand {
     pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
         let request = Request::renewals(self.period.or(PeriodPreset::Last365Days)?, self.within);
+        // `show` can reject the response of an older node that ignored an option. This command accepts every response.
         let is_supported = |_: &Renewals| true;
         period::show(context, request, is_supported, |renewals: &Renewals| &renewals.notes, tables).await
     }

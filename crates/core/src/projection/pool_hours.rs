@@ -21,8 +21,8 @@ use crate::domain::time::Moment;
 
 type BytesByPool = BTreeMap<PoolUid, u64>;
 
-/// Recent usage by pool, or `None` until the cluster has been upgraded to rules version 7, under which nodes can save
-/// it.
+/// Recent usage by pool, or `None` until the cluster has been upgraded to rules version 7. Before that, nodes neither
+/// count it nor write it to disk.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolHours(Option<Arc<Samples>>);
 
@@ -34,7 +34,8 @@ struct Samples {
     open: Interval,
     /// The pools' counters when that interval began.
     reading: BytesByPool,
-    /// The usage before that sample, with the start of its hour. An hour in which a day ends occurs twice.
+    /// One entry for each recent interval that has ended: the start of its hour, and each pool's usage in it. Hours
+    /// are in UTC, so midnight in a zone such as UTC+5:30 splits one into two entries with the same start.
     hours: Vec<(Moment, BytesByPool)>,
 }
 

@@ -22,9 +22,9 @@ pub(super) struct Growth {
 }
 
 impl Growth {
-    /// Returns the number of hours until the journal grows by more than `room`, or `None` if it never does. At most
-    /// `max_days` closed days and `max_bytes` bytes are retained. A negative `room` means that the journal is already
-    /// too large by that much.
+    /// Returns the number of hours until the journal grows by more than `room`, or `None` if that does not happen
+    /// within the forecast. At most `max_days` closed days and `max_bytes` bytes are retained. A negative `room` means
+    /// that the journal is already too large by that much.
     ///
     /// The journal is simulated hour by hour. For example, an empty journal that grows by 24 MB a day fills 60 MB in 60
     /// hours. If only one closed day is retained, it peaks at 48 MB and never fills them.

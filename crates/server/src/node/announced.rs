@@ -90,8 +90,8 @@ fn warnings(config: &NodeConfig, peer: &str, api: &str) -> Vec<String> {
     warnings
 }
 
-/// Returns false if connections to this host and port certainly do not arrive at `listen`. Names are not resolved, because
-/// they may mean something else on other machines.
+/// Returns false if connections to this host and port are not expected to arrive at `listen`. Names are not resolved,
+/// because they may mean something else on other machines.
 fn may_serve(listen: SocketAddr, host: &str, port: u16) -> bool {
     if listen.port() != port {
         return false;

@@ -87,7 +87,7 @@ pub struct User {
     /// `manage_users` right.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trust: Vec<TrustRule>,
-    /// Those of `trust` that have no claim which identifies their holder, and are not marked as intended.
+    /// The rules in `trust` that check no claim that identifies a token's holder, unless that is marked as intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broad_trust: Vec<TrustRule>,
     /// Those of `trust` that are marked as broad on purpose.
@@ -231,7 +231,7 @@ pub struct Token {
     pub id: u64,
     /// The user who owns the token.
     pub user: String,
-    /// The kind of token: `session` or `api`.
+    /// The kind of token: `session`, `api` or `seat`.
     pub kind: TokenKind,
     /// A label that identifies the token in lists.
     pub label: String,

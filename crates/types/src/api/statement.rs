@@ -246,7 +246,7 @@ pub struct UsageTotals {
     pub bytes: u64,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTotal>,
-    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    /// The days whose adjustments or late usage these figures omit. Only figures by pool or stack include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }

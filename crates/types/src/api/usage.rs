@@ -30,7 +30,7 @@ pub struct UsageHistory {
     /// The state of every day up to today, in order; absent before version 0.5.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<DayRange>,
-    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
@@ -135,7 +135,7 @@ pub struct UsageChanges {
     pub kept_from: Date,
     /// The rows, ordered by absolute difference, largest first.
     pub rows: Vec<UsageChange>,
-    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }
@@ -177,7 +177,7 @@ pub struct UsageTop {
     pub kept_from: Date,
     /// The top consumers, largest first.
     pub rows: Vec<UsageTopRow>,
-    /// The days with adjustments or late usage that these figures leave out, as all but those by pool or stack do.
+    /// The days whose adjustments or late usage these figures leave out. Only figures by pool or stack include them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadjusted_days: Vec<Date>,
 }

@@ -1,7 +1,7 @@
 //! Ensures that somebody can still manage the whole cluster while every identity provider is down (since rules version 9).
 //!
 //! That takes a *local administrator*: an enabled user who has all rights, and does not sign in through a provider.
-//! Each account command is tried on a copy of the state, and is refused if it would remove the last one. An account
+//! A command that might remove the last one is tried on a copy of the state, and is refused if it does. An account
 //! with *trust rules*, which let CI jobs sign in to it with a provider's token, is assumed to belong to machines.
 
 use super::oidc::{OidcCommand, OidcRefusal};
@@ -38,7 +38,8 @@ fn used_password(state: &State, intent: &Intent) -> bool {
 
 /// Refuses the events of any account command if they would remove the last local administrator.
 pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, events: &[Event]) -> Result<(), Refusal> {
-    // These commands take no right and no password away, and some of them are too frequent to visit all users.
+    // These commands take no right and no password away, so they skip the check. It scans all users, which would be
+    // too slow for frequent commands such as sign-ins.
     let is_harmless = matches!(command, UserCommand::Oidc(OidcCommand::SignIn(_)) | UserCommand::RecordTokenUse { .. })
         || matches!(
             command.spec().kind,
@@ -55,11 +56,12 @@ pub(super) fn check(state: &State, intent: &Intent, command: &UserCommand, event
     let mut after = state.clone();
     events.iter().for_each(|event| evolve(&mut after, event));
 
-    // Find an administrator to protect. An account for machines is protected only if there is no other.
+    // Choose the administrator to name in a refusal, preferably a human. If there was none, there is none to lose.
     let human = local_administrators(state).find(|name| !is_for_machines(state, name));
     let Some(protected) = human.or_else(|| local_administrators(state).next()) else { return Ok(()) };
 
-    // A human's account can only be replaced by one whose password somebody knows.
+    // If there was a human administrator, one with a known password must remain: a human, or the actor if they signed
+    // in with their password. Otherwise, any local administrator is enough.
     let has_known_password =
         |name: &Name| !is_for_machines(&after, name) || (*name == intent.actor.user && used_password(state, intent));
     if local_administrators(&after).any(|name| human.is_none() || has_known_password(name)) {

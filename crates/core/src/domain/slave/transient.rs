@@ -1,4 +1,5 @@
-//! Transient slaves, such as a team on one host, which report only while they have usage (since rules version 9).
+//! Transient slaves, which report only while they have usage (since rules version 9). For example, an agent that
+//! measures several teams on one host reports each team's usage as a transient slave of its own.
 //!
 //! Each usage report names an *epoch*, the series within which the slave numbers its reports. A slave declares itself
 //! transient with a prefix in that name. That needs no new field in usage reports, which older nodes would reject, and
@@ -14,9 +15,10 @@ use crate::domain::name::SlaveId;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 
-/// The start of the epochs of transient slaves.
+/// The prefix of an epoch's name that marks its slave as transient.
 pub const EPOCH_PREFIX: &str = "qm-transient:";
-/// How long an idle transient slave is kept. After this time, its old reports are too old to be counted a second time.
+/// How long an idle transient slave is kept. Removing it discards the sequence numbers that detect duplicates. By
+/// then, its days no longer accept ordinary reports, and `usage/backlog.rs` has its own check for older ones.
 const KEPT_MS: u64 = 7 * 86_400_000;
 /// Maximum number of slaves that one sweep examines.
 const MAX_SWEPT: usize = 500;
@@ -46,7 +48,7 @@ pub(in crate::domain) fn sweep(state: &State, after: &str) -> (Vec<SlaveId>, Sla
 
 pub(in crate::domain) fn expired(state: &mut State, slaves: &[SlaveId]) {
     for slave in slaves {
-        // A replay that skips usage records does not know the slave.
+        // The slave may be missing in `Ledger::replay_without_usage`, which skips the reports that create slaves.
         if state.slaves.contains_key(slave) {
             super::forgotten(state, slave);
         }

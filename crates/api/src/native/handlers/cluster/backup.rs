@@ -100,6 +100,7 @@ pub(in crate::native) async fn saved(call: &mut Call) -> Result {
     let (request, body) = call.json::<schema::SavedBackup>().await?;
     let schema::SavedBackup { node, began, seq, bytes } = request;
     let began = moment(&began).map_err(|error| crate::native::handlers::bad_body(error.to_string()))?;
+    // `ended` is a placeholder, which the cluster replaces with its own time.
     let backup = Backup { node, began, ended: began, seq, bytes, error: "".into(), scheduled: false };
     call.submit(Command::Backup(BackupCommand::End(backup)), &body).await.map(|_| done())
 }

@@ -57,7 +57,8 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         return Err(bad_body("a reading with `survey` must also contain `holders`"));
     }
 
-    // A survey is a successful reading that also lists who holds each feature.
+    // A *feature* is a kind of seat on a server such as FlexNet. A *survey* is a successful reading with `holders`, the
+    // hosts that use each feature. The field `survey` only adds optional details.
     let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
     if !is_survey {
         report = report.without_survey();
@@ -104,6 +105,8 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
 
+    // Holders get here only if the reading failed, or the cluster cannot store surveys. They are kept for *bound*
+    // features, which are those that a seat type queues jobs for.
     let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
     let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
     call.submit(Command::Source(command), &body).await.map(|_| done())
