@@ -96,7 +96,11 @@ pub(crate) fn show(state: &State, what: &str) -> Result<Option<String>, Failure>
             for (remembered, license, _) in installed(state) {
                 writeln!(out, "{} {}: {:?}", remembered.number, license.label, license.status(state, state.now))?;
             }
-            writeln!(out, "{} taken of {:?}, told {:?}", state.accounts.seats_taken, seats(state), notices(state))?;
+            let seats = match seats(state) {
+                Some(seats) => format!("Some(Seats {{ hard: {}, total: {} }})", seats.hard, seats.total),
+                None => "None".to_owned(),
+            };
+            writeln!(out, "{} taken of {seats}, told {:?}", state.accounts.seats_taken, notices(state))?;
         }
         _other => return Ok(None),
     }
