@@ -227,4 +227,6 @@ predicates! {
         /// Queues can have a fair order and limits for each user or group, and a job can wait for a license's renewal.
         has_shared_queues,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_12 {}
 }

@@ -41,8 +41,10 @@ pub const RULES_9: u32 = 9;
 pub const RULES_10: u32 = 10;
 /// The rules introduced in version 0.7.
 pub const RULES_11: u32 = 11;
+/// The rules introduced in version 0.8.
+pub const RULES_12: u32 = 12;
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_11;
+pub const NEWEST_RULES: u32 = RULES_12;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach. The *audit* chain has the
 /// records that are kept forever, and the *bulk* chain has frequent ones, such as usage reports, that are deleted

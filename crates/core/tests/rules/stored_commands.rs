@@ -11,16 +11,16 @@ const FORMAT: u8 = 1;
 /// Each stored enum, the positions of the variants that lead to it, and its number of variants in the source code of each
 /// release. Add a column after a release.
 const ENUMS: [(&str, &[u8], &[u8]); 10] = [
-    ("Command", &[], &[25, 30, 33, 35, 38, 39]),
-    ("User", &[15], &[12, 14, 14, 18, 18, 18]),
-    ("Oidc", &[15, 17], &[0, 0, 0, 3, 6, 6]),
-    ("Ticket", &[16], &[2, 2, 2, 2, 2, 2]),
-    ("Node", &[17], &[2, 2, 3, 3, 3, 3]),
-    ("Seat", &[19], &[8, 8, 8, 10, 12, 13]),
-    ("Job", &[20], &[3, 3, 3, 3, 3, 3]),
-    ("Backup", &[28], &[0, 2, 2, 2, 2, 2]),
-    ("Source", &[32], &[0, 0, 2, 4, 6, 6]),
-    ("Gate", &[35], &[0, 0, 0, 0, 5, 5]),
+    ("Command", &[], &[25, 30, 33, 35, 38, 39, 40]),
+    ("User", &[15], &[12, 14, 14, 18, 18, 18, 18]),
+    ("Oidc", &[15, 17], &[0, 0, 0, 3, 6, 6, 6]),
+    ("Ticket", &[16], &[2, 2, 2, 2, 2, 2, 2]),
+    ("Node", &[17], &[2, 2, 3, 3, 3, 3, 3]),
+    ("Seat", &[19], &[8, 8, 8, 10, 12, 13, 16]),
+    ("Job", &[20], &[3, 3, 3, 3, 3, 3, 3]),
+    ("Backup", &[28], &[0, 2, 2, 2, 2, 2, 2]),
+    ("Source", &[32], &[0, 0, 2, 4, 6, 6, 6]),
+    ("Gate", &[35], &[0, 0, 0, 0, 5, 5, 5]),
 ];
 
 /// Usage reports have their own encoding, which `batches.rs` tests.
