@@ -1,6 +1,6 @@
 //! Compares the cluster's figures, and the agents' gates, with the books.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::accounting::{adjustment, late_usage, volume};
 use quartermaster_core::domain::pool::PoolUid;
@@ -153,12 +153,27 @@ impl Site {
         assert!(accounted >= expected, "only {accounted} of {expected} bytes are accounted for");
     }
 
-    /// Returns the reasons for which the statement lists a slave's data as missing, apart from its silence.
-    pub(crate) fn missing_data(&self, slave: &str) -> Vec<String> {
+    /// Returns the statement's entries about a slave's missing data, apart from its silence.
+    fn missing_entries(&self, slave: &str) -> Vec<Value> {
         let statement = self.ask(&format!("GET statement?from={FIRST_DAY}"), Value::Null);
         let entries = statement["missing_data"].as_array().into_iter().flatten();
-        let entries = entries.filter(|entry| entry["slave"] == slave && entry["reason"] != "silent");
-        entries.map(|entry| entry["reason"].as_str().expect("a reason").to_owned()).collect()
+        entries.filter(|entry| entry["slave"] == slave && entry["reason"] != "silent").cloned().collect()
+    }
+
+    /// Returns the reasons for which the statement lists a slave's data as missing, apart from its silence.
+    pub(crate) fn missing_data(&self, slave: &str) -> Vec<String> {
+        self.missing_entries(slave).iter().map(|entry| entry["reason"].as_str().expect("a reason").to_owned()).collect()
+    }
+
+    /// Returns the days on which the statement lists a slave's data as missing, apart from its silence.
+    fn gap_days(&self, slave: &str) -> BTreeSet<u32> {
+        let entries = self.missing_entries(slave);
+        let is_listed = |day: &u32| {
+            // Dates in ISO format sort as text.
+            let date = Day(*day).to_string();
+            entries.iter().any(|entry| (entry["from"].as_str()..=entry["to"].as_str()).contains(&Some(date.as_str())))
+        };
+        (FIRST_DAY.0..=self.cluster.state().calendar.today.0).filter(is_listed).collect()
     }
 
     /// Checks that the statement says so if the agent can tell that bytes are missing, and not if it has missed nothing.
@@ -169,10 +184,14 @@ impl Site {
             let may_have_gap = host.logs.iter().any(|log| log.may_have_gap);
             assert!(reasons.iter().all(|reason| reason == "gap" && may_have_gap), "{name} is healthy, but {reasons:?}");
 
+            // A gap excuses only the bytes of its own days. One in another month would leave the affected bill unmarked.
+            let gap_days = self.gap_days(name);
+            let is_in_gap = |usage: &Usage| (usage.first_day..=usage.last_day).all(|day| gap_days.contains(&day));
             let seen = self.seen(name);
             let noticeable = seen.iter().filter(|usage| usage.duty != Duty::None && !usage.predates_watch);
-            let (missing, _) = unmatched(noticeable, listed.get(name).cloned().unwrap_or_default());
-            assert!(missing.is_empty() || !reasons.is_empty(), "the statement hides missing bytes: {missing:?}");
+            let outside_gaps = noticeable.filter(|usage| !is_in_gap(usage));
+            let (missing, _) = unmatched(outside_gaps, listed.get(name).cloned().unwrap_or_default());
+            assert!(missing.is_empty(), "the statement has gaps on {gap_days:?}, and hides missing bytes: {missing:?}");
         }
     }
 

@@ -9,7 +9,7 @@ pub(super) const MAX_ROUND_TRIP_MS: u64 = 300;
 /// The slowest sync that they are made for.
 pub(super) const MAX_SYNC_MS: u64 = 500;
 /// The number of steps in a seeded plan.
-const STEPS: RangeInclusive<usize> = 2..=5;
+const STEPS: RangeInclusive<usize> = 3..=6;
 /// The largest errors of a clock: one that a leader follows by itself, one that needs a majority, and one that needs an
 /// administrator.
 const MAX_CLOCK_ERRORS_MS: [i64; 3] = [50_000, 2 * 86_400_000, 400 * 86_400_000];
