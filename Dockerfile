@@ -2,7 +2,7 @@
 # their own layers, so later builds only compile Quartermaster.
 FROM rust:1.95-bookworm AS tools
 WORKDIR /source
-COPY scripts/setup scripts/
+COPY scripts/setup scripts/memory scripts/
 RUN bash -ec '. scripts/setup; need_build_tools; need python3=python3 strip=binutils'
 
 # The inputs of the next two layers, which are only rebuilt when these files change.
@@ -16,6 +16,8 @@ COPY --from=plan /plan/rocksdb /rocksdb
 ARG QM_PROFILE=optimized
 # No layer could reuse the results of incremental compilation.
 ENV CARGO_INCREMENTAL=0
+# As in scripts/package, which must find everything built.
+ENV QM_ROCKSDB=source
 RUN /rocksdb/scripts/setup
 COPY --from=plan /plan/dependencies .
 RUN scripts/build
@@ -33,7 +35,7 @@ COPY --from=build /image/node /
 USER 65532:65532
 VOLUME /data
 # A label cannot be computed during the build. `scripts/test` checks that this version is the binary's.
-ARG QM_VERSION=0.7.0
+ARG QM_VERSION=0.8.0
 ARG QM_REVISION
 LABEL org.opencontainers.image.title="Quartermaster" \
       org.opencontainers.image.description="A high-availability license server" \

@@ -9,9 +9,6 @@ use quartermaster_console::{Manual, ManualEntry};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-// Makes cargo link this binary again when `scripts/setup` selects another build of RocksDB.
-const _: Option<&str> = option_env!("QM_ROCKSDB_LINKED");
-
 /// Embedded here rather than in the console, so that a change to the manual recompiles only this package. `build.rs`
 /// generates the value.
 const MANUAL: Manual = include!(concat!(env!("OUT_DIR"), "/manual.rs"));

@@ -89,6 +89,8 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
     runs-on: macos-latest
     timeout-minutes: 90
+    # crates/rocksdb only knows how to compile RocksDB on Linux.
+    env: { ROCKSDB_COMPILE: 1 }
     steps:
       - uses: actions/checkout@v7
         with: { persist-credentials: false }

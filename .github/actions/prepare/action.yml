@@ -15,7 +15,7 @@ runs:
           target/debug/.fingerprint
           target/debug/build
           target/debug/deps
-        key: ${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'scripts/setup', 'scripts/rocksdb.mk') }}
+        key: ${{ inputs.cache }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'scripts/setup', 'crates/rocksdb/rocksdb.mk') }}
         restore-keys: ${{ inputs.cache }}-${{ runner.arch }}-
     # The scripts use micromamba to fetch Helm, Kubernetes and cargo-deny.
     - uses: mamba-org/setup-micromamba@v2

@@ -59,9 +59,9 @@ impl Server for FullServer {
     fn verify_journal(
         data_dir: &Path,
         requested_seq: Option<u64>,
-        progress: impl FnMut(u64, u64),
+        mut progress: impl FnMut(u64, u64),
     ) -> Result<VerifiedJournal, Failure> {
-        let verified = node::verify(data_dir, requested_seq, progress).map_err(|error| {
+        let verified = node::verify(data_dir, requested_seq, &mut progress).map_err(|error| {
             Failure::refused(format!("{}: {}", data_dir.display(), print::plain(&error.to_string())))
         })?;
         Ok(VerifiedJournal {

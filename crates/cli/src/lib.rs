@@ -172,7 +172,7 @@ enum Command<S: Server> {
     Report(report::ReportCommand),
     /// Benchmark a node
     #[command(hide = true)]
-    Bench(bench::command::Bench),
+    Bench(bench::Bench),
     /// Check whether a node is alive or ready
     #[command(subcommand)]
     Health(cluster::health::HealthCommand),

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use api::{Api, Problem, Result};
 use forms::Values;
+use futures_util::future::BoxFuture;
 use hyper::StatusCode;
 use hyper::header::CACHE_CONTROL;
 use manual::Site;
@@ -55,8 +56,15 @@ impl Console {
         Console { cx, sessions: Arc::default(), manual: Arc::new(Site::new(manual)) }
     }
 
-    /// Handles a request.
-    pub async fn serve(&self, request: Request) -> Response {
+    /// Handles a request. The future is boxed, so that the screens are compiled with this crate, which is optimized for
+    /// size, and not with the caller.
+    #[inline(never)]
+    pub fn serve(&self, request: Request) -> BoxFuture<'_, Response> {
+        Box::pin(self.handle(request))
+    }
+
+    /// Responds to a request, records its metrics, and adds the headers that all responses have.
+    async fn handle(&self, request: Request) -> Response {
         let started = Instant::now();
         // The method is a metric label, so it must have few values.
         let method = ["GET", "POST"].into_iter().find(|method| request.head.method == *method).unwrap_or("other");

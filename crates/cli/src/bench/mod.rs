@@ -1,236 +1,116 @@
-//! The load generator: keeps a number of connections busy for a given duration, and measures throughput, latency and
-//! CPU time.
-//!
-//! It sends the same load to Quartermaster and to etcd with the same loop, sockets and clock, so that its own overhead
-//! is equal for both. Each keep-alive connection carries one prebuilt request at a time; gRPC calls may share a
-//! connection. Every response is awaited and nothing is retried, so the number of acknowledged writes is exact.
+//! `bench`: benchmarks a Quartermaster or etcd node. scripts/bench uses it to compare the two.
 
-pub(crate) mod command;
 mod fleet;
-mod handover;
-mod message;
-mod native;
-mod wire;
-mod worker;
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-pub(crate) use message::Work;
-use serde::Serialize;
-use tokio::task::JoinSet;
-use worker::{Tally, Worker};
+use clap::{Args, Subcommand};
+use quartermaster_bench::{Outcome, Plan, Work};
 
-/// Timeout for establishing a connection; all connections are made before the measurement starts.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+use self::fleet::Fleet;
+use crate::{Context, Failure, warnings};
 
-/// The parameters of a run.
-#[derive(Debug, Clone)]
-pub(crate) struct Plan {
-    /// The node to send requests to, such as `http://127.0.0.1:8089`.
-    pub url: String,
-    /// Trusted CA certificates in PEM.
-    pub ca_pem: Option<Vec<u8>>,
-    /// A bearer token.
-    pub token: Option<String>,
-    /// The kind of request.
-    pub work: Work,
-    /// Number of connections, each with one request at a time.
-    pub connections: usize,
-    /// Number of concurrent gRPC calls that share a connection.
-    pub multiplex: usize,
-    /// How long to send requests before the measurement starts.
-    pub warm_up: Duration,
-    /// Duration of the measurement.
-    pub measured: Duration,
-    /// Number of slaves, or keys, that the requests are spread over.
-    pub slaves: u64,
-    /// A number that distinguishes this run's slaves from those of other runs.
-    pub run: u32,
-    /// Whether to write each slave, or key, once before the measurement starts.
-    pub fill: bool,
-    /// Processes whose CPU time is measured.
-    pub watch: Vec<u32>,
-    /// File for the start and end of each request, in microseconds of the wall clock, for comparison with kernel
-    /// traces.
-    pub trace: Option<PathBuf>,
+const EXAMPLES: &str = "\
+Examples:
+  quartermaster bench report --url http://127.0.0.1:8089 --token-file token --connections 64
+  quartermaster bench native-put --url http://127.0.0.1:2379 --multiplex 8 -o json
+
+This command records real usage for made-up slaves. Never run it against a production cluster.";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, subcommand_negates_reqs = true)]
+pub(crate) struct Bench {
+    #[command(subcommand)]
+    scenario: Option<Scenario>,
+    /// Kind of request to send
+    #[arg(required = true)]
+    work: Option<Work>,
+    /// Node to benchmark
+    #[arg(long, value_name = "URL", required = true)]
+    url: Option<String>,
+    /// Number of connections, each with one request at a time
+    #[arg(long, value_name = "N", default_value_t = 64)]
+    connections: usize,
+    /// Number of concurrent gRPC requests that share a connection (etcd only)
+    #[arg(long, value_name = "N", default_value = "1")]
+    multiplex: NonZeroUsize,
+    /// Warm-up time before the measurement starts
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "500ms")]
+    warm_up: Duration,
+    /// Duration of the measurement
+    #[arg(long, value_name = "TIME", value_parser = warnings::parse_duration, default_value = "3s")]
+    measure: Duration,
+    /// Number of slaves or keys to spread the requests over
+    #[arg(long, value_name = "N", default_value_t = 1_000)]
+    slaves: u64,
+    /// Run number, which distinguishes this run's slaves from those of other runs
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    run: u32,
+    /// Write each slave or key once before the measurement starts
+    #[arg(long)]
+    fill: bool,
+    /// Measure the CPU time of this process (repeatable)
+    #[arg(long, value_name = "PID")]
+    watch: Vec<u32>,
+    /// Write each request's start and end to this file, in wall-clock microseconds
+    #[arg(long, value_name = "FILE")]
+    trace: Option<PathBuf>,
 }
 
-/// Why a run failed.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct BenchError(pub String);
-
-impl BenchError {
-    fn new(action: &str, error: impl std::fmt::Display) -> BenchError {
-        BenchError(format!("{action}: {error}"))
-    }
+#[derive(Debug, Subcommand)]
+enum Scenario {
+    /// Simulate the jobs and agents of a site, each with its own connections
+    Fleet(Fleet),
 }
 
-/// The result of a run.
-#[derive(Debug, Serialize)]
-pub(crate) struct Outcome {
-    /// The kind of request.
-    pub work: Work,
-    /// Number of connections.
-    pub connections: usize,
-    /// Duration of the measurement.
-    pub seconds: f64,
-    /// Requests that completed within the measurement.
-    pub requests: u64,
-    /// Measured requests per second.
-    pub per_second: f64,
-    /// Latencies of the measured requests.
-    pub latency_us: Latency,
-    /// Number of unsuccessful responses; `first_odd` has the text of the first one.
-    pub odd: u64,
-    /// The first unsuccessful response.
-    pub first_odd: Option<String>,
-    /// Reports, or writes, that were acknowledged in the whole run, including those outside of the measurement.
-    pub acknowledged: u64,
-    /// Bytes in these reports.
-    pub acknowledged_bytes: u64,
-    /// CPU time per measured request of each watched process, in microseconds, in the order of [`Plan::watch`].
-    pub cpu_us: Vec<f64>,
-    /// CPU time per measured request of the generator itself, in microseconds.
-    pub own_cpu_us: f64,
-}
-
-/// Latencies in microseconds.
-#[derive(Debug, Serialize)]
-pub(crate) struct Latency {
-    /// The median.
-    pub p50: f64,
-    /// The 90th percentile.
-    pub p90: f64,
-    /// The 99th percentile.
-    pub p99: f64,
-    /// The 99.9th percentile.
-    pub p999: f64,
-    /// The maximum.
-    pub max: f64,
-}
-
-/// Runs a plan.
-///
-/// # Errors
-/// If a connection cannot be established, or breaks.
-pub(crate) async fn run(plan: Plan) -> Result<Outcome, BenchError> {
-    if plan.connections == 0 || plan.slaves < plan.connections as u64 {
-        return Err(BenchError("at least one connection and one slave per connection are required".to_owned()));
-    }
-    if plan.work == Work::NativeTxn && plan.slaves / message::BATCH < plan.connections as u64 {
-        return Err(BenchError(format!("a transaction requires {} slaves per connection", message::BATCH)));
-    }
-    quartermaster_system::open_files::raise_limit();
-
-    let plan = Arc::new(plan);
-    let mut workers = connect(&plan).await?;
-    if plan.fill {
-        workers = on_all_workers(workers, |mut worker| async move { worker.fill().await.map(|()| worker) }).await?;
-        // Reconnect, because writing a million slaves takes longer than a node's idle timeout.
-        workers =
-            on_all_workers(workers, |mut worker| async move { worker.connect_again().await.map(|()| worker) }).await?;
-    }
-
-    let start = Instant::now() + plan.warm_up;
-    let end = start + plan.measured;
-
-    // CPU time is read on a timer, because the workers finish much later if a long queue has to drain.
-    let cpu_at = async |time: Instant| {
-        tokio::time::sleep_until(time.into()).await;
-        Ok((cpu_of(&plan.watch), own_cpu()))
-    };
-    let (tallies, (before, own_before), (after, own_after)) =
-        tokio::try_join!(on_all_workers(workers, move |worker| worker.run(start, end)), cpu_at(start), cpu_at(end))?;
-
-    let cpu: Vec<u64> = before.iter().zip(after).map(|(before, after)| after.saturating_sub(*before)).collect();
-    outcome(&plan, tallies, &cpu, own_after.saturating_sub(own_before))
-}
-
-async fn connect(plan: &Arc<Plan>) -> Result<Vec<Worker>, BenchError> {
-    let mut workers = Vec::with_capacity(plan.connections);
-    let mut grpc_connection = None;
-    for number in 0..plan.connections {
-        let worker = async {
-            if plan.work.is_grpc() && number.is_multiple_of(plan.multiplex) {
-                grpc_connection = Some(native::Caller::connect(plan).await?);
-            }
-            Worker::connect(Arc::clone(plan), number, grpc_connection.clone()).await
+impl Bench {
+    pub(crate) async fn run(self, context: &Context) -> Result<(), Failure> {
+        let (work, url) = match (self.scenario, self.work, self.url) {
+            (Some(Scenario::Fleet(fleet)), None, None) => return fleet.run(context).await,
+            (None, Some(work), Some(url)) => (work, url),
+            _ => return Err(Failure::usage("specify either `fleet`, or a kind of request and --url")),
         };
-        let worker = tokio::time::timeout(CONNECT_TIMEOUT, worker).await;
-        workers.push(worker.map_err(|error| BenchError::new("connecting", error))??);
+
+        let plan = Plan {
+            url,
+            ca_pem: context.client.ca_pem()?,
+            token: context.client.bearer()?,
+            work,
+            connections: self.connections,
+            multiplex: self.multiplex.get(),
+            warm_up: self.warm_up,
+            measured: self.measure,
+            slaves: self.slaves.max(self.connections as u64),
+            run: self.run,
+            fill: self.fill,
+            watch: self.watch,
+            trace: self.trace,
+        };
+
+        let outcome = quartermaster_bench::run(plan).await.map_err(|error| Failure::failed(error.to_string()))?;
+        let value = serde_json::to_value(&outcome).map_err(|error| Failure::failed(error.to_string()))?;
+        context.out.stream(&value, || summary(&outcome))?;
+        match &outcome.first_odd {
+            None => Ok(()),
+            Some(odd) => Err(Failure::failed(format!("{} requests failed; first error: {odd}", outcome.odd))),
+        }
     }
-    Ok(workers)
 }
 
-/// Runs a function on all workers concurrently; the results are in no particular order.
-async fn on_all_workers<T: Send + 'static, F: Future<Output = Result<T, BenchError>> + Send + 'static>(
-    workers: Vec<Worker>,
-    task: impl Fn(Worker) -> F,
-) -> Result<Vec<T>, BenchError> {
-    let mut tasks: JoinSet<Result<T, BenchError>> = workers.into_iter().map(task).collect();
-    let mut results = Vec::new();
-    while let Some(joined) = tasks.join_next().await {
-        results.push(joined.map_err(|error| BenchError::new("a worker", error))??);
-    }
-    Ok(results)
-}
-
-#[expect(clippy::cast_precision_loss, reason = "rates and means of far fewer than 2^53 requests")]
-fn outcome(plan: &Plan, tallies: Vec<Tally>, cpu_ns: &[u64], own_ns: u64) -> Result<Outcome, BenchError> {
-    let mut sum = Tally::default();
-    for tally in tallies {
-        sum.add(tally);
-    }
-
-    if let Some(path) = &plan.trace {
-        let lines: String = sum.trace.iter().map(|(begin, end)| format!("{begin} {end}\n")).collect();
-        std::fs::write(path, lines).map_err(|error| BenchError::new(&path.display().to_string(), error))?;
-    }
-
-    let requests = sum.latencies.0.len();
-    let us_per_request = |ns: u64| ns as f64 / 1e3 / requests.max(1) as f64;
-    let quantile_us = |share: f64| sum.latencies.0.value_at_quantile(share) as f64 / 1e3;
-    let latency_us = Latency {
-        p50: quantile_us(0.5),
-        p90: quantile_us(0.9),
-        p99: quantile_us(0.99),
-        p999: quantile_us(0.999),
-        max: quantile_us(1.0),
-    };
-    let seconds = plan.measured.as_secs_f64();
-    Ok(Outcome {
-        work: plan.work,
-        connections: plan.connections,
-        seconds,
-        requests,
-        per_second: requests as f64 / seconds,
-        latency_us,
-        odd: sum.odd,
-        first_odd: sum.first_odd,
-        acknowledged: sum.acknowledged,
-        acknowledged_bytes: sum.acknowledged_bytes,
-        cpu_us: cpu_ns.iter().map(|ns| us_per_request(*ns)).collect(),
-        own_cpu_us: us_per_request(own_ns),
-    })
-}
-
-/// The CPU time of each process, all threads together, in nanoseconds; 0 for a process that does not exist.
-fn cpu_of(processes: &[u32]) -> Vec<u64> {
-    processes.iter().map(|pid| cpu_of_threads(&format!("/proc/{pid}/task"))).collect()
-}
-
-fn own_cpu() -> u64 {
-    cpu_of_threads("/proc/self/task")
-}
-
-fn cpu_of_threads(tasks: &str) -> u64 {
-    let Ok(threads) = std::fs::read_dir(tasks) else { return 0 };
-    threads
-        .flatten()
-        .filter_map(|thread| std::fs::read_to_string(thread.path().join("schedstat")).ok())
-        .filter_map(|line| line.split_whitespace().next()?.parse::<u64>().ok())
-        .sum()
+fn summary(outcome: &Outcome) -> String {
+    let latency = &outcome.latency_us;
+    let cpu: String = outcome.cpu_us.iter().map(|cpu| format!("{cpu:.1} ")).collect();
+    format!(
+        "{:.0} requests per second on {} connections; p50 {:.0} µs, p99 {:.0} µs, longest {:.0} µs\n\
+         CPU µs per request: {cpu}(generator {:.1})\n{} acknowledged\n",
+        outcome.per_second,
+        outcome.connections,
+        latency.p50,
+        latency.p99,
+        latency.max,
+        outcome.own_cpu_us,
+        outcome.acknowledged
+    )
 }

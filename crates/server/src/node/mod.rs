@@ -87,7 +87,7 @@ pub(crate) fn create(data_dir: &Path, first: Option<&InitCluster>) -> Result<(),
 pub fn verify(
     data_dir: &Path,
     requested_seq: Option<u64>,
-    progress: impl FnMut(u64, u64),
+    progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Verification, NodeError> {
     NodeFile::read(data_dir)?;
     // Taking the lock fails if the node is running. A missing lock file is not created, so that a copy on a read-only

@@ -11,13 +11,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use clap::Args;
+use quartermaster_bench::{cpu_of, own_cpu};
 use quartermaster_client::{Client, ClientConfig, Credential, PLACE_EXPIRED, SeatError, SeatRequest, Simulation};
 use serde::Serialize;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
 use self::agent::{Agent, Host};
-use super::{cpu_of, own_cpu};
 use crate::{Context, Failure, warnings};
 
 /// Maximum number of jobs, and of agents, in one process.

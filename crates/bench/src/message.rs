@@ -21,7 +21,7 @@ pub(super) const REPORT_BYTES: u64 = 1_234;
 /// The kind of request that is repeated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Work {
+pub enum Work {
     /// One usage report per request
     Report,
     /// 100 usage reports per request
