@@ -16,6 +16,7 @@ from testkit.process import Daemon
 
 from released import user_files
 from released.user_files import Expect
+from released.versions import Version
 
 HOST = "away"
 BACKLOG_BYTES = 50_000
@@ -100,7 +101,8 @@ def make(client: Client) -> None:
 def finish(client: Client) -> None:
     """Has the agent send its backlog with the wrong account, so that the reports stay in its spool after an attempt."""
     (folder_of(client) / "app.log").write_text("a" * BACKLOG_BYTES, encoding="utf-8")
-    run_until(client, "misconfigured", "the agent's backlog is refused", lambda: refusals(client))
+    attempts = "/api/v1/journal?after=0&kind=report_late_usage&actor=misconfigured"
+    run_until(client, "misconfigured", "the agent's backlog is refused", lambda: client.call(200, "GET", attempts)["records"])
 
 
 def outage(client: Client) -> None:
@@ -110,8 +112,9 @@ def outage(client: Client) -> None:
     run_until(client, HOST, "the old content is in the spool", lambda: status(client)["pending_bytes"] == pending)
 
 
-def check(expect: Expect, client: Client) -> None:
-    expect("the agent's backlog is listed as refused", True, bool(refusals(client)))
+def check(expect: Expect, client: Client, release: Version) -> None:
+    # Since rules 11, a report from the wrong account leaves no trace in the statement.
+    expect("the agent's backlog is listed as refused", release == (0, 6), bool(refusals(client)))
     for _ in range(2):
         run_once(client)
 

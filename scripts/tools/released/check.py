@@ -1,6 +1,8 @@
 """Opens a release's fixture with a later build, and checks that its data and interfaces still work."""
 
 import json
+import multiprocessing
+import os
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from itertools import islice
@@ -11,35 +13,24 @@ from typing import Any
 from compat import UTC, parse_toml
 from testkit.checks import Problem, wait_until
 from testkit.client import Client
+from testkit.legacy import local
 from testkit.process import Daemon, run
 from testkit.web import Response
 
-from released import exits, pair, questions, rules_8, rules_9, rules_10, surface, user_files
+from released import exceptions, exits, pair, questions, rules_8, rules_9, rules_10, rules_11, surface, user_files
 from released.compare import Difference, differences, lost_lines, without_wording
-from released.corrections import (
-    CORRECTED_RELEASES,
-    EARLY_DAYS,
-    add_old_agents,
-    add_signing_advice,
-    correct_accounting,
-    correct_attention,
-    correct_defaults,
-    correct_demand,
-    correct_idle_days,
-    correct_metrics,
-    corrected,
-    without_missing_data,
-)
+from released.corrections import correct_surface, corrected, without_missing_data
 from released.opened import RunningFixture, open_fixture, unpack
 from released.record import parse_body, read_surface, scraped_metrics
+from released.versions import Version, version_of
 
 MAX_DIFFERENCES_SHOWN = 5
+RELEASES_PER_CORE = 2
+"""The number of releases that are checked at once. A check spends much of its time waiting for nodes."""
 SETTLE_SECONDS = 20
 FLUSH_METRIC = "quartermaster_db_flush_duration_seconds"
-FIRST_RELEASE = "f014c14"
-BEFORE_RULES_8 = (FIRST_RELEASE, "35f2d7e", "7a7d9ae")
-BEFORE_RULES_9 = (*BEFORE_RULES_8, "1158ab4")
-BEFORE_RULES_10 = (*BEFORE_RULES_9, "4e5e9b6")
+LOCAL_ITEMS = ("upgrade", "disk_fills_up", "disk_nearly_full", "merges_skipped", "node_overloaded")
+"""The items of /attention that describe the unfinished upgrade or this machine, and not a release's data."""
 RECORDED_TIME = datetime(2026, 3, 31, 11, 1, 7, tzinfo=UTC)
 """The cluster time in the first release's recorded responses."""
 LATE_SECONDS = 120
@@ -68,61 +59,46 @@ class Verdict:
 
 def expected_responses(directory: Path) -> list[questions.Question]:
     """Returns a release's recorded requests and responses, with the corrections that later builds have made."""
-    release = directory.name
-    requests = []
-    for recorded in json.loads((directory / "answers.json").read_text(encoding="utf-8")):
-        if release in BEFORE_RULES_10:
-            correct_demand(recorded)
-        add_signing_advice(recorded)
-        if release in (*CORRECTED_RELEASES, "1158ab4"):
-            correct_accounting(recorded)
-        if release in EARLY_DAYS:
-            correct_attention(recorded, release)
-            correct_idle_days(recorded, release)
-        if release == "1158ab4":
-            add_old_agents(recorded)
-        requests.append(corrected(recorded) if release in CORRECTED_RELEASES else recorded)
-    return requests
+    requests = json.loads((directory / "answers.json").read_text(encoding="utf-8"))
+    return [corrected(recorded, version_of(directory)) for recorded in requests]
 
 
 def expected_surface(directory: Path) -> dict[str, Any]:
     """Returns a release's recorded surface, with the corrections that later builds have made."""
     promised: dict[str, Any] = json.loads((directory / "surface.json").read_text(encoding="utf-8"))
-    if directory.name in BEFORE_RULES_10:
-        correct_defaults(promised["commands"])
-    if directory.name in CORRECTED_RELEASES:
-        correct_metrics(promised["metrics"])
+    correct_surface(promised, version_of(directory))
     return promised
 
 
 def check(verdict: Verdict, binary: Path, directory: Path) -> None:
     """Runs all checks for one release."""
+    release = version_of(directory)
     requests = expected_responses(directory)
     promised = expected_surface(directory)
 
     with open_fixture(binary, directory) as fixture:
-        if directory.name == FIRST_RELEASE:
+        if release == (0, 1):
             responses = [as_recorded(response) for response in fixture.responses(requests)]
         else:
             Client(fixture.node, fixture.home).wait_for_clock()
             responses = fixture.responses(requests)
         for recorded, response in zip(requests, responses, strict=True):
             verdict.judge(
-                f"{recorded['method']} {recorded['path']} as {recorded['as']}", response_differences(recorded, response)
+                f"{recorded['method']} {recorded['path']} as {recorded['as']}", response_differences(recorded, response, release)
             )
 
         check_exit_codes(verdict, promised["exit_codes"], fixture)
         if FLUSH_METRIC in promised["metrics"]:
             # An optimized build gets here before its first flush, which creates the metric.
             wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
-        check_surface(verdict, promised, read_surface(fixture))
+        check_surface(verdict, promised, read_surface(fixture), release)
 
         check_writes(verdict, fixture)
         check_finalizing(verdict, fixture)
-        if directory.name != FIRST_RELEASE:
+        if release >= (0, 2):
             check_restore(verdict, fixture)
 
-    if (directory / "user.tar.gz").exists():
+    if release >= (0, 3):
         with open_fixture(binary, directory, archives=("node", "user")) as fixture:
             client = Client(fixture.node, fixture.home)
             client.wait_for_clock()
@@ -133,15 +109,16 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         unpack(directory / "node.tar.gz", fixture.home, "operator")
         check_rescue(verdict, fixture)
 
-    if directory.name not in BEFORE_RULES_8:
+    if release >= (0, 4):
         check_additions(verdict, binary, directory)
 
 
 def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
     """Uses what version 0.4 and later ones added, under both the release's rules and the newest ones."""
+    release = version_of(directory)
     with TemporaryDirectory(prefix="quartermaster-released-") as folder:
         unpack(directory / "pair.tar.gz", Path(folder))
-        pair.check(verdict.expect, binary, Path(folder))
+        pair.check(verdict.expect, binary, Path(folder), release)
 
     for finalize in (False, True):
         with open_fixture(binary, directory, archives=("node", "user")) as fixture:
@@ -152,10 +129,12 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 verdict.subject += "after finalizing: "
                 client.command(0, "cluster", "upgrade", "--finalize", "--yes")
             rules_8.check(verdict.expect, client)
-            if directory.name not in BEFORE_RULES_9:
+            if release >= (0, 5):
                 rules_9.check(verdict.expect, client)
-            if directory.name not in BEFORE_RULES_10:
-                rules_10.check(verdict.expect, client)
+            if release >= (0, 6):
+                rules_10.check(verdict.expect, client, release)
+            if release >= (0, 7):
+                rules_11.check(verdict.expect, client)
 
 
 def as_recorded(response: Response) -> Response:
@@ -172,23 +151,25 @@ def attention_key(item: dict[str, Any]) -> tuple[str, str, str]:
     return item["kind"], item.get("name") or "", item.get("text", "")
 
 
-def response_differences(recorded: questions.Question, response: Response) -> Iterator[Difference]:
+def response_differences(recorded: questions.Question, response: Response, release: Version) -> Iterator[Difference]:
     """Yields the differences between a response and the recorded one."""
     yield from differences(recorded["status"], response.status, "status")
     yield from differences(recorded["kind"], response.content_type, "content type")
 
-    old, new = recorded["answer"], without_missing_data(parse_body(response))
+    old, new = recorded["answer"], parse_body(response)
+    if release in exceptions.MISSING_DATA:
+        new = without_missing_data(new)
     if recorded["path"] == "/api/v1/attention" and response.status == 200:
-        # Most items about the cluster describe the machine and the unfinished upgrade, not the release's data.
-        new["items"] = [item for item in new["items"] if item["topic"] != "cluster" or item["kind"] == "broad_trust_rule"]
-        # The ranking is advice, and has tests of its own. Programs rely on the items.
-        old = {**old, "items": sorted(old["items"], key=attention_key)}
-        new["items"].sort(key=attention_key)
+        new["items"] = [item for item in new["items"] if item["kind"] not in LOCAL_ITEMS]
+        if release in exceptions.ATTENTION_ORDER:
+            # These releases did not rank the items by urgency.
+            old = {**old, "items": sorted(old["items"], key=attention_key)}
+            new["items"].sort(key=attention_key)
 
     is_native = recorded["path"].startswith("/api/v1/") or recorded["path"] == "/nothing"
-    if is_native and "json" in recorded["kind"]:
+    if is_native and "json" in recorded["kind"] and release in exceptions.WORDING:
         old, new = without_wording(old), without_wording(new)
-    if "text/csv" in recorded["kind"]:
+    if "text/csv" in recorded["kind"] and release in exceptions.APPENDED_COLUMNS:
         # New columns go at the end.
         new = [next((row for row in old if line.startswith(f"{row},")), line) for line in new]
 
@@ -196,20 +177,25 @@ def response_differences(recorded: questions.Question, response: Response) -> It
     yield from lost_lines(old, new) if is_text else differences(old, new)
 
 
-def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
-    common = new["commands"]["quartermaster"][surface.CLIENT]
-    for details in new["commands"].values():
-        # Every command also accepts the client options.
-        details["Options"] = {**common, **details.get("Options", {})}
+def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any], release: Version) -> None:
+    if release in exceptions.OWN_CLIENT_OPTIONS:
+        # Some commands listed a client option as their own. Every command still accepts those options.
+        common = new["commands"]["quartermaster"][surface.CLIENT]
+        for details in new["commands"].values():
+            details["Options"] = {**common, **details.get("Options", {})}
     for part in ("commands", "settings", "metrics"):
         for name, details in old[part].items():
             verdict.judge(f"{part}: {name}", surface.lost({name: details}, new[part]))
 
-    before, after = surface.loosened(old["openapi"]), surface.loosened(new["openapi"])
-    surface.correct_parameter_types(before)
-    after = surface.inlined(after, before)
+    before, after = old["openapi"], new["openapi"]
+    if release in exceptions.ONE_OF:
+        before, after = surface.loosened(before), surface.loosened(after)
+    if release in exceptions.PARAMETER_TYPES:
+        surface.correct_parameter_types(before)
+    if release in exceptions.UNNAMED_VARIANTS:
+        after = surface.inlined(after, before)
     verdict.judge("openapi: requests need no more than before", surface.new_requirements(before, after))
-    verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
+    verdict.judge("openapi: schemas", surface.lost_schemas(before, after, release))
     for path, methods in before["paths"].items():
         verdict.judge(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
 
@@ -341,11 +327,34 @@ def print_verdict(verdict: Verdict) -> None:
         raise SystemExit(1)
 
 
-def main(binary: Path, releases: list[Path]) -> None:
+def check_in_worker(binary: Path, directory: Path, ports: range) -> Verdict:
+    # A port looks free while its node restarts, so concurrent checks must not choose from the same ones.
+    local.PORTS = ports
     verdict = Verdict()
+    verdict.subject = f"{directory.name}: "
+    try:
+        check(verdict, binary, directory)
+    except Problem as problem:
+        verdict.judge("the check cannot continue", [problem])
+    return verdict
+
+
+def main(binary: Path, releases: list[Path]) -> None:
     for directory in releases:
         if not (directory / "answers.json").is_file():
             raise Problem(f"{directory} is not a fixture")
-        verdict.subject = f"{directory.name}: "
-        check(verdict, binary, directory)
-    print_verdict(verdict)
+
+    # The newest releases have the most checks, so they start first.
+    releases = sorted(releases, key=version_of, reverse=True)
+    tasks = [(binary, directory, local.PORTS[number :: len(releases)]) for number, directory in enumerate(releases)]
+    workers = min(len(tasks), RELEASES_PER_CORE * len(os.sched_getaffinity(0)))
+
+    total = Verdict()
+    # Forked workers inherit the handler for SIGTERM, so they stop their nodes if the pool is terminated.
+    with multiprocessing.get_context("fork").Pool(workers) as pool:
+        for verdict in pool.starmap(check_in_worker, tasks, chunksize=1):
+            total.passed += verdict.passed
+            total.failures += verdict.failures
+        pool.close()
+        pool.join()
+    print_verdict(total)

@@ -4,11 +4,10 @@ import json
 import re
 from typing import Any, NamedTuple
 
+from released import exceptions
 from released.compare import VARIES
 from released.questions import Question
-
-CORRECTED_RELEASES = ("f014c14", "35f2d7e", "7a7d9ae")
-"""Later releases already include the corrections of responses and metrics."""
+from released.versions import Version
 
 NO_LOSS = ("license This year (", "license Ends on the third day (", "License Splunk Enterprise Download Trial (")
 """The licenses whose expiry reduces nothing, because another license has taken over or their group is not active."""
@@ -32,20 +31,23 @@ class EarlyDays(NamedTuple):
 
 
 EARLY_DAYS = {
-    "1158ab4": EarlyDays(6, {"p50": 66_102_441, "p90": 67_135_921}),
-    "4e5e9b6": EarlyDays(4, {"p50": 66_102_441}),
-    "2e28e24": EarlyDays(4, {"p50": 66_106_442}),
+    (0, 4): EarlyDays(6, {"p50": 66_102_441, "p90": 67_135_921}),
+    (0, 5): EarlyDays(4, {"p50": 66_102_441}),
+    (0, 6): EarlyDays(4, {"p50": 66_106_442}),
 }
 CSV_COLUMNS = {"p50": 14, "p90": 15, "idle_days": 20}
 
 SILENT_SLAVES = {
-    "1158ab4": ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
-    "4e5e9b6": ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
-    "2e28e24": ("6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    (0, 4): ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    (0, 5): ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    (0, 6): ("6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
 }
 """The slaves of each fixture that had stopped reporting days before it was recorded."""
 
 MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ is missing, so (the volume may be too low|demand may have been higher)\.")
+
+PROSE_HEADINGS = ("Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags")
+"""Parts of released help texts with lines that only look like flags."""
 
 REWORDED_ERRORS = {
     r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
@@ -67,22 +69,67 @@ REWORDED_ERRORS = {
 """Our own sentences in the vendors' error formats. All other text in those formats must stay as it was recorded."""
 
 
-def corrected(recorded: Question) -> Question:
+def corrected(recorded: Question, release: Version) -> Question:
     """Returns a recorded request with the response that is expected today."""
-    # The first release was built without a revision, but a package reports one.
-    recorded = json.loads(re.sub(r'("(?:build_)?hash": )"unknown"', rf'\1"{VARIES}"', json.dumps(recorded)))
+    if release in exceptions.PEAK_DEMAND:
+        correct_demand(recorded)
+    if release in exceptions.SIGNING_ADVICE:
+        add_signing_advice(recorded)
+    if release in exceptions.SKIPPED_DAYS:
+        correct_accounting(recorded)
+    if release in exceptions.ATTENTION_ITEMS:
+        correct_attention(recorded, release)
+    if release in exceptions.EARLY_DAYS:
+        correct_idle_days(recorded, release)
+    if release in exceptions.OLD_AGENTS:
+        add_old_agents(recorded)
+    if release in exceptions.UNKNOWN_REVISION:
+        mask_unknown_revision(recorded)
+    if release in exceptions.REWORDED_VENDOR_ERRORS:
+        reword_errors(recorded)
+    if release in exceptions.SOURCE_LICENSES:
+        recorded = with_corrected_sources(recorded)
+    if release in exceptions.EXPIRY_MESSAGES:
+        recorded = with_corrected_messages(recorded)
+    return recorded
 
+
+def correct_surface(promised: dict[str, Any], release: Version) -> None:
+    """Removes what a release's recorded surface no longer promises."""
+    correct_defaults(promised["commands"], release)
+    if release in exceptions.RENEWED_LICENSE_METRIC:
+        correct_metrics(promised["metrics"])
+    if release in exceptions.PROSE_AS_FLAGS:
+        for details in promised["commands"].values():
+            for heading in PROSE_HEADINGS:
+                details.pop(heading, None)
+
+
+def mask_unknown_revision(recorded: Question) -> None:
+    """Masks the revision of a release that was built without one, because a package reports one."""
+    text = json.dumps(recorded["answer"])
+    recorded["answer"] = json.loads(re.sub(r'("(?:build_)?hash": )"unknown"', rf'\1"{VARIES}"', text))
+
+
+def reword_errors(recorded: Question) -> None:
     if recorded["status"] >= 400:
         text = json.dumps(recorded["answer"])
         for old, new in REWORDED_ERRORS.items():
             text = re.sub(old, new, text)
-        recorded = {**recorded, "answer": json.loads(text)}
+        recorded["answer"] = json.loads(text)
+
+
+def with_corrected_sources(recorded: Question) -> Question:
     if recorded["path"] in ("/api/v1/sources", "/api/v1/sources/splunk-1"):
         # The license "This year" was renewed early, so its expiry lowered no limit.
         old, new = '"next_expiry": "2026-03-18T22:59:59.000Z"', '"next_expiry": "2026-03-20T11:00:00.000Z"'
         return {**recorded, "answer": json.loads(json.dumps(recorded["answer"]).replace(old, new))}
     if recorded["path"] == "/api/v1/source-licenses" and recorded["status"] == 200:
         return {**recorded, "answer": unshared(recorded["answer"])}
+    return recorded
+
+
+def with_corrected_messages(recorded: Question) -> Question:
     if not re.search("/(messages|forecast)", recorded["path"]):
         return recorded
     response = recorded["answer"]
@@ -117,15 +164,18 @@ def correct_metrics(metrics: dict[str, Any]) -> None:
         labels["label"].remove("This year")
 
 
-def correct_defaults(commands: dict[str, Any]) -> None:
+def correct_defaults(commands: dict[str, Any], release: Version) -> None:
     """Removes the defaults that are no longer one fixed value."""
     # These billed old logs on the current day, and stopped jobs that the vendor's server still licensed.
-    commands.get("quartermaster agent", {}).get("Agent settings", {}).get("--existing", {}).pop("default", None)
-    commands.get("quartermaster seat run", {}).get("Options", {}).get("--on-loss", {}).pop("default", None)
+    if release in exceptions.EXISTING_DEFAULT:
+        commands.get("quartermaster agent", {}).get("Agent settings", {}).get("--existing", {}).pop("default", None)
+    if release in exceptions.ON_LOSS_DEFAULT:
+        commands.get("quartermaster seat run", {}).get("Options", {}).get("--on-loss", {}).pop("default", None)
 
-    # The connection limits of versions up to 0.4 now follow the limit on open files.
-    for flag in ("--connections", "--connections-per-address"):
-        commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
+    # The connection limits now follow the limit on open files.
+    if release in exceptions.CONNECTION_DEFAULTS:
+        for flag in ("--connections", "--connections-per-address"):
+            commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
 def correct_accounting(recorded: Question) -> None:
@@ -161,14 +211,14 @@ def add_old_agents(recorded: Question) -> None:
         recorded["answer"]["items"].append({"kind": "old_agents"})
 
 
-def correct_attention(recorded: Question, release: str) -> None:
+def correct_attention(recorded: Question, release: Version) -> None:
     """Updates the amounts in items and the summary that did not count its seat types, and adds the silent slaves."""
     if recorded["path"] != "/api/v1/attention" or recorded["status"] != 200:
         return
 
     items = recorded["answer"]["items"]
     omitted = 1
-    if release == "2e28e24":
+    if release == (0, 6):
         # The bound type `burst`, which has a queue, now takes one of the three places of its kind.
         items[:] = [item for item in items if (item["kind"], item["name"]) != ("no_seat_free", "workstation")]
         omitted = 2
@@ -192,7 +242,7 @@ def without_missing_data(response: Any) -> Any:
     return MISSING_DATA.sub("", response) if isinstance(response, str) else response
 
 
-def correct_idle_days(recorded: Question, release: str) -> None:
+def correct_idle_days(recorded: Question, release: Version) -> None:
     """Leaves out the days before a stack existed, which were counted as idle and observed."""
     if not recorded["path"].startswith("/api/v1/renewals?") or recorded["status"] != 200:
         return

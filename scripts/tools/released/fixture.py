@@ -13,7 +13,20 @@ from testkit.clock import CLOCK_FORMAT, Clock, parse_clock
 from testkit.node import Node, is_at_least, is_first_release
 from testkit.process import Daemon, run
 
-from released import backlog_agent, history, identities, pair, prelude, questions, rules_8, rules_9, rules_10, user_files
+from released import (
+    backlog_agent,
+    former_id,
+    history,
+    identities,
+    pair,
+    prelude,
+    questions,
+    rules_8,
+    rules_9,
+    rules_10,
+    rules_11,
+    user_files,
+)
 
 BEGIN = parse_clock("2026-03-26 10:00:00")
 """The start of the history. It is chosen to include the day that has only 23 hours in Europe/Berlin."""
@@ -144,6 +157,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
 
     has_rules_9 = is_at_least(node.binary, (0, 5))
     has_rules_10 = is_at_least(node.binary, (0, 6))
+    has_rules_11 = is_at_least(node.binary, (0, 7))
     agent = None
     try:
         node.start()
@@ -166,6 +180,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
                 rules_9.live(client, number)
             if has_rules_10:
                 rules_10.live(client, number)
+            if has_rules_11:
+                rules_11.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -174,7 +190,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
         client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", watched_bytes(home / "agent"))
 
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
-        requests = rules_10.finish(client) if has_rules_10 else []
+        requests = rules_11.finish(client) if has_rules_11 else []
+        requests += rules_10.finish(client) if has_rules_10 else []
         requests += rules_9.finish(client) if has_rules_9 else []
         requests += rules_8.finish(client) if has_rules_8 else []
         if not is_first:
@@ -190,6 +207,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
             user_files.outage(client)
         if has_rules_10:
             backlog_agent.outage(client)
+        if has_rules_11:
+            former_id.outage(client)
     finally:
         node.stop()
         if agent:

@@ -5,6 +5,7 @@ retention, saved peer addresses, and a data directory that a peer has rejected.
 """
 
 import json
+import re
 import shutil
 from contextlib import ExitStack
 from pathlib import Path
@@ -15,10 +16,11 @@ from testkit.clock import Clock, parse_clock
 from testkit.node import Node, is_at_least
 from testkit.process import run
 
-from released import prelude, rules_9
+from released import exceptions, prelude, rules_9
 from released.compare import differences, without_wording
 from released.corrections import without_missing_data
 from released.user_files import Expect
+from released.versions import Version
 
 FOLDER = "pair"
 STATEMENT = "/api/v1/statement?from=2026-03-10&to=2026-03-10&cost=100"
@@ -75,6 +77,23 @@ def wait_for_file(file: Path) -> None:
     wait_until(f"{file.name} is written", file.exists)
 
 
+def break_resolver(clock: Clock, home: Path) -> None:
+    """Makes every name lookup fail in the processes that start with this clock from now on."""
+    library = home / "resolver.so"
+    run("cc", "-shared", "-fPIC", "-xc", "-o", library, "-", stdin=FAILING_RESOLVER)
+    clock.environment["LD_PRELOAD"] += f":{library}"
+
+
+def announce_moves(client: Client, nodes: list[Node]) -> None:
+    """Announces addresses to which the nodes never move, so that only peers.toml has the ones that work (since 0.7)."""
+    break_resolver(client.clock, client.home.parent)
+    for node in nodes:
+        node.stop()
+        node.start()
+    for number in range(1, len(nodes) + 1):
+        client.command(0, "cluster", "update", number, "--peer", f"n{number}.invalid:8090")
+
+
 def make(binary: Path, home: Path) -> None:
     folder = home / FOLDER
     folder.mkdir()
@@ -102,6 +121,9 @@ def make(binary: Path, home: Path) -> None:
         for node in (first, second):
             wait_for_file(node.data / "addresses.toml")
 
+        if is_at_least(binary, (0, 7)):
+            announce_moves(client, [first, second])
+
         # Roll the first node's disk back to the time when it was the only voter.
         first.stop()
         first.data = folder / "rejected"
@@ -123,33 +145,43 @@ def check_conflict(expect: Expect, node: Node) -> None:
     node.stop()
 
 
-def check_statement(expect: Expect, client: Client) -> None:
+def check_statement(expect: Expect, client: Client, release: Version) -> None:
     for file in client.home.glob("*.json"):
         released = json.loads(file.read_text(encoding="utf-8"))
-        current = without_missing_data(client.call(200, "GET", STATEMENTS[file.name]))
-        changes = differences(without_wording(released), without_wording(current))
-        expect(f"changes in {file.name} of an archived day", [], list(changes))
+        current = client.call(200, "GET", STATEMENTS[file.name])
+        if release in exceptions.MISSING_DATA:
+            current = without_missing_data(current)
+        if release in exceptions.WORDING:
+            released, current = without_wording(released), without_wording(current)
+        expect(f"changes in {file.name} of an archived day", [], list(differences(released, current)))
 
     statement = client.call(200, "GET", STATEMENT)
     costs = {pool["name"]: pool["cost_cents"] for pool in statement["pools"] if pool["used_bytes"]}
     expect("the costs of an archived day", {"kept": 7500, "deleted": 2500}, costs)
 
 
-def check(expect: Expect, binary: Path, home: Path) -> None:
+def move_saved_port(node: Node, peer: Node) -> None:
+    """Replaces the peer's port in the release's peers.toml with the one on which it listens now."""
+    file = node.data / "peers.toml"
+    file.write_text(re.sub(r"localhost:\d+", peer_name(peer), file.read_text(encoding="utf-8")), encoding="utf-8")
+
+
+def check(expect: Expect, binary: Path, home: Path, release: Version) -> None:
     folder = home / FOLDER
     clock = Clock(home / "pair.clock", parse_clock("2026-03-17 08:05:00"))
-    library = home / "resolver.so"
-    run("cc", "-shared", "-fPIC", "-xc", "-o", library, "-", stdin=FAILING_RESOLVER)
-    clock.environment["LD_PRELOAD"] += f":{library}"
+    break_resolver(clock, home)
 
     with ExitStack() as stack:
         check_conflict(expect, create_node(stack, binary, folder / "rejected", clock))
 
         # Every lookup fails, so the nodes only get a quorum if they read the release's addresses.toml.
         nodes = [create_node(stack, binary, folder / name, clock) for name in ("n1", "n2")]
-        for node in nodes:
-            node.flags = tuple(f"--peer-address={number}={peer_name(peer)}" for number, peer in enumerate(nodes, 1))
+        for node, other in zip(nodes, reversed(nodes), strict=True):
+            if release >= (0, 7):
+                move_saved_port(node, other)
+            else:
+                node.flags = tuple(f"--peer-address={number}={peer_name(peer)}" for number, peer in enumerate(nodes, 1))
             node.spawn()
         for node in nodes:
             node.wait_until_ready()
-            check_statement(expect, Client(node, folder))
+            check_statement(expect, Client(node, folder), release)

@@ -6,6 +6,7 @@ from released import backlog_agent, late_usage, short_leases
 from released.questions import Question, question
 from released.rules_8 import PERIOD
 from released.user_files import Expect
+from released.versions import Version
 
 
 def live(client: Client, day: int) -> None:
@@ -35,11 +36,11 @@ def finish(client: Client) -> list[Question]:
     return [question(f"/api/v1/{path}") for path in paths]
 
 
-def check(expect: Expect, client: Client) -> None:
+def check(expect: Expect, client: Client, release: Version) -> None:
     """Checks that the release's state still determines the outcome of new requests."""
     late_usage.check(expect, client)
     short_leases.check(expect, client)
-    backlog_agent.check(expect, client)
+    backlog_agent.check(expect, client, release)
 
     # Without the release's key, the repetition would be a duplicate, and so would the different report.
     expect("a report that is repeated with its key", ["accepted"], send_keyed_report(client, 200, 1))

@@ -10,7 +10,9 @@ from typing import Any
 from testkit.checks import Problem
 from testkit.process import run
 
+from released import exceptions
 from released.compare import ABSENT, Difference, is_same
+from released.versions import Version
 
 ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
@@ -22,8 +24,6 @@ OPEN_LABELS = {"license", "stack", "pool", "owner", "product", "node", "cluster"
 """The labels whose values are names of objects. All other labels have a fixed set of values."""
 PROSE = {"description", "summary", "title", "example", "examples", "version"}
 """The keys of the OpenAPI document whose values are only meant for people, and may change."""
-PROSE |= {"Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags"}
-"""Parts of released help texts with lines that only look like flags."""
 
 
 def sections(text: str) -> dict[str, list[list[str]]]:
@@ -127,10 +127,6 @@ def metrics(text: str) -> dict[str, Any]:
     return dict(sorted(found.items()))
 
 
-INCORRECT_SCHEMAS = {"UsageRequest"}
-"""The schemas that a release published, although it rejected requests that followed them."""
-
-
 def loosened(document: dict[str, Any]) -> dict[str, Any]:
     """Replaces `oneOf` with `anyOf`, because both tell a client that a value has one of several forms."""
     return dict(json.loads(json.dumps(document).replace('"oneOf":', '"anyOf":')))
@@ -217,11 +213,12 @@ def request_schemas(document: dict[str, Any]) -> set[str]:
     return found
 
 
-def lost_schemas(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
+def lost_schemas(old: dict[str, Any], new: dict[str, Any], release: Version) -> Iterator[Difference]:
     """Yields what the schemas have lost. A required field may become optional in a request, but not in a response."""
     requests = request_schemas(old)
     for name, schema in old["components"]["schemas"].items():
-        if name in INCORRECT_SCHEMAS:
+        if name == "UsageRequest" and release in exceptions.USAGE_REQUEST_SCHEMA:
+            # The release itself rejected the requests that followed this schema.
             continue
         kept = {key: value for key, value in schema.items() if key != "required" or name not in requests}
         yield from lost({name: kept}, new["components"]["schemas"])

@@ -6,8 +6,9 @@ While both builds run, each transfers leadership to the other and is elected wit
 while a node is killed, and the released build must refuse to start. Since 0.6, its `backup save` must still keep a backup.
 
 Each release is upgraded directly. Since 0.3, so is a cluster that has formed from prepared files. As soon as the cluster has
-rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules, and under rules 10 also
-backlogs and short leases. Since 0.5, each build also catches up from an incremental snapshot of the other.
+rules 9, every step also uses gates, adjustments, bound seats and the other writes of those rules. Rules 10 add backlogs and
+short leases, and rules 11 a fair queue with limits, and notices. Since 0.5, each build also catches up from
+an incremental snapshot of the other.
 
 Without --old, scripts/soak uses the binaries in the directory QM_RELEASES, and builds those that are missing.
 """
@@ -47,8 +48,6 @@ HAND_OVER_TRIES = 3
 """On a busy machine, an election can interrupt a transfer of leadership."""
 FINALIZE_SECONDS = 90.0
 REFUSE_SECONDS = 30.0
-REFUSALS = ("needs_a_quartermaster_that_knows_rules", "install the newer build")
-"""The errors with which version 0.1 and later versions reject a directory that has newer rules."""
 VICTIMS = ("follower", "leader")
 FORMED_BY = {"both": (False, True), "tickets": (False,), "prepared": (True,)}
 """For each choice of --formed-by, whether its clusters form from prepared files."""
@@ -270,7 +269,8 @@ class Upgrade:
         result = run(*node.command_line(), check=False, timeout=REFUSE_SECONDS)
 
         output = result.stdout + result.stderr
-        if result.returncode == 0 or not any(refusal in output for refusal in REFUSALS):
+        refusal = "install the newer build" if is_at_least(self.old, (0, 2)) else "needs_a_quartermaster_that_knows_rules"
+        if result.returncode == 0 or refusal not in output:
             raise Problem(f"the old build exited with {result.returncode} and does not say why: {output}")
         say(f"the old build refuses {node.name}'s directory: {output.strip().splitlines()[-1]}")
 

@@ -4,7 +4,7 @@ from testkit.checks import expect_equal
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
 
-from released import access, gates, late_usage, rules_9, short_leases, surveys
+from released import access, gates, late_usage, rules_9, shared_queue, short_leases, surveys
 
 SHARED_EPOCHS = 6
 """More epochs than a slave could have open before rules 10."""
@@ -15,6 +15,7 @@ class Workload:
         self.cluster = cluster
         self.rounds = 0
         self.has_waiting_jobs = False
+        self.queue_credentials: dict[str, dict[str, str]] = {}
 
         client = self.client(cluster.members[0])
         client.call(200, "PUT", "/api/v1/user-groups/web-team", {})
@@ -66,6 +67,7 @@ class Workload:
             self.run_short_jobs(client)
         if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 11:
             self.share_queue(client)
+            self.take_turns(client)
             self.report_gap(client)
             # The state then remembers which API token has obtained a seat token.
             client.call(201, "POST", f"/api/v1/sessions/{self.long_job}/claim")
@@ -97,6 +99,17 @@ class Workload:
         client.call(200, "PATCH", "/api/v1/seats/hpc", {"order": "fair"})
         client.call(200, "PUT", "/api/v1/seats/hpc/limits/user:nightly", {"tokens": self.rounds})
         client.call(200, "POST", "/api/v1/users/nightly/cancel-waiting", {})
+
+    def take_turns(self, client: Client) -> None:
+        """Serves the fair queue that the previous round has left, and leaves a new one during the next step."""
+        if self.queue_credentials:
+            client.credentials.update(self.queue_credentials)
+            shared_queue.check_order(lambda what, expected, found: expect_equal(found, expected, what), client)
+            shared_queue.clear(client)
+        else:
+            shared_queue.make(client)
+            self.queue_credentials = {user: client.credentials[user] for user in shared_queue.USERS}
+        shared_queue.finish(client)
 
     def report_gap(self, client: Client) -> None:
         """Stores a notice, so that checkpoints and backups have one."""

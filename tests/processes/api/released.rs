@@ -11,6 +11,9 @@ mod fourth;
 #[path = "../../released/35f2d7e/client.rs"]
 mod second;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
+#[path = "../../released/824fac44/client.rs"]
+mod seventh;
+#[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../../released/2e28e24/client.rs"]
 mod sixth;
 #[path = "../../released/7a7d9ae/client.rs"]
@@ -35,4 +38,5 @@ fn the_programs_of_all_releases_run() {
     let licenses = ["1GB", "2GB"].map(|quota| cluster.signed_license(quota));
     runtime.block_on(fifth::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
     runtime.block_on(sixth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+    runtime.block_on(seventh::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
 }

@@ -8,7 +8,7 @@ use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10};
+use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_testkit::Command;
 
@@ -80,6 +80,12 @@ async fn the_fifth_releases_log_is_decided_again_record_by_record() {
 async fn the_sixth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("2e28e24", RULES_10, 1060, "d7c2dd30db269f74c9d4ee80d6e031f19d5c59932ca7e14f362a627349d9f2af").await;
+}
+
+#[tokio::test]
+async fn the_seventh_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("824fac44", RULES_11, 1107, "24f38d4fafb3b1eb0a068fc6ab11aa3f1b2813f8264fbd7148d7c6004ae2fcd7").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.

@@ -1,0 +1,53 @@
+"""The exceptions to an exact comparison with a release, and the releases to which each applies.
+
+An exception could hide a regression in a release that does not need it. Every range therefore has an end, and a new release
+starts without any exceptions.
+"""
+
+from dataclasses import dataclass
+
+from released.versions import Version
+
+
+@dataclass
+class Releases:
+    """A range of releases, including both ends."""
+
+    first: Version
+    last: Version
+
+    def __contains__(self, release: Version) -> bool:
+        return self.first <= release <= self.last
+
+
+# Recorded responses that corrections.py updates.
+UNKNOWN_REVISION = Releases((0, 1), (0, 1))
+REWORDED_VENDOR_ERRORS = Releases((0, 1), (0, 3))
+SOURCE_LICENSES = Releases((0, 3), (0, 3))
+EXPIRY_MESSAGES = Releases((0, 1), (0, 2))
+SIGNING_ADVICE = Releases((0, 1), (0, 6))
+SKIPPED_DAYS = Releases((0, 3), (0, 4))
+OLD_AGENTS = Releases((0, 4), (0, 4))
+PEAK_DEMAND = Releases((0, 5), (0, 5))
+ATTENTION_ITEMS = Releases((0, 4), (0, 6))
+EARLY_DAYS = Releases((0, 4), (0, 6))
+
+# Parts of responses that are not compared.
+WORDING = Releases((0, 1), (0, 6))
+MISSING_DATA = Releases((0, 4), (0, 6))
+ATTENTION_ORDER = Releases((0, 4), (0, 6))
+APPENDED_COLUMNS = Releases((0, 4), (0, 6))
+
+# Commands and metrics.
+EXISTING_DEFAULT = Releases((0, 2), (0, 5))
+ON_LOSS_DEFAULT = Releases((0, 3), (0, 5))
+CONNECTION_DEFAULTS = Releases((0, 1), (0, 4))
+OWN_CLIENT_OPTIONS = Releases((0, 1), (0, 1))
+PROSE_AS_FLAGS = Releases((0, 1), (0, 3))
+RENEWED_LICENSE_METRIC = Releases((0, 3), (0, 3))
+
+# The OpenAPI document.
+ONE_OF = Releases((0, 1), (0, 1))
+PARAMETER_TYPES = Releases((0, 1), (0, 4))
+UNNAMED_VARIANTS = Releases((0, 1), (0, 4))
+USAGE_REQUEST_SCHEMA = Releases((0, 1), (0, 1))
