@@ -29,7 +29,9 @@ def library_source(number: int) -> str:
 
 
 FILES = {
-    "Cargo.toml": manifest("program", '[workspace]\n[dependencies]\nprovider.path = "crates/rocksdb"\nlibrocksdb-sys.path = "sys"'),
+    "Cargo.toml": manifest(
+        "program", '[workspace]\n[dependencies]\nprovider.path = "crates/rocksdb"\nlibrocksdb-sys.path = "sys"'
+    ),
     "src/main.rs": 'fn main() { println!("{}", librocksdb_sys::origin()); }',
     "crates/rocksdb/Cargo.toml": manifest(
         "provider",
