@@ -41,7 +41,7 @@ enum Token {
     /// `[…]`
     Class {
         negated: bool,
-        ranges: Vec<RangeInclusive<u8>>,
+        ranges: Vec<RangeInclusive<char>>,
     },
 }
 
@@ -198,7 +198,7 @@ fn tokens(text: &str) -> Vec<Token> {
                 at += 1;
                 Token::Byte(bytes[at])
             }
-            b'[' => match class(&bytes[at..]) {
+            b'[' => match class(&text[at..]) {
                 Some((length, class)) => {
                     at += length - 1;
                     class
@@ -214,53 +214,57 @@ fn tokens(text: &str) -> Vec<Token> {
 }
 
 /// Returns the class at the beginning of `text`, and its length, or `None` if it does not end.
-fn class(text: &[u8]) -> Option<(usize, Token)> {
-    let negated = matches!(text.get(1), Some(b'!' | b'^'));
+fn class(text: &str) -> Option<(usize, Token)> {
+    let negated = text[1..].starts_with(['!', '^']);
     let first = if negated { 2 } else { 1 };
     let mut at = first;
     let mut ranges = Vec::new();
 
     loop {
-        let byte = *text.get(at)?;
+        let mut characters = text[at..].chars();
+        let start = characters.next()?;
         // A `]` in the first position is a member of the class.
-        if byte == b']' && at > first {
+        if start == ']' && at > first {
             return Some((at + 1, Token::Class { negated, ranges }));
         }
 
         if let Some((length, named)) = named_class(&text[at..]) {
             ranges.extend(named);
             at += length;
-        } else if text.get(at + 1) == Some(&b'-') && text.get(at + 2).is_some_and(|end| *end != b']') {
-            ranges.push(byte..=text[at + 2]);
-            at += 3;
+        } else if characters.next() == Some('-')
+            && let Some(end) = characters.next()
+            && end != ']'
+        {
+            ranges.push(start..=end);
+            at += start.len_utf8() + 1 + end.len_utf8();
         } else {
-            ranges.push(byte..=byte);
-            at += 1;
+            ranges.push(start..=start);
+            at += start.len_utf8();
         }
     }
 }
 
 /// Returns a class such as `[:digit:]`, and its length.
-fn named_class(text: &[u8]) -> Option<(usize, Vec<RangeInclusive<u8>>)> {
-    let digit = b'0'..=b'9';
-    let lower = b'a'..=b'z';
-    let upper = b'A'..=b'Z';
+fn named_class(text: &str) -> Option<(usize, Vec<RangeInclusive<char>>)> {
+    let digit = '0'..='9';
+    let lower = 'a'..='z';
+    let upper = 'A'..='Z';
     let classes = [
         ("[:digit:]", vec![digit.clone()]),
         ("[:lower:]", vec![lower.clone()]),
         ("[:upper:]", vec![upper.clone()]),
         ("[:alpha:]", vec![lower.clone(), upper.clone()]),
         ("[:alnum:]", vec![lower, upper, digit.clone()]),
-        ("[:xdigit:]", vec![digit, b'a'..=b'f', b'A'..=b'F']),
+        ("[:xdigit:]", vec![digit, 'a'..='f', 'A'..='F']),
     ];
-    classes.into_iter().find(|(name, _)| text.starts_with(name.as_bytes())).map(|(name, ranges)| (name.len(), ranges))
+    classes.into_iter().find(|(name, _)| text.starts_with(name)).map(|(name, ranges)| (name.len(), ranges))
 }
 
 /// Returns true if a name matches.
 ///
-/// A `*` first matches nothing. After a mismatch, the most recent `*` takes one more byte, and matching resumes behind
-/// it. For example, `*.log` fails on `a.b.log` while the star has 0, 1 or 2 bytes, and succeeds with 3. Earlier stars
-/// are never revisited, so the running time is at most proportional to the product of both lengths.
+/// A `*` first matches nothing. After a mismatch, the most recent `*` takes one more character, and matching resumes
+/// behind it. For example, `*.log` fails on `a.b.log` while the star has 0, 1 or 2 characters, and succeeds with 3.
+/// Earlier stars are never revisited, so the running time is at most proportional to the product of both lengths.
 fn matches(pattern: &[Token], name: &[u8]) -> bool {
     let mut pattern_at = 0;
     let mut name_at = 0;
@@ -277,7 +281,8 @@ fn matches(pattern: &[Token], name: &[u8]) -> bool {
             Some(Token::Byte(byte)) => (*byte == name[name_at]).then_some(1),
             Some(Token::Class { negated, ranges }) => {
                 let character = first_character(&name[name_at..]);
-                let is_member = character.iter().all(|byte| ranges.iter().any(|range| range.contains(byte)));
+                let decoded = str::from_utf8(character).ok().and_then(|text| text.chars().next());
+                let is_member = decoded.is_some_and(|decoded| ranges.iter().any(|range| range.contains(&decoded)));
                 (is_member != *negated).then_some(character.len())
             }
             None => None,
@@ -288,7 +293,7 @@ fn matches(pattern: &[Token], name: &[u8]) -> bool {
             name_at += length;
         } else if let Some((star_at, star_end)) = last_star {
             pattern_at = star_at + 1;
-            name_at = star_end + 1;
+            name_at = star_end + first_character(&name[star_end..]).len();
             last_star = Some((star_at, name_at));
         } else {
             return false;
@@ -321,6 +326,10 @@ mod tests {
             ("?.log", "\u{e4}.log", true),
             ("[!a-z].log", "\u{e4}.log", true),
             ("[\u{e4}\u{f6}].log", "\u{f6}.log", true),
+            ("[\u{430}-\u{44f}]*.log", "\u{431}\u{430}.log", true),
+            ("[\u{430}-\u{44f}]*.log", "\u{442}\u{435}.log", true),
+            ("[\u{e4}-\u{f6}].log", "\u{fc}.log", false),
+            ("*[!\u{e4}].log", "\u{e4}.log", false),
             ("??.log", "\u{e4}.log", false),
             ("*a*b*", "xxaxxbxx", true),
             ("*a*b*", "xxbxxaxx", false),
