@@ -20,7 +20,7 @@ pub(super) const CHUNK_BYTES: usize = 4 << 20;
 /// lines.
 const TAIL_BYTES: u64 = 1_024;
 /// Maximum distance over which an earlier line is searched for. Splunk rotates its log at 25 MB.
-const SEARCH_BYTES: u64 = 32 << 20;
+pub(super) const SEARCH_BYTES: u64 = 32 << 20;
 
 pub(super) struct LogFile {
     file: File,

@@ -20,7 +20,7 @@ use memchr::{memchr_iter, memrchr};
 use quartermaster_core::codec;
 
 use super::line::Line;
-use super::log_file::{CHUNK_BYTES, LogFile, id_of, trim_to_tail};
+use super::log_file::{CHUNK_BYTES, LogFile, SEARCH_BYTES, id_of, trim_to_tail};
 use super::sums::Sums;
 use crate::dating::FINAL_AGE_MS;
 use crate::spool::origin::Origin;
@@ -31,8 +31,8 @@ use crate::spool::state::{AgentState, LogId, LogPosition, Step};
 const MAX_SCAN_BYTES: u64 = 256 << 20;
 /// Maximum time by which a line may precede the previous one, since threads can log out of order.
 const JITTER_MS: u64 = 1_000;
-/// Maximum number of searches for a line per pass, so that an unsorted file cannot slow the pass down.
-const MAX_SEARCHES: u32 = 8;
+/// Maximum bytes that a pass searches for repeated lines, so that an unsorted file cannot slow it down.
+const MAX_SEARCHED_BYTES: u64 = 1 << 30;
 
 /// The rules for which lines of a file count.
 #[derive(Clone, Copy)]
@@ -85,7 +85,9 @@ pub(super) struct Reading<'a> {
     budget: u64,
     sums: Sums,
     bytes_read: u64,
-    searches: u32,
+    bytes_searched: u64,
+    /// The number of lines that were out of order, and were not searched for because of [`MAX_SEARCHED_BYTES`].
+    unsearched: u64,
     /// The offsets and lines of the logs that have changed.
     changed: BTreeMap<LogId, (u64, LineSummary)>,
     malformed: u64,
@@ -105,7 +107,8 @@ impl<'a> Reading<'a> {
             budget,
             sums: Sums::default(),
             bytes_read: 0,
-            searches: 0,
+            bytes_searched: 0,
+            unsearched: 0,
             changed: BTreeMap::new(),
             malformed: 0,
             redated: Tally::default(),
@@ -280,10 +283,7 @@ impl<'a> Reading<'a> {
     /// Handles a line that is earlier than the one before it. If the line begins a known log or occurs earlier in this
     /// file, old lines were appended, and must not count again. Otherwise, the master's clock was set back.
     fn handle_earlier_time(&mut self, cursor: &mut Cursor<'_>, line: UsageLine<'_>, raw: &[u8], offset: u64) {
-        self.searches += 1;
-        let is_repeated = self.position(id_of(raw)).is_some()
-            || (self.searches <= MAX_SEARCHES && cursor.file.has_before(line.text, offset));
-
+        let is_repeated = self.position(id_of(raw)).is_some() || self.occurs_before(cursor.file, line.text, offset);
         if is_repeated {
             self.retire(cursor.file.id, std::mem::take(&mut cursor.seen));
         } else if cursor.seen.turn_back(line) && cursor.was_new {
@@ -300,10 +300,26 @@ impl<'a> Reading<'a> {
         self.load_others(cursor, line.at_ms);
     }
 
+    /// Returns true if a file has this line before `offset`, unless the pass has searched too much already.
+    fn occurs_before(&mut self, file: &LogFile, line: &[u8], offset: u64) -> bool {
+        if self.bytes_searched >= MAX_SEARCHED_BYTES {
+            self.unsearched += 1;
+            return false;
+        }
+        self.bytes_searched += offset.min(SEARCH_BYTES);
+        file.has_before(line, offset)
+    }
+
     /// Logs what did not count as usual, and returns the steps for the spool.
     pub(super) fn finish(self) -> Vec<Step> {
         if self.malformed > 0 {
             tracing::error!(lines = self.malformed, "skipped malformed lines in license usage logs");
+        }
+        if self.unsearched > 0 {
+            tracing::warn!(
+                lines = self.unsearched,
+                "too many lines in license usage logs are out of order; if they repeat earlier ones, they count twice"
+            );
         }
         if self.redated.lines > 0 {
             let Tally { lines, bytes } = self.redated;

@@ -229,6 +229,24 @@ fn lines_count_after_the_masters_clock_was_set_back_and_of_another_master() {
 }
 
 #[test]
+fn repeated_lines_count_once_after_many_lines_that_are_out_of_order() {
+    for count in [50, 500] {
+        let mut fixture = fixture(Existing::Count);
+        let mut master = Master::new(1, 1, fixture.now_ms - 600 * MINUTE);
+        let mut lines = Vec::new();
+        for number in 0..count {
+            if number % 5 == 2 {
+                master.now_ms -= MINUTE + 3_000;
+            }
+            lines.push(master.minutes(1));
+        }
+
+        fixture.append(LOG, (lines.concat() + &lines[20..30].concat()).as_bytes());
+        assert_eq!(fixture.finish(), master.total(), "{count} lines");
+    }
+}
+
+#[test]
 fn a_first_line_without_a_time_hides_no_older_log() {
     let mut fixture = fixture(Existing::Count);
     let mut master = Master::new(1, 1, fixture.now_ms - 100 * MINUTE);
