@@ -38,6 +38,8 @@ use crate::spool::disk::Disk;
 
 /// Time that a stopping agent spends delivering its last reports. Undelivered reports stay in the spool.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The part of that time in which it may unpack archives. The others stay in their queue.
+const STOP_UNPACKING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between checks for a new credential while the cluster rejects the current one.
 const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of immediate retries with `once`. A refused report may need one for each remedy: submitting it for a
@@ -116,6 +118,11 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         })
     }
 
+    #[cfg(test)]
+    pub(crate) fn limit_unpacking(&self, limits: crate::scan::archives::Limits) {
+        self.meter.lock().limit_unpacking(limits);
+    }
+
     /// Measures and reports until `stop` completes, then does both once more.
     ///
     /// # Errors
@@ -149,8 +156,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         }
 
         let last_round = async {
+            let unpack_until = Instant::now() + STOP_UNPACKING_TIMEOUT;
             self.scrape_all().await?;
-            let delivered = self.count_all().await;
+            let delivered = self.count_all(Some(unpack_until)).await;
             if self.identity.ephemeral {
                 self.last_check_in().await?;
             }
@@ -160,7 +168,8 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             delivered
         };
         match timeout(STOP_TIMEOUT, last_round).await {
-            Ok(Ok(())) => tracing::info!("agent stopped; all reports were counted"),
+            Ok(Ok(MeasureResult::All)) => tracing::info!("agent stopped; all reports were counted"),
+            Ok(Ok(_)) => tracing::warn!("agent stopped; the remaining archives are counted after the next start"),
             Ok(Err(error)) => tracing::warn!(%error, "agent stopped; uncounted reports remain in the spool"),
             Err(_) => tracing::warn!("agent stopped; uncounted reports remain in the spool"),
         }
@@ -192,7 +201,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
     /// sends the notices about missing data.
     async fn count_once(&self) -> Result<(), AgentError> {
         let first_sequence = with_lock(&self.meter, |meter| meter.state().next).await?;
-        let delivered = self.count_all().await;
+        let delivered = self.count_all(None).await.map(drop);
 
         let is_idle =
             with_lock(&self.meter, move |meter| meter.is_slave && meter.state().next == first_sequence).await?;
@@ -203,17 +212,26 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         delivered
     }
 
-    /// Measures everything, and sends reports until the cluster has counted them all.
-    async fn count_all(&self) -> Result<(), AgentError> {
+    /// Measures everything, and sends reports until the cluster has counted them all. Returns `Unpacking` if archives
+    /// were left at `unpack_until`, and otherwise `All`.
+    async fn count_all(&self, unpack_until: Option<Instant>) -> Result<MeasureResult, AgentError> {
         if !self.measures && self.with_meter(|meter| Ok(meter.state().pending_bytes() == 0)).await? {
-            return Ok(());
+            return Ok(MeasureResult::All);
         }
 
         // A full spool pauses measuring, so measure again once its reports have been counted.
-        while self.measure().await? == MeasureResult::Full {
+        let mut measured = MeasureResult::Full;
+        while measured == MeasureResult::Full {
+            measured = self.measure().await?;
+            if measured == MeasureResult::Unpacking {
+                // The live logs are reported first. The archives are measured even if that fails, because rotation may
+                // delete them before the cluster is back.
+                let sent = self.send_all().await;
+                measured = self.measure_with_archives(unpack_until).await?;
+                sent?;
+            }
             self.send_all().await?;
         }
-        self.send_all().await?;
 
         // If there was nothing to send, an empty request shows whether the cluster was restored and has lost reports.
         if self.with_meter(|meter| Ok(!meter.has_answer && meter.has_reason_to_ask())).await? {
@@ -229,7 +247,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
                 }
             }
         }
-        Ok(())
+        Ok(measured)
     }
 
     /// Sends all pending reports and waits until the cluster has counted them.
@@ -260,10 +278,22 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             rounds.tick().await;
-            self.measure().await?;
+            self.measure_with_archives(None).await?;
         }
     }
 
+    /// Measures until no archive is left to unpack, or until the deadline.
+    async fn measure_with_archives(&self, deadline: Option<Instant>) -> Result<MeasureResult, AgentError> {
+        while deadline.is_none_or(|deadline| Instant::now() < deadline) {
+            let measured = self.measure().await?;
+            if measured != MeasureResult::Unpacking {
+                return Ok(measured);
+            }
+        }
+        Ok(MeasureResult::Unpacking)
+    }
+
+    /// Measures all plain files, and as much of the archives as those scans may unpack.
     async fn measure(&self) -> Result<MeasureResult, AgentError> {
         loop {
             let measured = self.with_meter(|meter| meter.measure(now_ms())).await?;

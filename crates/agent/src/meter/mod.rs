@@ -61,6 +61,8 @@ pub(crate) enum MeasureResult {
     All,
     /// There is more; measure again at once.
     More,
+    /// Only archives are left to measure. That can take minutes, so reports must not wait for it.
+    Unpacking,
     /// The spool is full; measuring waits until the cluster has counted some of it.
     Full,
 }
@@ -178,7 +180,10 @@ impl Meter {
         match committed {
             Ok(()) => {
                 self.tailer.end_scan(self.spool.state(), scan.is_complete, now_ms);
-                Ok(if scan.more || logs.more { MeasureResult::More } else { MeasureResult::All })
+                if !scan.is_complete || logs.more {
+                    return Ok(MeasureResult::More);
+                }
+                Ok(if scan.is_unpacking { MeasureResult::Unpacking } else { MeasureResult::All })
             }
             Err(error) => {
                 self.tailer.forget_observations();

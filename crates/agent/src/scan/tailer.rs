@@ -39,8 +39,8 @@ pub(crate) struct ScanOutcome {
     pub(crate) usage: Vec<Usage>,
     /// True if the size limit did not end the scan early.
     pub(crate) is_complete: bool,
-    /// True if the next scan should follow at once.
-    pub(crate) more: bool,
+    /// True if the next scan can continue with the archives at once.
+    pub(crate) is_unpacking: bool,
 }
 
 /// Scans the watched files repeatedly.
@@ -195,7 +195,7 @@ impl Tailer {
             let new_watches = self.watches.iter().filter(|watch| is_new(state, watch));
             steps.extend(new_watches.map(|watch| Step::Begun(watch.name.clone())));
         }
-        ScanOutcome { steps, usage, is_complete, more: !is_complete || is_unpacking }
+        ScanOutcome { steps, usage, is_complete, is_unpacking }
     }
 
     /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.

@@ -123,7 +123,7 @@ fn a_large_archive_is_read_once_and_does_not_delay_other_files() {
     fixture.append("app.log", &lines(1));
     fixture.restart();
     fixture.meter().limit_unpacking(Limits { per_archive: 1 << 20, per_scan: 100_000 });
-    assert_eq!(fixture.measure(), MeasureResult::More);
+    assert_eq!(fixture.measure(), MeasureResult::Unpacking);
     assert_eq!(fixture.state().pending_bytes(), 35);
 
     fixture.restart();

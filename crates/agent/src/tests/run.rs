@@ -1,9 +1,12 @@
 //! Tests of whole agents, with a server that answers for the simulated cluster.
 
 use std::fs;
+use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use parking_lot::Mutex;
 use quartermaster_client::{Client, ClientConfig, Report};
 use quartermaster_testkit::{MockRequest, MockServer, Reaction, Response, wait_for_async};
@@ -11,6 +14,7 @@ use serde::Deserialize;
 use tempfile::TempDir;
 
 use crate::config::{AgentSettings, WatchSettings};
+use crate::scan::archives::Limits;
 use crate::tests::fixture::{Counted, bytes, text};
 use crate::{Agent, AgentError};
 
@@ -103,5 +107,40 @@ async fn a_running_agent_resends_while_it_keeps_measuring() -> Result<(), AgentE
     });
     node.agent(&folder).run(all_counted).await?;
     assert_eq!(node.cluster.lock().bytes(), 123);
+    Ok(())
+}
+
+#[test]
+fn the_live_log_is_reported_before_a_large_archive() -> Result<(), AgentError> {
+    const ARCHIVE_BYTES: u64 = 3_000_000;
+    // With one thread for blocking work, the agent's loops take turns in a fixed order.
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_all().build().unwrap();
+    for mode in ["once", "stopping", "running"] {
+        let node = Node::start();
+        let folder = tempfile::tempdir().expect("a directory");
+        write(folder.path(), 100);
+        runtime.block_on(node.agent(&folder).once())?;
+
+        let mut text = fs::read(folder.path().join("a.log")).unwrap();
+        text.resize(ARCHIVE_BYTES as usize, b'x');
+        let mut archive =
+            GzEncoder::new(fs::File::create(folder.path().join("a.log.1.gz")).unwrap(), Compression::none());
+        archive.write_all(&text).and_then(|()| archive.finish()).unwrap();
+        fs::write(folder.path().join("a.log"), bytes(20)).unwrap();
+
+        let agent = node.agent(&folder);
+        agent.limit_unpacking(Limits { per_archive: ARCHIVE_BYTES, per_scan: 1 });
+        let has_report = || if node.cluster.lock().bytes() > 100 { Ok(()) } else { Err("no report".to_owned()) };
+        match mode {
+            "once" => runtime.block_on(agent.once())?,
+            "stopping" => runtime.block_on(agent.run(async {}))?,
+            _ => runtime.block_on(agent.run(wait_for_async("the first report", has_report)))?,
+        }
+
+        let cluster = node.cluster.lock();
+        let rows: Vec<u64> = cluster.accepted.iter().flat_map(|report| &report.rows).map(|row| row.bytes).collect();
+        assert_eq!(rows[..2], [100, 20], "{mode}");
+        assert_eq!(cluster.bytes(), ARCHIVE_BYTES + 20, "{mode}");
+    }
     Ok(())
 }
