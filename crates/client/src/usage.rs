@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use quartermaster_types::whole_number;
 use serde::{Deserialize, Serialize};
 
 use super::send::DetailedReply;
@@ -18,6 +19,7 @@ use super::{AnsweringCluster, Client, ClientError, LeftClusters, Reply, Request}
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
     /// The number of bytes.
+    #[serde(deserialize_with = "whole_number::required")]
     pub bytes: u64,
     /// The sourcetype of the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,6 +42,7 @@ pub struct Report {
     pub slave: String,
     /// A number that increases with each report within an epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "whole_number::optional")]
     pub sequence: Option<u64>,
     /// The slave's epoch. Start a new one if the sequence number is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -57,6 +60,7 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// Current levels by name, such as `ram_shards`. Unlike bytes, these describe what is in use at the moment.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    #[serde(deserialize_with = "whole_number::by_name")]
     pub levels: std::collections::BTreeMap<String, u64>,
 }
 

@@ -7,5 +7,6 @@ pub mod duration;
 mod log_format;
 pub mod quantity;
 pub mod text;
+pub mod whole_number;
 
 pub use log_format::LogFormat;

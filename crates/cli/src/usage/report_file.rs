@@ -112,6 +112,19 @@ mod tests {
     }
 
     #[test]
+    fn a_whole_number_can_be_written_as_a_float() {
+        let report = |number: &str| {
+            parse(&r#"{"slave":"a","sequence":N,"rows":[{"bytes":N}],"levels":{"shards":N}}"#.replace('N', number))
+        };
+        for number in ["12345.0", "1.2345e4"] {
+            assert_eq!(report(number).unwrap(), report("12345").unwrap());
+        }
+        for number in ["12345.5", "-1.0", "9007199254740993.0", "1e30"] {
+            assert!(report(number).is_err(), "{number}");
+        }
+    }
+
+    #[test]
     fn a_list_is_refused_beyond_the_limit_before_its_items_are_read() {
         let list = |count: usize| format!("[{}0]", "0,".repeat(count - 1));
         assert!(parse(&list(MAX_REPORTS)).unwrap_err().starts_with("report 1:"));

@@ -5,6 +5,7 @@ use std::fs;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_9};
 use quartermaster_simulation::Fault;
 use quartermaster_testkit::world::{DAY_MS, START};
+use quartermaster_types::api::Timestamp;
 use serde_json::{Value, json};
 
 use crate::books::day;
@@ -179,4 +180,17 @@ fn under_older_rules_logs_of_final_days_count_today_and_counters_are_set_aside()
         assert_eq!(site.hosts[0].status("set_aside_bytes"), 700);
         assert!(site.hosts[0].path.take_trace().iter().all(|sent| !sent.line.ends_with("/late")));
     }
+}
+
+#[test]
+fn a_script_can_report_floats_and_an_offset_without_a_colon() {
+    let site = site(NEWEST_RULES, host("web-1", Style::PLAIN));
+    // In UTC, this is still the previous day.
+    let time = Timestamp::from_millis(site.cluster.now_ms()).0.format("%Y-%m-%dT01:15:00+0130").to_string();
+    let report =
+        |sequence: f64| json!({"slave": "web-1", "sequence": sequence, "time": time, "rows": [{"bytes": 1_234.0}]});
+
+    site.ask("POST usage", report(1.0));
+    site.ask("POST usage", json!({"reports": [report(1.0), report(2.0)]}));
+    assert_eq!(site.bills().into_values().flatten().collect::<Vec<_>>(), [(day(START), 2_468)]);
 }

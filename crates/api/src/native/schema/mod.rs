@@ -45,12 +45,16 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, BadRequest> {
 #[error("{0:?} is not a timestamp with a time zone, such as 2026-11-22T05:00:00Z")]
 pub struct TimeError(String);
 
-/// Parses an RFC 3339 time with any offset. Times before 1970 become 1970.
+/// Parses an RFC 3339 time with any offset, which may lack its colon as in `date +%z`. Times before 1970 become 1970.
 ///
 /// # Errors
 /// Fails if the text is not an RFC 3339 time.
 pub fn moment(text: &str) -> Result<Moment, TimeError> {
-    let time = DateTime::parse_from_rfc3339(text).map_err(|_reason| TimeError(text.to_owned()))?;
+    let time = DateTime::parse_from_rfc3339(text).or_else(|error| {
+        let (start, minutes) = text.split_at_checked(text.len().saturating_sub(2)).ok_or(error)?;
+        DateTime::parse_from_rfc3339(&format!("{start}:{minutes}"))
+    });
+    let time = time.map_err(|_reason| TimeError(text.to_owned()))?;
     Ok(Moment(u64::try_from(time.timestamp_millis()).unwrap_or(0)))
 }
 

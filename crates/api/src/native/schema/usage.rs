@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use quartermaster_types::whole_number;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -52,6 +53,7 @@ pub struct Report {
     #[schema(value_type = String)]
     pub slave: InternedText,
     /// The report's sequence number, which increases with each report of an epoch.
+    #[serde(default, deserialize_with = "whole_number::optional")]
     pub sequence: Option<u64>,
     /// Identifies a series of sequence numbers. A slave starts a new epoch if it loses track of its last number.
     #[schema(value_type = Option<String>)]
@@ -68,6 +70,7 @@ pub struct Report {
     #[serde(default)]
     pub rows: Vec<Row>,
     /// Current gauge values by name, such as `{"ram_shards": 3}`.
+    #[serde(default, deserialize_with = "whole_number::by_name")]
     pub levels: Option<BTreeMap<String, u64>>,
 }
 
@@ -76,6 +79,7 @@ pub struct Report {
 #[serde(deny_unknown_fields)]
 pub struct Row {
     /// The number of bytes.
+    #[serde(deserialize_with = "whole_number::required")]
     pub bytes: u64,
     /// The type of the data, such as `syslog`.
     #[schema(value_type = Option<String>)]
