@@ -47,4 +47,4 @@ pub use scan::missing::{MissingData, MissingKind};
 pub use source::schedule::Schedule;
 pub use source::status::{flexnet, output as status_output, rlm};
 pub use source::{CheckedSource, check_sources};
-pub use status::{AgentStatus, GateStatus, MissingPath, PoolStatus, status};
+pub use status::{AgentStatus, GateStatus, IgnoredFile, MissingPath, PoolStatus, status};

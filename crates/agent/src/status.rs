@@ -12,7 +12,7 @@ use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
 use crate::machine::now_ms;
 use crate::meter::backlog::Backlog;
-use crate::scan::missing::{MissingData, MissingKind, MissingList};
+use crate::scan::missing::{IGNORED_PROBLEM, IGNORED_REMEDY, MissingData, MissingKind, MissingList};
 use crate::spool;
 use crate::spool::disk::Disk;
 use crate::spool::kept::RetainedReports;
@@ -58,6 +58,19 @@ pub struct AgentStatus {
     pub counters: Vec<CounterStatus>,
     /// The watched paths whose usage is not counted.
     pub missing_data: Vec<MissingPath>,
+    /// The growing files that are named like rotated logs, but are not counted.
+    pub ignored_files: Vec<IgnoredFile>,
+}
+
+/// A growing file that the agent has decided not to count.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct IgnoredFile {
+    /// The file.
+    pub path: String,
+    /// The reason.
+    pub problem: &'static str,
+    /// What an operator can do.
+    pub remedy: &'static str,
 }
 
 /// A watched path whose usage is not counted.
@@ -145,7 +158,13 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
 
     let counters = disk.read(counter::STATUS_FILE).ok().flatten().unwrap_or_default();
     let left_out_bytes = Backlog::open(disk.clone()).left_out_bytes();
-    let missing_data = MissingList::open(&disk).all().into_iter().map(MissingPath::new).collect();
+    let missing = MissingList::open(&disk);
+    let ignored_files = missing.ignored().map(|path| IgnoredFile {
+        path: path.to_string_lossy().into_owned(),
+        problem: IGNORED_PROBLEM,
+        remedy: IGNORED_REMEDY,
+    });
+    let missing_data = missing.all().into_iter().map(MissingPath::new).collect();
     // The size limit and the resending position do not affect the totals, so both are 0.
     let (kept_reports, kept_bytes) = RetainedReports::open(disk, 0, 0).totals();
 
@@ -157,6 +176,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         gate_problem: record.file_problem.clone().or_else(|| record.command_problem.clone()),
         counters: serde_json::from_slice(&counters).unwrap_or_default(),
         missing_data,
+        ignored_files: ignored_files.collect(),
         kept_reports,
         kept_bytes,
         next_sequence: state.next,

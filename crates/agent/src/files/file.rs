@@ -128,6 +128,11 @@ impl Stamp {
         millis(self.changed)
     }
 
+    /// Returns true if the file has kept the modification time of another one, as it does after `gzip` or `gunzip`.
+    pub(crate) fn has_inherited_time(&self) -> bool {
+        self.created_ms() > Some(self.modified_ms())
+    }
+
     pub(crate) fn is_written_after(&self, other: &Stamp) -> bool {
         self.modified > other.modified
     }

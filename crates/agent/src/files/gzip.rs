@@ -10,7 +10,7 @@ use std::io::{self, Read};
 
 use flate2::read::MultiGzDecoder;
 
-use crate::files::file::{Fingerprint, HEAD_BYTES, Mark};
+use crate::files::file::{Fingerprint, HEAD_BYTES, Mark, bytes_at};
 use crate::files::holes::MIN_HOLE_BYTES;
 use crate::files::tail::{MAX_TAIL_BYTES, tail_of};
 use crate::files::watched::File;
@@ -51,6 +51,12 @@ pub(crate) fn unpacked_head(file: &File) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     decoder(file).take(HEAD_BYTES).read_to_end(&mut head)?;
     Ok(head)
+}
+
+/// Returns true if a gzip file ends with this size of its content. The format stores only the lowest 32 bits.
+pub(crate) fn has_unpacked_size(file: &File, size: u64) -> io::Result<bool> {
+    let trailer = bytes_at(file, file.metadata()?.len().saturating_sub(4), 4)?;
+    Ok(trailer.is_some_and(|bytes| bytes == size.to_le_bytes()[..4]))
 }
 
 /// An offset in the unpacked content.

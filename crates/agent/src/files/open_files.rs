@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
@@ -42,6 +43,11 @@ impl Default for OpenFiles {
 impl OpenFiles {
     pub(crate) fn get(&self, id: FileId) -> Option<&File> {
         self.files.get(&id).map(|open| &open.file)
+    }
+
+    /// Returns true if a file is open, but has been deleted.
+    pub(crate) fn is_deleted(&self, id: FileId) -> bool {
+        self.get(id).is_some_and(|file| file.metadata().is_ok_and(|metadata| metadata.nlink() == 0))
     }
 
     /// Returns a reader of the file that was found at `path`, or `None` if it is no longer there.

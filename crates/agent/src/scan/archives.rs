@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::files::file::{FileId, HEAD_BYTES, Mark, Stamp};
 use crate::files::gzip::{Unpacker, unpacked_head};
+use crate::files::open_files::OpenFiles;
 use crate::files::watched::{self, File};
 use crate::machine;
 use crate::scan::contents::Contents;
@@ -29,12 +30,12 @@ use crate::scan::growth::NewBytes;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
-use crate::scan::names::{possible_log_paths, unpacked_path};
+use crate::scan::names::{base_name, has_archive_name, has_rotated_name, possible_log_paths, unpacked_path};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::spool::disk::Disk;
 use crate::spool::origin::Origin;
-use crate::spool::state::FileEntry;
+use crate::spool::state::{FileEntry, total};
 
 /// The file in the state directory.
 const NAME: &str = "archives";
@@ -51,8 +52,8 @@ const MAX_INCOMPLETE_MS: u64 = 3_600_000;
 /// An archive's place in the sequence of its log's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Role {
-    /// It is older than the file that was the live log at the previous scan, and counts only where it continues counted
-    /// content.
+    /// It counts only where it continues counted content. It is older than the file that was the live log at the previous
+    /// scan, or nothing else shows that it has new bytes of a watched log.
     Earlier,
     /// It appears to be the compressed form of that file, which was counted up to this mark.
     Successor(Mark),
@@ -169,6 +170,14 @@ impl ArchiveQueue {
         self.keys.insert(archive.key());
         self.pending.push(archive);
         self.is_saved = false;
+    }
+
+    /// Lets some of the queued archives count only where they continue counted content.
+    pub(super) fn require_content_of(&mut self, is_selected: impl Fn(&PendingArchive) -> bool) {
+        for archive in self.pending.iter_mut().filter(|archive| archive.role == Role::Unknown && is_selected(archive)) {
+            archive.role = Role::Earlier;
+            archive.is_missed = false;
+        }
     }
 
     /// Notes that somebody has unpacked an archive of `log` to `file`, which is counted in its place. If the archive is
@@ -301,15 +310,23 @@ impl Tailer {
 
         let file = self.open_archive(scan, archive, &path, stamp)?;
         let head = unpacked_head(&file).map_err(|error| self.wait_or_give_up(scan, archive, &path, stamp, &error))?;
-        let relatives = relatives(scan, round.contents.get_or_insert_with(|| Contents::new(scan)), archive, &head);
+        let contents = round.contents.get_or_insert_with(|| Contents::new(scan));
+        let relatives = relatives(scan, contents, &self.open_files, archive, &head);
 
-        // While the file that is being compressed exists, it is counted like any other.
+        // While the file that was compressed exists or is open, it is counted like any other.
         let plain_path = unpacked_path(&path);
-        let is_source =
-            |id: &FileId| scan.present.contains(id) && scan.file(*id).is_some_and(|file| file.path() == plain_path);
-        let has_uncompressed_file = relatives.iter().any(|(id, _)| is_source(id));
-        let is_old_and_unrelated = archive.role == Role::Earlier && relatives.is_empty();
-        if has_uncompressed_file || is_old_and_unrelated {
+        let is_source = |(id, mark): &(FileId, Mark)| {
+            let may_be_source = match archive.role {
+                Role::Successor(previous) => previous.created_ns == mark.created_ns,
+                Role::Earlier | Role::Unknown => !archive.is_missed,
+                Role::Later => false,
+            };
+            may_be_source && self.open_files.is_deleted(*id)
+                || scan.present.contains(id) && scan.file(*id).is_some_and(|file| file.path() == plain_path)
+        };
+        let continues_log =
+            relatives.iter().filter_map(|(id, _)| scan.file(*id)).any(|file| !has_archive_name(file.path()));
+        if relatives.iter().any(is_source) || archive.role == Role::Earlier && !continues_log {
             scan.pass_over_archive(archive.file, stamp, &path);
             return Err(Progress::Finished);
         }
@@ -391,6 +408,8 @@ impl Tailer {
         let mut bytes = work.unpacker.position().data_bytes.saturating_sub(counted.data_bytes);
         if self.is_counted_elsewhere(scan, archive, work, &mark) {
             bytes = 0;
+        } else if bytes > 0 {
+            bytes = bytes.saturating_sub(joined_bytes(scan, archive, work));
         }
 
         let label = self.label(archive.source());
@@ -433,10 +452,52 @@ impl Tailer {
         let has_longer_relative = work.relatives.iter().any(|(_, relative)| relative.offset > mark.offset);
         match archive.role {
             Role::Earlier => counted_bytes == 0 || has_longer_relative,
-            Role::Successor(previous) => previous.offset > mark.offset,
+            // If it lacks the previous log's end and a script has made it, the script has changed the lines.
+            Role::Successor(previous) => {
+                let is_changed = counted_bytes < previous.offset && !previous.is_uncertain();
+                previous.offset > mark.offset || is_changed && !work.stamp.has_inherited_time()
+            }
             Role::Later | Role::Unknown => counted_bytes > 0 && has_longer_relative,
         }
     }
+}
+
+/// Returns the most that has been counted of an archive's rest, if it begins with one counted file and a script may have
+/// joined others to that. For example, three hourly logs of 1,000 bytes were counted and have just disappeared. An
+/// archive of 3,500 bytes begins with the first, so 2,000 of its remaining 2,500 bytes are taken to be the other two.
+fn joined_bytes(scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work) -> u64 {
+    let matches = work.relatives.iter().filter(|(_, mark)| mark.offset == work.unpacker.counted.offset);
+    let matches = matches.filter_map(|(id, _)| Some((id, scan.file(*id)?)));
+    let Some((id, first)) = matches.min_by_key(|(_, file)| file.gone_ms.unwrap_or(u64::MAX)) else { return 0 };
+    if work.stamp.has_inherited_time() || matches!(archive.role, Role::Successor(_)) {
+        return 0;
+    }
+
+    // An archive that begins with an existing or a long-gone file is a collection of old logs, unless it has only grown.
+    let gone_ms = first.gone_ms.unwrap_or(scan.now_ms);
+    if scan.present.contains(id) || gone_ms < archive.since_ms && first.path() != work.path {
+        return u64::MAX;
+    }
+
+    // It is an ordinary rotation if it is named after that very file.
+    let name = base_name(archive.source());
+    let is_same_log = base_name(first.origin()) == name;
+    let was_live = !has_rotated_name(first.path()) && archive.created_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
+    if is_same_log && was_live || first.path() == unpacked_path(&work.path) {
+        return 0;
+    }
+
+    let may_be_included = |(id, other): &(&FileId, &FileEntry)| {
+        let still_exists =
+            scan.present.contains(*id) && scan.file(**id).is_some_and(|now| now.mark.head == other.mark.head);
+        !still_exists
+            && first.mark.offset + other.mark.offset <= work.unpacker.position().offset
+            && other.gone_ms.is_none_or(|at_ms| at_ms >= gone_ms)
+            && other.mark.head != first.mark.head
+            && other.origin().parent() == first.origin().parent()
+            && (!is_same_log || base_name(other.origin()) == name)
+    };
+    total(scan.state.files.iter().filter(may_be_included).map(|(_, other)| other.mark.offset))
 }
 
 /// Returns an archive's current path and stamp.
@@ -459,15 +520,22 @@ fn is_abandoned(stamp: &Stamp) -> bool {
 ///
 /// A head of the full `HEAD_BYTES` that does not just repeat one line identifies a log under any path. A shorter or
 /// repetitive beginning only identifies a file of the same log that has disappeared since the previous scan.
-fn relatives(scan: &ScanResult<'_>, contents: &Contents, archive: &PendingArchive, head: &[u8]) -> Vec<(FileId, Mark)> {
+fn relatives(
+    scan: &ScanResult<'_>,
+    contents: &Contents,
+    open_files: &OpenFiles,
+    archive: &PendingArchive,
+    head: &[u8],
+) -> Vec<(FileId, Mark)> {
     let is_distinct = !is_repetitive(head);
     let plain_path = unpacked_path(archive.path());
     let is_relative = |id: FileId, tracked: &FileEntry| {
         if tracked.mark.head.length == HEAD_BYTES && is_distinct {
             return true;
         }
-        let has_just_gone =
-            !scan.present.contains(&id) && tracked.gone_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
+        // A file that the walk has found may have been deleted since.
+        let is_gone = !scan.present.contains(&id) || open_files.is_deleted(id);
+        let has_just_gone = is_gone && tracked.gone_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
         match archive.role {
             Role::Successor(previous) => has_just_gone && tracked.mark.created_ns == previous.created_ns,
             Role::Earlier | Role::Unknown => has_just_gone || tracked.path() == plain_path && tracked.gone_ms.is_none(),

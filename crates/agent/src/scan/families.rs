@@ -18,10 +18,13 @@ use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
-use crate::scan::names::{Naming, dated_log_path, possible_logs, unpacked_name};
+use crate::scan::names::{Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name};
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{Directory, FoundFile, Walk};
 use crate::spool::state::{AgentState, FileEntry};
+
+/// One of this many scans looks for a growing file such as `app.1.log`, although its directory has not changed.
+const WORKER_SEARCH_EVERY: u64 = 12;
 
 /// A file whose name suggests that it was rotated from a log.
 #[derive(Debug)]
@@ -36,10 +39,9 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Returns true if it was unpacked from an archive, which shows in a creation time that is later than the
-    /// modification time.
+    /// Returns true if it was unpacked from an archive.
     pub(super) fn is_unpacked(&self) -> bool {
-        !self.is_archive && self.stamp.created_ms() > Some(self.stamp.modified_ms())
+        !self.is_archive && self.stamp.has_inherited_time()
     }
 
     /// Returns the beginning of its unpacked content, or `None` if that cannot be read.
@@ -73,14 +75,15 @@ pub(super) struct Logs<'a> {
     files: &'a [FoundFile],
     live: OnceCell<HashMap<&'a OsStr, &'a FoundFile>>,
     entries: OnceCell<HashMap<OsString, Vec<FileId>>>,
+    by_base_name: OnceCell<HashMap<OsString, Vec<&'a Path>>>,
 }
 
 impl<'a> Logs<'a> {
     pub(super) const fn new(state: &'a AgentState, files: &'a [FoundFile]) -> Logs<'a> {
-        Logs { state, files, live: OnceCell::new(), entries: OnceCell::new() }
+        Logs { state, files, live: OnceCell::new(), entries: OnceCell::new(), by_base_name: OnceCell::new() }
     }
 
-    fn live(&self, log: &Path) -> Option<&'a FoundFile> {
+    pub(super) fn live(&self, log: &Path) -> Option<&'a FoundFile> {
         let live = self.live.get_or_init(|| {
             let named = self.files.iter().filter(|found| found.rotated_from.is_none());
             named.map(|found| (found.path.as_os_str(), found)).collect()
@@ -104,6 +107,21 @@ impl<'a> Logs<'a> {
         });
         let state = self.state;
         entries.get(log.as_os_str()).into_iter().flatten().map(|id| (*id, &state.files[id])).collect()
+    }
+
+    /// Returns the paths of the logs, in any directory, whose names differ from this one only by a date or a rotation
+    /// suffix. Archives are left out, so that one dump of a database is no evidence for the next.
+    pub(super) fn named_like(&self, log: &Path) -> &[&'a Path] {
+        let by_base_name = self.by_base_name.get_or_init(|| {
+            let tracked = self.state.files.values().filter(|tracked| !has_archive_name(tracked.path()));
+            let mut by_base_name: HashMap<OsString, Vec<&Path>> = HashMap::new();
+            for path in tracked.map(FileEntry::origin).chain(self.files.iter().map(FoundFile::source)) {
+                by_base_name.entry(base_name(path)).or_default().push(path);
+            }
+            by_base_name.retain(|name, _| unpacked_name(name).is_none());
+            by_base_name
+        });
+        by_base_name.get(&base_name(log)).map_or(&[], Vec::as_slice)
     }
 
     fn is_known(&self, log: &Path) -> bool {
@@ -144,9 +162,10 @@ impl Tailer {
                 continue;
             }
 
+            let looks_for_workers = directory.has_inner_numbers && self.observations.round % WORKER_SEARCH_EVERY == 1;
             let subdirectories = directory.subdirectories.iter().map(|name| home.join(name));
             for searched in std::iter::once(home.clone()).chain(subdirectories) {
-                if has_new_watch || self.has_changed(&searched) {
+                if has_new_watch || looks_for_workers || self.has_changed(&searched) {
                     let place = Place { home, directory, searched: &searched };
                     self.add_members(&place, logs, &mut claimed, &mut families);
                 }

@@ -21,6 +21,8 @@ use crate::spool::state::Label;
 
 /// Maximum time that copying a log takes. A file that was written for longer is a log of its own.
 pub(super) const MAX_COPY_MS: u64 = 600_000;
+/// Maximum time for which a program still writes to a full log, after it has begun the next file.
+const MAX_FLUSH_MS: u64 = 5_000;
 
 /// The new bytes of one file.
 #[derive(Debug)]
@@ -90,7 +92,7 @@ fn copied_log(found: &FoundFile) -> Option<(PathBuf, u64)> {
 }
 
 /// Returns true if a file that only has a rotated name is the live log of another program. A renamed file is older than
-/// its log, and a copy is complete soon after its creation.
+/// its log, a copy is complete soon after its creation, and a continuation leaves its log idle.
 pub(super) fn is_written_beside(path: &Path, stamp: &Stamp, log: &Path) -> bool {
     let Some(created_ms) = stamp.created_ms() else { return false };
     if stamp.modified_ms() <= created_ms + MAX_COPY_MS {
@@ -104,7 +106,16 @@ pub(super) fn is_written_beside(path: &Path, stamp: &Stamp, log: &Path) -> bool 
     // program that rotates to such names closes the old file. One may well keep writing to `app.log.1`.
     let naming = Naming::of(path.file_name().unwrap_or_default(), log.file_name().unwrap_or_default());
     let outlives_rotation = log_stamp.size > 0 && stamp.modified_ms() > log_ms + MAX_COPY_MS;
-    log_ms < created_ms || naming == Naming::InnerNumber && outlives_rotation
+    let is_unrelated = log_ms < created_ms && !is_continuation(stamp, &log_stamp);
+    is_unrelated || naming == Naming::InnerNumber && outlives_rotation
+}
+
+/// Returns true if a log has been idle since a file was created, as it is when its program continues in that file.
+pub(super) fn is_continuation(file: &Stamp, log: &Stamp) -> bool {
+    // The program may flush the full log a moment after it has opened the next file.
+    let margin_ms = if file.modified_ms() > log.modified_ms() + MAX_FLUSH_MS { MAX_FLUSH_MS } else { 0 };
+    file.is_written_after(log)
+        && file.created_ms().is_some_and(|created_ms| log.modified_ms() <= created_ms + margin_ms)
 }
 
 /// The times at which logs were rotated, by their paths.

@@ -3,6 +3,8 @@
 //! An *unreadable* path is listed for as long as scans fail to read it, and its bytes can still count later. A *gap* is
 //! a time whose bytes are lost for good. The list has its own file, which older versions ignore.
 
+use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
 
@@ -19,6 +21,10 @@ const NAME: &str = "uncounted";
 const MAX_ENTRIES: usize = 500;
 /// The time for which a gap stays in the list.
 const MAX_GAP_AGE_MS: u64 = 35 * DAY_MS;
+
+pub(crate) const IGNORED_PROBLEM: &str =
+    "this file has a rotated name, but appears to be another program's log, so its growth is not counted";
+pub(crate) const IGNORED_REMEDY: &str = "give it a watch of its own to count it, or add it to `exclude`";
 
 /// Bytes that were written to a watched path, but are not counted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +93,8 @@ struct Gap {
 struct Entries {
     gaps: Vec<Gap>,
     unreadable: Vec<UnreadablePath>,
+    /// The growing files that only look rotated. They are probably not usage, so the cluster is not told about them.
+    ignored: BTreeSet<OsString>,
 }
 
 /// The missing data of an agent's watches.
@@ -112,6 +120,21 @@ impl MissingList {
         let mut all: Vec<MissingData> = gaps.chain(unreadable).cloned().collect();
         all.sort_by(|left, right| left.path.cmp(&right.path));
         all
+    }
+
+    pub(crate) fn ignored(&self) -> impl Iterator<Item = &Path> {
+        self.entries.ignored.iter().map(Path::new)
+    }
+
+    /// Adds the files whose growth a scan has ignored, and removes those to which that no longer applies.
+    pub(super) fn update_ignored(&mut self, new: &BTreeSet<OsString>, is_ignored: impl Fn(&Path) -> bool) {
+        let ignored = &mut self.entries.ignored;
+        ignored.retain(|path| is_ignored(Path::new(path)));
+        for path in new {
+            if ignored.len() < MAX_ENTRIES && is_ignored(Path::new(path)) && ignored.insert(path.clone()) {
+                tracing::warn!(path = %path.display(), "{IGNORED_PROBLEM}; {IGNORED_REMEDY}");
+            }
+        }
     }
 
     /// Adds a gap, or extends the log's gap that has the same `from_ms`. A full list loses its oldest gap.

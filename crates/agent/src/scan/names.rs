@@ -143,6 +143,19 @@ pub(super) fn unpacked_name(name: &OsStr) -> Option<&OsStr> {
     is_archive.then(|| OsStr::from_bytes(&name[..dot]))
 }
 
+pub(super) fn has_archive_name(path: &Path) -> bool {
+    path.file_name().and_then(unpacked_name).is_some()
+}
+
+/// Returns a file's name without any date or rotation suffix, as `app.log` for `app-2026-11-25.log.1`.
+pub(super) fn base_name(path: &Path) -> OsString {
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    while let Some(shorter) = names_before_rotation(&name).into_iter().min_by_key(|log| log.len()) {
+        name = shorter;
+    }
+    name
+}
+
 /// Returns the path that a file has when it is not compressed.
 pub(super) fn unpacked_path(path: &Path) -> PathBuf {
     path.file_name().and_then(unpacked_name).map_or_else(|| path.to_owned(), |name| path.with_file_name(name))

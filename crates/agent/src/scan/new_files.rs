@@ -192,6 +192,8 @@ impl Tailer {
         if decision.case != Case::Old {
             let is_whole = decision.first_new_byte == 0;
             self.count_new_file(scan, new, UncountedBytes { label, bytes, stamp: grown.stamp, is_whole, seen_ms });
+        } else if facts.age == Age::Foreign && found.stamp.modified_ms() > self.history.scanned_ms() {
+            scan.ignored.insert(found.path.clone().into());
         }
 
         if let Age::Unpacked(archive) = facts.age

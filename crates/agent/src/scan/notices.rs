@@ -17,8 +17,6 @@ pub(crate) struct Notices {
     problems: BTreeMap<PathBuf, String>,
     /// The watches that were reported to match no file.
     unmatched: BTreeSet<usize>,
-    /// The files that were reported to be another program's log.
-    other_logs: BTreeSet<PathBuf>,
     /// Count and size of the files that existed when a watch started, by watch and by whether they are skipped.
     existing: BTreeMap<(usize, bool), FileTotals>,
 }
@@ -46,17 +44,6 @@ impl Notices {
                     "the watch matches no files: check the path and the permissions of its directories"
                 );
             }
-        }
-    }
-
-    /// Logs once that the growth of a file with a rotated name is not counted.
-    pub(crate) fn log_another_log(&mut self, path: &Path) {
-        if self.other_logs.insert(path.to_owned()) {
-            tracing::warn!(
-                path = %path.display(),
-                "this file has a rotated name, but appears to be another program's log, so its growth is not counted; \
-                 give it a watch of its own to count it, or add it to `exclude`"
-            );
         }
     }
 

@@ -12,6 +12,7 @@
 //! that it reports. A scan ends early when its rows become too heavy, and the next scan finds the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -56,6 +57,8 @@ pub(crate) struct ScanResult<'a> {
     pub(super) blocking: BTreeSet<PathBuf>,
     /// The archives (compressed rotated logs) with uncounted bytes that could not be opened.
     pub(super) unreadable: Vec<UnreadablePath>,
+    /// The files that have grown, but appear to be other programs' logs.
+    pub(super) ignored: BTreeSet<OsString>,
     /// The directories that contain archives.
     pub(super) archive_directories: BTreeSet<PathBuf>,
     /// The rotated files and archives that have appeared since the previous scan, by the paths of their logs.
@@ -84,6 +87,7 @@ impl<'a> ScanResult<'a> {
             problems: BTreeMap::new(),
             blocking: BTreeSet::new(),
             unreadable: Vec::new(),
+            ignored: BTreeSet::new(),
             archive_directories: BTreeSet::new(),
             rotated: BTreeMap::new(),
             rotation_times: RotationTimes::new(),

@@ -23,9 +23,10 @@
 //! *foreign*, and does not count, unless something shows that it is the log's *own*.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
-use crate::files::file::{FileId, Mark, Stamp};
-use crate::files::gzip::is_gzip;
+use crate::files::file::{FileId, Fingerprint, HEAD_BYTES, Mark, Stamp};
+use crate::files::gzip::{has_unpacked_size, is_gzip, unpacked_head};
 use crate::files::watched;
 use crate::scan::archives::{PendingArchive, Role};
 use crate::scan::contents::MIN_COMPARED_BYTES;
@@ -75,6 +76,10 @@ struct Rotation<'a> {
     /// The size and times of the previous log, if it has left the log's path but the agent still has it open. It is
     /// then counted to its end, even if it was deleted.
     open_stamp: Option<Stamp>,
+    /// True if the family belongs to a log that is counted, and is not a series of database dumps, for example.
+    is_counted_log: bool,
+    /// The archive that holds the previous log in another form.
+    converted: Option<FileId>,
 }
 
 impl Tailer {
@@ -82,6 +87,11 @@ impl Tailer {
     /// not found.
     pub(super) fn follow_rotations(&mut self, scan: &mut ScanResult<'_>, walk: &Walk) -> Vec<FoundFile> {
         let logs = Logs::new(scan.state, &walk.files);
+        // Version 0.7 queued archives with any name.
+        if self.observations.round == 1 {
+            self.archives.require_content_of(|archive| logs.named_like(archive.source()).is_empty());
+        }
+
         let mut files = Vec::new();
         for family in self.families(walk, &logs, scan.now_ms) {
             self.history.move_existing_part(&family);
@@ -113,7 +123,7 @@ impl Tailer {
         }
 
         let entries = logs.entries(&family.log);
-        let rotation = self.examine(scan, family, &entries, since_ms);
+        let mut rotation = self.examine(scan, family, logs, since_ms);
         let own_series = rotation.own_series(&entries);
         let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));
 
@@ -130,8 +140,11 @@ impl Tailer {
             // The insertion fails if the walk has already found the file.
             if !member.is_archive && rotation.may_be_uncounted(member) && scan.present.insert(member.id) {
                 let Member { id, stamp, .. } = *member;
-                let rotated_from = Some(family.log.clone());
-                files.push(FoundFile { id, path: member.path.clone(), stamp, watch: family.watch, rotated_from });
+                // A file that a watch selects has appeared since the walk, and is reported under its own name.
+                let selecting = self.watch_index(&member.path);
+                let rotated_from = selecting.is_none().then(|| family.log.clone());
+                let watch = selecting.unwrap_or(family.watch);
+                files.push(FoundFile { id, path: member.path.clone(), stamp, watch, rotated_from });
             }
         }
 
@@ -139,9 +152,13 @@ impl Tailer {
         // An archive that is still queued from an earlier scan may hold the previous log, so it is too early to report
         // that log as deleted. This is checked before the new archives join the queue.
         let has_waiting_archive = family.members.iter().any(|member| self.archives.contains(member.id, &member.stamp));
+        let next = if has_waiting_archive { None } else { rotation.first_file_after_deletion(&unseen_own) };
+        rotation.converted = next.filter(|next| rotation.is_converted(next)).map(|archive| archive.id);
         self.queue_archives(scan, &rotation, &all_own, &unseen_own);
         self.report_foreign(scan, &rotation, &unseen_foreign);
-        if !has_waiting_archive && let Some(next) = rotation.first_file_after_deletion(&unseen_own) {
+        if let Some(next) = next
+            && rotation.has_lost_previous_log()
+        {
             let reason = "it was rotated and deleted before the agent could read it".to_owned();
             // The gap ends when the oldest surviving file begins: at the earlier of its two times, if both are known.
             let to_ms = next.stamp.created_ms().unwrap_or(u64::MAX).min(next.stamp.modified_ms());
@@ -160,27 +177,49 @@ impl Tailer {
     }
 
     /// Finds the previous log, and what has become of it.
-    fn examine<'a>(
+    fn examine<'a, 'logs: 'a>(
         &self,
         scan: &ScanResult<'_>,
         family: &'a Family,
-        entries: &[(FileId, &'a FileEntry)],
+        logs: &Logs<'logs>,
         since_ms: u64,
     ) -> Rotation<'a> {
-        let previous = previous_log(family, entries);
+        let previous = previous_log(family, &logs.entries(&family.log));
         let fate = previous.map_or(Fate::Unknown, |previous| self.fate(family, previous, since_ms));
 
         let is_live = |id: FileId| family.live.as_ref().is_some_and(|live| live.id == id);
         let open = previous.filter(|previous| !is_live(previous.id)).and_then(|log| self.open_files.get(log.id));
+        let was_away = scan.now_ms.saturating_sub(since_ms) > MAX_UNNOTICED_MS;
         Rotation {
             family,
             previous,
             fate,
             since_ms,
             was_unreadable: since_ms < self.history.scanned_ms(),
-            was_away: scan.now_ms.saturating_sub(since_ms) > MAX_UNNOTICED_MS,
+            was_away,
+            is_counted_log: fate != Fate::Unknown
+                || self.is_named_after_log(family, logs, since_ms, was_away)
+                || continues_any_log(scan, family, since_ms),
+            converted: None,
             open_stamp: open.and_then(|file| Some(Stamp::from_metadata(&file.metadata().ok()?))),
         }
+    }
+
+    /// Returns true if a family's name differs from that of a watched log only by a date or a rotation suffix.
+    fn is_named_after_log(&self, family: &Family, logs: &Logs<'_>, since_ms: u64, was_away: bool) -> bool {
+        // Some programs put their archives into a distant directory. But those may also be another host's, so the
+        // agent must have had a chance to miss a rotation.
+        let was_interrupted = was_away || self.observations.round == 1;
+        let may_have_missed = |log: &Path| {
+            let Some(live) = logs.live(log) else { return was_interrupted };
+            let mut previous = logs.entries(log).into_iter().filter(|(_, tracked)| tracked.gone_ms.is_none());
+            previous.all(|(_, tracked)| {
+                (was_interrupted || tracked.is_empty()) && !self.is_unrotated(live, &tracked.mark, since_ms)
+            })
+        };
+
+        let mut watched = logs.named_like(&family.log).iter().filter(|log| self.watches[family.watch].covers(log));
+        watched.any(|log| log.parent() == family.log.parent() || may_have_missed(log))
     }
 
     /// Looks for the previous log at its own path, then among the members by its inode, and finally by its head.
@@ -236,7 +275,7 @@ impl Tailer {
             let is_missed = role != Role::Earlier && rotation.is_missed(member);
             if let Some(obstacle) = self.obstacle(family, member) {
                 scan.pass_over_archive(member.id, member.stamp, &member.path);
-                if is_missed {
+                if is_missed && !has_only_counted_bytes(member, role) {
                     let reason = format!("{} {obstacle}", member.path.display());
                     self.missing.add_gap(&family.log, since_ms, period.to_ms, reason);
                 }
@@ -294,6 +333,9 @@ impl Tailer {
             }
             let is_another_worker =
                 member.naming == Naming::InnerNumber && member.path.parent() == family.target.parent();
+            if is_another_worker && !member.is_archive && has_content(member) {
+                scan.ignored.insert(member.path.clone().into());
+            }
             if was_rotated && rotation.is_missed(member) && (!is_another_worker || rotation.was_unreadable) {
                 let reason = format!("nothing shows that {} was rotated from it", member.path.display());
                 self.missing.add_gap(&family.log, rotation.since_ms, member.stamp.modified_ms(), reason);
@@ -302,7 +344,7 @@ impl Tailer {
     }
 }
 
-impl Rotation<'_> {
+impl<'a> Rotation<'a> {
     /// Returns the series that this log is known to be rotated to: those that one of its tracked files (`entries`) has
     /// moved to, and that of the successor. If the previous log was not found, weaker evidence is accepted too.
     fn own_series(&self, entries: &[(FileId, &FileEntry)]) -> BTreeSet<Series> {
@@ -369,6 +411,7 @@ impl Rotation<'_> {
         match (self.fate, self.previous) {
             (Fate::Rotated(successor), Some(previous)) if successor == index => Role::Successor(previous.tracked.mark),
             _ if members[index].stamp.modified_ms() <= self.since_ms => Role::Earlier,
+            _ if !self.is_counted_log || self.converted == Some(members[index].id) => Role::Earlier,
             _ if self.is_being_compressed(&members[index]) => Role::Earlier,
             _ if self.was_unreadable => Role::Unknown,
             (Fate::Rotated(successor), _) if is_after(&members[successor]) => Role::Later,
@@ -399,17 +442,37 @@ impl Rotation<'_> {
         // Compression can keep the log's modification time, which is then earlier than the member's creation.
         // Otherwise, the time may only tell when the copy was made, so the member can look recent although the log was
         // idle.
-        let has_time_of_copying =
-            member.stamp.created_ms().is_some_and(|created_ms| created_ms <= member.stamp.modified_ms());
-        let is_open = self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_time_of_copying);
+        let is_open =
+            self.open_stamp.is_some_and(|open| open.modified_ms() > self.since_ms || has_time_of_copying(member));
         !(is_oldest && is_open)
     }
 
-    /// Returns the oldest file that is left, if rotation has deleted the previous log while the agent was away.
-    fn first_file_after_deletion(&self, unseen: &[usize]) -> Option<&Member> {
+    /// Returns true if the previous log's uncounted bytes are lost, given that it has no successor.
+    fn has_lost_previous_log(&self) -> bool {
+        let was_at_log_path = self.previous.is_some_and(|previous| previous.tracked.path() == self.family.log);
+        self.was_away && was_at_log_path && self.open_stamp.is_none() && self.converted.is_none()
+    }
+
+    /// Returns true if a script has made the `first` new file from the previous log, by filtering that or by joining it
+    /// with others. Otherwise, rotation has deleted the log. But that would have deleted all older archives too, and
+    /// usually leaves several newer ones.
+    fn is_converted(&self, first: &Member) -> bool {
+        let series = Series::of(&first.path);
+        let archives = self.family.members.iter().filter(|member| member.is_archive && member.id != first.id);
+        let mut others = archives.filter(|member| Series::of(&member.path) == series);
+        let has_content = self.previous.is_some_and(|previous| !previous.tracked.is_empty());
+        let is_next = others.next().is_none_or(|oldest| oldest.stamp.modified_ms() <= self.since_ms);
+        first.is_archive && has_time_of_copying(first) && has_content && is_next && !self.was_unreadable
+    }
+
+    /// Returns the oldest new file, if the previous log has disappeared without a successor.
+    fn first_file_after_deletion(&self, unseen: &[usize]) -> Option<&'a Member> {
         let previous = self.previous?.tracked;
-        let Family { log, live, members, .. } = self.family;
-        if !self.was_away || self.fate != Fate::Unknown || self.open_stamp.is_some() || previous.path() != log {
+        let Family { live, members, .. } = self.family;
+        // The successor of `app-2026-11-25.log` is not in the family of `app-2026-11-25.log.1`, but in that of `app.log`.
+        let own_archive = watched::open(&previous.path().with_added_extension("gz"));
+        let head = own_archive.and_then(|file| unpacked_head(&file));
+        if self.fate != Fate::Unknown || head.is_ok_and(|head| previous.mark.has_head(&head)) {
             return None;
         }
 
@@ -445,6 +508,15 @@ fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a FileEntry)]) -> Opt
     Some(PreviousLog { id, tracked })
 }
 
+/// Returns true if the first of a family's new files begins like a file of the previous scan, whatever its name.
+fn continues_any_log(scan: &ScanResult<'_>, family: &Family, since_ms: u64) -> bool {
+    let first = family.members.iter().find(|member| member.stamp.modified_ms() > since_ms);
+    let Some(head) = first.and_then(Member::head).filter(|head| !is_repetitive(head)) else { return false };
+    let head = Fingerprint::of(&head);
+    let is_continued = |tracked: &FileEntry| tracked.gone_ms.is_none() && tracked.mark.head == head;
+    head.length == HEAD_BYTES && scan.state.files.values().any(is_continued)
+}
+
 /// Returns true if a file was written after a scan, or was made after it from content that may be as recent.
 fn has_appeared(member: &Member, since_ms: u64) -> bool {
     member.stamp.modified_ms() > since_ms
@@ -458,6 +530,16 @@ fn is_recent(member: &Member, since_ms: u64) -> bool {
 /// Returns true if a file may have been modified since `since_ms`, allowing for coarse file times.
 fn is_recent_stamp(stamp: &Stamp, since_ms: u64) -> bool {
     stamp.modified_ms() + CLOCK_MARGIN_MS >= since_ms
+}
+
+fn has_time_of_copying(member: &Member) -> bool {
+    member.stamp.created_ms().is_some() && !member.stamp.has_inherited_time()
+}
+
+/// Returns true if an archive holds the previous log, and is no longer than what was counted of that.
+fn has_only_counted_bytes(archive: &Member, role: Role) -> bool {
+    let Role::Successor(mark) = role else { return false };
+    watched::open(&archive.path).and_then(|file| has_unpacked_size(&file, mark.offset)).unwrap_or(false)
 }
 
 const fn has_content(member: &Member) -> bool {

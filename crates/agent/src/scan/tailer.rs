@@ -17,7 +17,7 @@ use crate::files::compressed::is_compressed;
 use crate::files::file::{Comparison, FileId, Growth, Mark, Stamp, compare};
 use crate::files::open_files::OpenFiles;
 use crate::files::syncs::Syncs;
-use crate::files::watched::File;
+use crate::files::watched::{self, File};
 use crate::scan::archives::ArchiveQueue;
 use crate::scan::history::ScanHistory;
 use crate::scan::links;
@@ -125,6 +125,7 @@ impl Tailer {
         scan.problems.extend(logs.unreadable.clone());
         scan.blocking.extend(logs.blocking.clone());
         self.list_unreadable(&mut scan, &mut listings);
+        self.missing.update_ignored(&scan.ignored, |path| is_ignored(&scan, &self.watches, path));
         self.finish_scan(scan, is_unpacking)
     }
 
@@ -279,6 +280,13 @@ impl Tailer {
             None => Label { source: path.to_string_lossy().into_owned(), ..Label::default() },
         }
     }
+}
+
+/// Returns true if a file exists, and is neither counted nor excluded.
+fn is_ignored(scan: &ScanResult<'_>, watches: &[Watch], path: &Path) -> bool {
+    let Ok(metadata) = watched::metadata(path) else { return false };
+    let origin = scan.file(FileId::from_metadata(&metadata)).map_or(path, FileEntry::origin);
+    !watches.iter().any(|watch| watch.covers(path) || watch.covers(origin) || watch.excludes(path))
 }
 
 /// Returns true if this is a watch's first scan, and what its files hold does not count.

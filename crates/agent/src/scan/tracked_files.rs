@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use crate::files::file::{Comparison, FileId, Mark, Stamp, growth};
 use crate::files::watched::{self, File};
-use crate::scan::growth::{NewBytes, is_written_beside};
+use crate::scan::growth::{NewBytes, is_continuation, is_written_beside};
 use crate::scan::links;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::names::{Naming, possible_logs};
@@ -267,7 +267,7 @@ impl Tailer {
         }
 
         if grown.bytes > 0 && self.is_another_log(&tracked, &grown.stamp) {
-            self.notices.log_another_log(tracked.path());
+            scan.ignored.insert(tracked.path().into());
             tracked = FileEntry::new(tracked.path(), mark);
         } else {
             let bytes = self.countable(tracked.origin(), file, grown.bytes)?;
@@ -284,8 +284,8 @@ impl Tailer {
         Ok(true)
     }
 
-    /// Detects a program that still writes to `app.log.1`, because it did not reopen its log after a rotation that
-    /// preceded the watch. Returns the path `app.log` if that file is missing, or is empty and no older than this one.
+    /// Detects a program that has written to `app.log.1` since before the watch, because it continues its log there or
+    /// has not reopened it. Returns the path `app.log` if that file is missing, idle, or empty and no older than this one.
     fn abandoned_log(&self, tracked: &FileEntry, stamp: &Stamp) -> Option<PathBuf> {
         let path = tracked.path();
         if self.watch_of(tracked.origin()).is_some() || self.watch_of(path).is_some() {
@@ -294,8 +294,9 @@ impl Tailer {
 
         let usual = possible_logs(path.file_name()?).into_iter().filter(|(_, naming)| *naming == Naming::Usual);
         let log = usual.map(|(name, _)| path.with_file_name(name)).find(|log| self.watch_of(log).is_some())?;
-        let is_abandoned = match watched::metadata(&log) {
-            Ok(metadata) => metadata.len() == 0 && Stamp::from_metadata(&metadata).created_ms() >= stamp.created_ms(),
+        let is_abandoned = match watched::metadata(&log).map(|metadata| Stamp::from_metadata(&metadata)) {
+            Ok(log) if log.size == 0 => log.created_ms() >= stamp.created_ms(),
+            Ok(log) => is_continuation(stamp, &log),
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         };
         is_abandoned.then_some(log)

@@ -17,7 +17,7 @@ use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
-use crate::scan::names::{possible_log_paths, unpacked_name};
+use crate::scan::names::{has_archive_name, possible_log_paths};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new};
 
@@ -100,7 +100,7 @@ impl Tailer {
     /// Returns true if an unreadable file's size and time show that it has uncounted bytes from after `since_ms`.
     fn has_grown(&self, scan: &ScanResult<'_>, path: &Path, id: FileId, stamp: &Stamp, since_ms: u64) -> bool {
         // Unreadable archives are reported by the code that unpacks them, unless their compressed size is what counts.
-        let is_archive = path.file_name().and_then(unpacked_name).is_some();
+        let is_archive = has_archive_name(path);
         if stamp.size == 0 || is_archive && !self.watch_of(path).is_some_and(|watch| watch.count_compressed) {
             return false;
         }

@@ -308,7 +308,9 @@ impl Walk {
     }
 
     fn complain(&mut self, path: &Path, why: impl ToString) {
-        if self.problems.len() < MAX_PROBLEMS {
+        // Many file systems have this private directory, which holds no logs.
+        let is_lost_and_found = path.iter().any(|name| name == "lost+found");
+        if self.problems.len() < MAX_PROBLEMS && !is_lost_and_found {
             self.problems.insert(path.to_owned(), why.to_string());
             self.unread.push(path.to_owned());
         }

@@ -137,6 +137,19 @@ fn a_large_archive_is_read_once_and_does_not_delay_other_files() {
 }
 
 #[test]
+fn the_archive_of_a_log_that_is_still_open_is_not_unpacked() {
+    let mut fixture = Fixture::new();
+    fixture.append("app.log", &lines(100));
+    fixture.finish();
+    fixture.append("app.log", &lines(100));
+    fixture.shell("mv app.log app.log.1; gzip app.log.1");
+
+    fixture.meter().limit_unpacking(Limits { per_archive: 1 << 20, per_scan: 1 });
+    assert_eq!(fixture.measure(), MeasureResult::All);
+    assert_eq!(fixture.finish(), 7_000);
+}
+
+#[test]
 fn an_archive_beyond_the_limit_is_a_gap() {
     let mut fixture = stopped("*.log", &WatchSettings::default());
     fixture.append("app.log", &lines(900));

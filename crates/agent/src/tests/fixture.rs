@@ -201,6 +201,12 @@ impl Fixture {
         self.restart();
     }
 
+    /// Replaces the watches from the next start on.
+    pub(crate) fn set_watch(&mut self, watch: WatchSettings) {
+        let settings = AgentSettings { state_dir: Some(self.state_dir()), watch: vec![watch], ..Default::default() };
+        self.config.watches = settings.decide().expect("good settings").watches;
+    }
+
     /// Ends the agent without a shutdown.
     pub(crate) fn kill(&mut self) {
         self.meter = None;

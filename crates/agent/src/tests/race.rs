@@ -6,6 +6,8 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use proptest::prelude::*;
 
 use crate::config::{Existing, WatchFormat, WatchSettings};
@@ -20,6 +22,7 @@ enum Change {
     Rename(usize, usize),
     Truncate,
     Delete,
+    Create(&'static str, Vec<u8>),
 }
 
 impl Change {
@@ -30,6 +33,7 @@ impl Change {
             Change::Append(file, bytes) => open(*file).write_all(bytes),
             Change::Rename(from, to) => fs::rename(path(*from), path(*to)),
             Change::Truncate => open(0).set_len(0),
+            Change::Create(name, bytes) => fs::write(logs.join(name), bytes),
             Change::Delete => fs::remove_file(path(0)),
         }
         .expect("changed");
@@ -121,6 +125,44 @@ fn copytruncate_during_a_scan_loses_nothing() {
         let prepare = || half_counted(watching(pattern, Existing::Count, None), &log);
         at_each_operation(prepare, &copytruncate(&log, &next), |fixture, at| {
             assert_eq!(fixture.finish(), 10_000 + next.len() as u64, "{pattern}, operation {at}");
+        });
+    }
+}
+
+#[test]
+fn a_dated_log_that_is_created_during_a_scan_counts_under_its_own_name() {
+    const NAME: &str = "app-20261125.log";
+    let prepare = || {
+        let mut fixture = watching("app-*.log", Existing::Count, None);
+        fixture.shell("mkdir old");
+        fixture.measure();
+        fixture
+    };
+    at_each_operation(prepare, &[Change::Create(NAME, bytes(100))], |fixture, at| {
+        fixture.append(NAME, &bytes(10));
+        fixture.finish();
+        assert_eq!(fixture.cluster.by_source(), [(NAME.into(), 110)].into(), "operation {at}");
+    });
+}
+
+#[test]
+fn a_short_log_that_is_gzipped_during_a_scan_counts_once() {
+    let log = bytes(200);
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    let packed = encoder.write_all(&log).and_then(|()| encoder.finish()).unwrap();
+    let changes = [Change::Create("app.log.1.gz", packed), Change::Delete, Change::Append(0, Vec::new())];
+
+    for counted in [0, 100] {
+        let prepare = || {
+            let mut fixture = Fixture::new();
+            fixture.shell("mkdir old");
+            fixture.append(LOG, &log[..counted]);
+            fixture.measure();
+            fixture.append(LOG, &log[counted..]);
+            fixture
+        };
+        at_each_operation(prepare, &changes, |fixture, at| {
+            assert_eq!(fixture.finish(), 200, "{counted}, operation {at}")
         });
     }
 }

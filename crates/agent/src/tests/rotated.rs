@@ -112,3 +112,40 @@ fn a_program_that_never_reopens_its_log_counts_although_it_was_rotated_before_th
     }
     assert_eq!(fixture.cluster.by_source().into_keys().collect::<Vec<_>>(), ["app.log"]);
 }
+
+#[test]
+fn status_names_a_growing_file_that_is_not_counted_until_it_is_watched_or_excluded() {
+    for (other, is_excluded) in [("w.1.log", false), ("w.1.log", true), ("w.log.1", false), ("w.log.1", true)] {
+        let mut fixture = watching(&["w.log"]);
+        let ignored = |fixture: &mut Fixture| -> Vec<String> {
+            fixture.restart();
+            fixture.finish();
+            crate::status(&fixture.state_dir()).unwrap().ignored_files.into_iter().map(|file| file.path).collect()
+        };
+        fixture.append(other, &bytes(100));
+        fixture.make_old(other);
+        fixture.append("w.log", &bytes(100));
+        assert_eq!(ignored(&mut fixture), [""; 0], "{other} is idle");
+
+        fixture.append(other, &bytes(100));
+        fixture.append("w.log", &bytes(100));
+        assert_eq!(ignored(&mut fixture), [text(&fixture.log(other))]);
+        assert_eq!(fixture.meter().missing_data(), []);
+
+        let path = text(&fixture.log(if is_excluded { "w.log" } else { "w.*" }));
+        let exclude = is_excluded.then(|| vec![other.to_owned()]);
+        fixture.set_watch(WatchSettings { path, exclude, ..WatchSettings::default() });
+        assert_eq!(ignored(&mut fixture), [""; 0], "{other}, excluded: {is_excluded}");
+    }
+}
+
+#[test]
+fn an_unreadable_lost_and_found_on_an_empty_disk_is_not_missing_data() {
+    for (name, entries) in [("lost+found", 0), ("app", 1)] {
+        let mut fixture = watching(&[""]);
+        // Unlike missing permissions, a link to itself also stops root.
+        fixture.shell(&format!("ln -s {name} {name}"));
+        fixture.finish();
+        assert_eq!(fixture.meter().missing_data().len(), entries, "{name}");
+    }
+}

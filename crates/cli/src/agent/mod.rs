@@ -139,6 +139,9 @@ const MISSING_DATA: [Field; 5] = [
     ("Remedy", "/remedy", Kind::Plain),
 ];
 
+const IGNORED_FILE: [Field; 3] =
+    [("Not counted", "/path", Kind::Plain), ("Problem", "/problem", Kind::Plain), ("Remedy", "/remedy", Kind::Plain)];
+
 const AGENTS: [Field; 7] = [
     ("HOST", pointer!(Agent.host), Kind::Plain),
     ("LAST SEEN", pointer!(Agent.last_seen), Kind::Time),
@@ -161,6 +164,9 @@ fn describe(status: &Value) -> String {
     // Missing data is printed as lines, because a narrow terminal would drop a table's last column, the remedy.
     for gap in status["missing_data"].as_array().into_iter().flatten() {
         text = format!("{text}\n{}", print::lines(gap, &MISSING_DATA));
+    }
+    for file in status["ignored_files"].as_array().into_iter().flatten() {
+        text = format!("{text}\n{}", print::lines(file, &IGNORED_FILE));
     }
     text
 }
