@@ -9,6 +9,7 @@ mod files;
 mod fleet;
 mod host;
 mod invariants;
+mod layouts;
 mod lines;
 mod logs;
 mod machine;
