@@ -93,7 +93,8 @@ fn warnings(config: &NodeConfig, peer: &str, api: &str) -> Vec<String> {
 /// Returns false if connections to this host and port are not expected to arrive at `listen`. Names are not resolved,
 /// because they may mean something else on other machines.
 fn may_serve(listen: SocketAddr, host: &str, port: u16) -> bool {
-    if listen.port() != port {
+    // Port 0 lets the system choose. `serve --dev` does that for its peer port, which nobody connects to.
+    if listen.port() != port && listen.port() != 0 {
         return false;
     }
     if listen.ip().is_unspecified() {
@@ -133,6 +134,8 @@ mod tests {
 
         assert_eq!(warnings(&config, "localhost:8090", "https://127.0.0.1:8089"), [""; 0]);
         let extra = NodeConfig { extra_listen: vec!["0.0.0.0:443".parse().unwrap()], ..config };
+        let dev = NodeConfig { peer_listen: "127.0.0.1:0".parse().unwrap(), ..extra.clone() };
+        assert_eq!(warnings(&dev, "127.0.0.1:8090", "https://n1.example"), [""; 0]);
         assert_eq!(warnings(&extra, "localhost:8090", "https://n1.example"), [""; 0]);
     }
 
