@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -228,5 +228,10 @@ predicates! {
         has_shared_queues,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_12 {}
+    RULES_12 {
+        /// An idempotency key is also bound to the arguments that its command takes from the query.
+        binds_query_arguments,
+        /// A checkout that asks for workers and names no type prefers a type that has workers.
+        prefers_types_with_workers,
+    }
 }

@@ -10,7 +10,7 @@ use quartermaster_core::domain::gate::agent::CheckIn;
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::source::SourceCommand;
-use quartermaster_core::domain::state::{RULES_9, RULES_10};
+use quartermaster_core::domain::state::{RULES_9, RULES_10, RULES_11, RULES_12};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::world::{DAY_MS, World, report, seats, source_description, source_reading, system};
 
@@ -186,4 +186,25 @@ fn many_quiet_accounts_do_not_displace_the_recent_keys_of_a_busy_one() {
     let mut accounts = vec![1_000; 100];
     accounts.push(100_000);
     assert_eq!(displaced(RULES_10, &accounts), [0]);
+}
+
+#[test]
+fn only_a_key_from_rules_12_binds_the_arguments_of_the_query() {
+    let revoke = |series| Command::RevokeLicense { license: seats("seats", "review", 9, 0).id, series };
+    for rules in [RULES_11, RULES_12] {
+        for series in [false, true] {
+            let mut world = world(rules);
+            assert!(matches!(send(&mut world, "admin", "key", revoke(series)), Outcome::Done(_)));
+            world.run(system(), Command::UpgradeRules { rules: RULES_12 });
+
+            let retry = send(&mut world, "admin", "key", revoke(series));
+            assert!(matches!(retry, Outcome::Repeated { .. }), "{retry:?}");
+            let mismatch = Outcome::Refused(Refusal::IdempotencyMismatch { key: "key".into() });
+            assert_eq!(
+                send(&mut world, "admin", "key", revoke(!series)),
+                if rules == RULES_12 { mismatch } else { retry }
+            );
+            assert_is_restored(&world);
+        }
+    }
 }

@@ -9,10 +9,11 @@
 
 use super::record::{Outcome, Record};
 use super::replies::KeyReply;
-use crate::codec::sha256::Hash;
+use crate::codec::sha256::{Hash, sha256};
 use crate::domain::account::user::UserCommand;
 use crate::domain::command::{Class, Command, CommandKind, IdempotencyKey, Intent, IntentId};
 use crate::domain::event::Event;
+use crate::domain::job::JobCommand;
 use crate::domain::limits::Limits;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
@@ -71,7 +72,7 @@ pub(in crate::domain) fn key_status(state: &State, intent: &Intent) -> KeyStatus
     let Some(key) = &intent.key else { return KeyStatus::New };
     let Some(before) = reply_for_key(state, &intent.actor.user, &key.key) else { return KeyStatus::New };
 
-    // The stored hash of a report is truncated since rules version 10, and complete before, so accept either form.
+    // A key that was recorded under earlier rules may have the request's plain hash, so accept either form.
     if before.body != key.body && before.body != recorded_hash(state.rules, intent, key.body) {
         return KeyStatus::OtherRequest { key: key.key.clone() };
     }
@@ -95,7 +96,28 @@ fn recorded_hash(rules: u32, intent: &Intent, mut hash: Hash) -> Hash {
     if rules.shortens_report_hashes() && is_report(intent.command.kind()) {
         hash[REPORT_HASH_BYTES..].fill(0);
     }
+    if rules.binds_query_arguments()
+        && let Some((flag, text)) = query_arguments(&intent.command)
+    {
+        return sha256(&[&hash, &[u8::from(flag)], text.as_bytes()]);
+    }
     hash
+}
+
+/// Returns the arguments of a command that come from the query, which the hash of its request does not cover. The node
+/// that accepts a request cannot include them, because a retry would then differ from a key of an earlier release.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the other commands are determined by what the request's hash covers"
+)]
+fn query_arguments(command: &Command) -> Option<(bool, &str)> {
+    match command {
+        Command::RevokeLicense { series, .. } => Some((*series, "")),
+        Command::ReplaceLicense(request) => Some((request.acknowledged, "")),
+        Command::StartGrant(request) => Some((request.acknowledged, &request.kind)),
+        Command::Job(JobCommand::Close { ignore_done, .. }) => Some((*ignore_done, "")),
+        _other => None,
+    }
 }
 
 /// Returns the id of the token, session or queue entry that an earlier request with the same key created.

@@ -56,6 +56,13 @@ pub(super) fn decide(state: &State, intent: &Intent, request: &Checkout) -> Resu
 /// there is none, the client is queued for the first type that it may wait for. Bound types are skipped, because a
 /// client must request them by name.
 fn decide_for_any_type(state: &State, intent: &Intent, request: &Checkout) -> Result<SeatEvent, Refusal> {
+    let mut types: Vec<_> =
+        state.seats.types.values().filter(|one| !state.seats.bindings.is_external(&one.name)).collect();
+    if request.workers > Some(0) && state.rules.prefers_types_with_workers() {
+        // A type without workers most likely belongs to another program.
+        types.sort_by_key(|seat_type| seat_type.workers == 0);
+    }
+
     let mut refusals = Vec::new();
     // Try every type without queueing first, so that the client does not wait while another type has a free seat.
     for queue in [false, true] {
@@ -64,7 +71,7 @@ fn decide_for_any_type(state: &State, intent: &Intent, request: &Checkout) -> Re
         }
 
         let request = Checkout { queue, ..request.clone() };
-        for seat_type in state.seats.types.values().filter(|one| !state.seats.bindings.is_external(&one.name)) {
+        for seat_type in &types {
             match decide_for_type(state, intent, &request, seat_type) {
                 Ok(event) => return Ok(event),
                 Err(refusal) => refusals.push(refusal),
