@@ -1,7 +1,11 @@
 //! Tests for `replay` in a dry run: its results, who may see them, and that it changes nothing.
 
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::slave::Report;
+use quartermaster_testkit::world::{self, report};
 use serde_json::{Value, json};
 
+use super::estate::{DAY, Estate, lines};
 use super::fixture::{BEGIN, Cluster, PASSWORD, stamp};
 use super::transcripts::{license, public_key};
 
@@ -90,4 +94,19 @@ async fn a_replay_shows_no_more_than_its_caller_may_read() {
     ask(&cluster, "admin", "PATCH users/b", json!({"roles": ["buyer", "viewer"]}), 200).await;
     let replay = &ask(&cluster, "b", &remove, "", 200).await["replay"];
     assert!(replay["seats"] == json!([]) && replay["notes"].to_string().contains("6 of the 6"), "{replay}");
+}
+
+#[tokio::test]
+async fn the_usage_of_combined_slaves_stays_in_its_pool() {
+    let estate = Estate::new();
+    estate.install(world::license("large", 100_000));
+    estate.pool("web", 20_000, "pod-*").await;
+    let pod = |number| Report { epoch: "qm-transient:1".into(), ..report(&format!("pod-{number}"), 1, 1) };
+    for batch in Vec::from_iter((0..12_000).map(pod)).chunks(1_000) {
+        estate.run(Command::ReportUsage { reports: batch.into() });
+    }
+
+    estate.at(DAY);
+    let edit = estate.ask(200, "PATCH dry-run/pools/web?replay=7d", json!({"quota": 11_000})).await;
+    assert_eq!(lines(&edit["replay"]["days"], &["name", "used_bytes", "over"]), ["web 12000 true"]);
 }

@@ -12,6 +12,7 @@ use crate::domain::pool::{self, Pool, PoolUid};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::placement::{pool_for_all, pool_of};
+use crate::projection::slave_usage::COMBINED;
 use crate::projection::slave_usage::SlaveDays;
 use crate::projection::usage::totals_on;
 
@@ -70,8 +71,10 @@ pub fn replay(before: &State, after: &State, slaves: &SlaveDays, from: Day) -> V
         let Some(totals) = totals_on(before, day) else { continue };
 
         // Usage can only follow a slave to another pool if all of the day's bytes are known by slave.
+        let is_combined = slaves.on(day).is_some_and(|slaves| slaves.contains_key(COMBINED));
         let slaves = by_slave(before, slaves, day);
-        let is_whole = slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
+        let is_whole = !is_combined
+            && slaves.iter().map(|(_, bytes)| u128::from(*bytes)).sum::<u128>() == u128::from(totals.bytes);
         replayed.days_without_slaves += u32::from(!is_whole);
 
         let [old, new] = counter.sums(if is_whole { slaves } else { by_pool(&totals) });
