@@ -8,7 +8,10 @@
 
 pub(super) mod filter;
 pub(super) mod query;
+mod slave_page;
 pub(super) mod sort;
+
+use std::iter::Enumerate;
 
 use futures_util::stream;
 use quartermaster_replica::View;
@@ -85,11 +88,29 @@ fn is_short(request: &ListRequest) -> bool {
     rows.saturating_add(used_by) <= MAX_SHORT_ROWS
 }
 
-type Rows<'a> = Box<dyn Iterator<Item = Row<'a>> + Send + 'a>;
+/// The rows that match a query, in the order of the state.
+struct Rows<'a> {
+    context: &'a RenderContext<'a>,
+    query: &'a ListQuery,
+    all: Enumerate<Box<dyn Iterator<Item = Row<'a>> + Send + 'a>>,
+}
 
-/// Returns the rows that match, in the order of the state.
-fn rows<'a>(context: &'a RenderContext<'a>, query: &'a ListQuery) -> Rows<'a> {
-    Box::new(context.walk().filter(move |row| matches(context, query, row)))
+impl<'a> Rows<'a> {
+    fn new(context: &'a RenderContext<'a>, query: &'a ListQuery) -> Rows<'a> {
+        Rows { context, query, all: context.walk().enumerate() }
+    }
+
+    /// Returns the next row, with its index in the state. The rows that do not match also count toward yielding, or a
+    /// search that finds little would block its thread.
+    async fn next(&mut self) -> Option<(usize, Row<'a>)> {
+        for (index, row) in &mut self.all {
+            yield_periodically(index).await;
+            if matches(self.context, self.query, &row) {
+                return Some((index, row));
+            }
+        }
+        None
+    }
 }
 
 /// Lets other tasks run after every [`ROWS_PER_YIELD`] rows.
@@ -102,20 +123,25 @@ async fn yield_periodically(index: usize) {
 async fn write(request: &ListRequest, writer: &mut ChunkWriter) -> Result<(), ReaderGone> {
     let context = RenderContext::new(&request.view.state, request.collection, &request.caller);
     let query = &request.query;
-    let (total, order) = count_and_check_order(&context, query).await;
+    let slaves = slave_page::select(&context, query).await;
+    let (total, order) = match &slaves {
+        Some((total, _)) => (*total, None),
+        None => count_and_check_order(&context, query).await,
+    };
     let mut feed = feed(&context, request.base.clone(), total);
     feed.per_page = query.count.unwrap_or(ALL_PER_PAGE);
     feed.offset = query.offset;
 
     render::begin(request.mode, &mut writer.text, &feed);
     let mut page = PageWriter { context: &context, query, mode: request.mode, feed: &feed, writer, written: 0 };
-    match order {
-        None => {
-            for row in rows(&context, query).skip(query.offset).take(query.count.unwrap_or(usize::MAX)) {
-                page.write_entry(&row).await?;
+    match (slaves, order) {
+        (Some((_, rows)), _) => {
+            for row in &rows {
+                page.write_entry(row).await?;
             }
         }
-        Some(order) => page.write_sorted(&order, MAX_KEPT_ROWS).await?,
+        (None, None) => page.write_in_stored_order().await?,
+        (None, Some(order)) => page.write_sorted(&order, MAX_KEPT_ROWS).await?,
     }
     render::end(request.mode, &mut writer.text, &feed);
     Ok(())
@@ -142,20 +168,36 @@ impl PageWriter<'_> {
         Ok(())
     }
 
+    /// Returns the number of matching rows up to the end of the page.
+    fn end(&self) -> usize {
+        self.query.offset.saturating_add(self.query.count.unwrap_or(usize::MAX)).min(self.feed.total)
+    }
+
+    async fn write_in_stored_order(&mut self) -> Result<(), ReaderGone> {
+        let mut rows = Rows::new(self.context, self.query);
+        for position in 0..self.end() {
+            let Some((_, row)) = rows.next().await else { break };
+            if position >= self.query.offset {
+                self.write_entry(&row).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the rows in an order that is not that of the state. Each pass keeps the next `capacity` of them.
     async fn write_sorted(&mut self, order: &Order, capacity: usize) -> Result<(), ReaderGone> {
         let context = self.context;
         let query = self.query;
-        let end = query.offset.saturating_add(query.count.unwrap_or(usize::MAX)).min(self.feed.total);
+        let end = self.end();
 
         // The rows before the page must be sorted too, but they are not written.
         let mut sorted_count = 0;
         let mut after = None;
         while sorted_count < end {
             let mut pass = SortPass::new(after, capacity.min(end - sorted_count));
-            for (index, row) in rows(context, query).enumerate() {
+            let mut rows = Rows::new(context, query);
+            while let Some((index, row)) = rows.next().await {
                 pass.offer((key(context, query, order, &row), index), row);
-                yield_periodically(index).await;
             }
             let (batch, last) = pass.finish();
             debug_assert!(!batch.is_empty(), "the state does not change, so the rows that were counted are there");
@@ -215,13 +257,13 @@ async fn count_and_check_order(context: &RenderContext<'_>, query: &ListQuery) -
     let mut total = 0;
     let mut in_order = true;
     let mut last: Option<Key> = None;
-    for row in rows(context, query) {
+    let mut rows = Rows::new(context, query);
+    while let Some((_, row)) = rows.next().await {
         if in_order && !keeps_stored_order {
             let key = key(context, query, &order, &row);
             in_order = last.is_none_or(|last| last <= key);
             last = Some(key);
         }
-        yield_periodically(total).await;
         total += 1;
     }
     (total, (!in_order).then_some(order))
@@ -229,11 +271,11 @@ async fn count_and_check_order(context: &RenderContext<'_>, query: &ListQuery) -
 
 /// Returns true if the sort key of every matching row is a number.
 async fn are_numbers(context: &RenderContext<'_>, query: &ListQuery) -> bool {
-    for (index, row) in rows(context, query).enumerate() {
+    let mut rows = Rows::new(context, query);
+    while let Some((_, row)) = rows.next().await {
         if number(&sorted_by(context, query, &row)).is_none() {
             return false;
         }
-        yield_periodically(index).await;
     }
     true
 }

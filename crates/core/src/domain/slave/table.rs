@@ -289,6 +289,11 @@ impl Slaves {
         self.index.values().map(|number| self.at(*number))
     }
 
+    /// Returns all GUIDs in order, without reading the slaves.
+    pub fn ids(&self) -> impl Iterator<Item = &SlaveId> {
+        self.index.keys().map(SlaveKey::id)
+    }
+
     /// Returns the slaves between two GUIDs, in order.
     pub fn range<'a>(&'a self, from: Bound<&str>, to: Bound<&str>) -> impl Iterator<Item = &'a Arc<Slave>> + use<'a> {
         let bounds = (from.map(LookupKey::new), to.map(LookupKey::new));
