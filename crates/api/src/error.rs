@@ -116,6 +116,11 @@ pub(super) fn token_expired(at: Moment) -> String {
     format!("the token expired at {}", rfc3339(at))
 }
 
+/// Adds the notice of [`AuthError::LicenseEnded`] to a message, because a user who is locked out cannot read it elsewhere.
+pub(super) fn with_notice(message: &str, notice: &str) -> String {
+    if notice.is_empty() { message.to_owned() } else { format!("{message} (notice: {notice})") }
+}
+
 /// Returns true if the request is known to have changed nothing.
 fn surely_not_done(error: &ApiError) -> bool {
     match error {
@@ -145,9 +150,12 @@ pub fn finish_error_response(head: &Head, error: &ApiError, mut response: Respon
             .with("quartermaster-write", "not-done");
     }
 
-    let status = response.status.as_u16();
-    let request = head.id_text();
-    let path = head.display_path();
-    tracing::error!(request, %path, status, ?error, "request failed");
+    // Every request fails during an outage, which would bury the lines about its cause. The node logs its start and end.
+    if *error != ApiError::Unavailable(Unavailable::NoLeader) {
+        let status = response.status.as_u16();
+        let request = head.id_text();
+        let path = head.display_path();
+        tracing::error!(request, %path, status, ?error, "request failed");
+    }
     response.with("quartermaster-write", if surely_not_done(error) { "not-done" } else { "unknown" })
 }

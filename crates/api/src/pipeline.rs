@@ -307,7 +307,7 @@ async fn authenticate(
         Ok(caller) => return Ok((caller, view)),
         Err(denial) => denial,
     };
-    let error = denial.error;
+    let error = denial.error.clone();
     if matches!(error, AuthError::Busy) && shedding::is_for_agents(route) {
         return Err(shedding::turn_away(cx, head, Work::Usage, USAGE_RETRY_SECONDS));
     }

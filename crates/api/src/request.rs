@@ -56,7 +56,7 @@ pub struct Head {
     pub record: RecordSeq,
     /// True if a write should be decided but not applied.
     pub dry_run: bool,
-    /// The states before and after a dry run, once it has been decided.
+    /// The states before and after a dry run, once it has been decided. A change of licenses begins with one.
     pub preview: OnceLock<Box<Preview>>,
 }
 

@@ -121,6 +121,15 @@ impl Call {
             return Err(needs_upgrade("giving a reason").into());
         }
 
+        if changes_licenses(&command) && self.route.path.starts_with("/api/v1/") {
+            // The response's warnings come from a dry run, because the state after the write may include other writes.
+            // A refusal is left to the real write, which records it, or finds that the request is a retry.
+            let dry_run = Box::pin(preview(&self.cx, &self.head, &self.caller().actor, command.clone())).await;
+            if let Err(error @ ApiError::Unavailable(_)) = dry_run {
+                return Err(error);
+            }
+        }
+
         let reply = self.propose(origin.as_ref(), &command, key.as_ref());
         drop(command);
         self.check_reply(reply.await?, key.as_ref()).await
@@ -197,6 +206,21 @@ pub struct Preview {
     pub after: View,
     /// The start time of the affected license, if it is in the future.
     pub starts: Option<Moment>,
+    /// True if the command can change which licenses count.
+    pub changes_licenses: bool,
+}
+
+const fn changes_licenses(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::InstallLicense { .. }
+            | Command::RemoveLicense { .. }
+            | Command::RevokeLicense { .. }
+            | Command::GrantBuiltin { .. }
+            | Command::ActivateGroup { .. }
+            | Command::TrustKey(_)
+            | Command::DistrustKey { .. }
+    )
 }
 
 /// Decides a command against the latest state without proposing it.
@@ -209,9 +233,10 @@ async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> 
     }
 
     check_rules_version(before.state.rules, &command)?;
+    let changes_licenses = changes_licenses(&command);
     let reply = check_outcome(before.preview(actor, command))?;
     let starts = outlook::later_start(&before.state, &reply.view.state);
-    head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts }));
+    head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts, changes_licenses }));
     Ok(reply)
 }
 

@@ -75,16 +75,22 @@ pub(super) async fn slave(client: &Client, name: String) -> Result<String, Failu
     Ok(slaves(client, vec![name]).await?.concat())
 }
 
-/// Returns the ID of the installed license with this label or ID prefix.
+/// Returns the ID of the installed license with this label or ID prefix, or else with this display name.
 pub(super) async fn license(client: &Client, name: String) -> Result<String, Failure> {
     let digits = name.to_lowercase();
     if digits.len() == LICENSE_DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Ok(digits);
     }
 
-    let licenses = client.licenses().await?.into_iter();
-    let matching = licenses.filter(|license| license.id.starts_with(&digits) || license.label == name);
-    unique_id("license", &name, matching.map(|license| license.id).collect())
+    let (mut matching, others): (Vec<_>, Vec<_>) = client
+        .licenses()
+        .await?
+        .into_iter()
+        .partition(|license| license.id.starts_with(&digits) || license.label == name);
+    if matching.is_empty() {
+        matching.extend(others.into_iter().filter(|license| license.display_name() == name));
+    }
+    unique_id("license", &name, matching.into_iter().map(|license| license.id).collect())
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {

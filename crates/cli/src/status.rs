@@ -6,13 +6,15 @@
 
 use clap::Args;
 use quartermaster_client::types::{
-    Attention, AttentionItem, Cluster, Forecast, Identity, Message, Page, Severity, Stack, Timestamp, Topic,
+    Attention, AttentionItem, Cluster, Forecast, Identity, LicensedUse, Message, Page, Severity, Stack, Timestamp,
+    Topic,
 };
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
     self, Advice as _, Digest, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
 };
+use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -32,18 +34,21 @@ Exits with 0 if the cluster is healthy, and with 5 otherwise.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Status {
-    /// List every item that needs attention, instead of the most urgent objects
+    /// List every licensed limit and every item that needs attention, instead of the main ones
     #[arg(long)]
     pub(super) all: bool,
 }
 
 /// Maximum number of messages to request, most severe first.
 const MAX_MESSAGES: usize = 6;
+/// Maximum number of lines about the use of licenses, unless `--all` is given.
+const MAX_USE_LINES: usize = 8;
 
 /// The responses that `status` shows. One is `None` if the node rejects the request or is too old to support it.
 struct Overview {
     cluster: Response<Cluster>,
     stacks: Option<Response<Page<Stack>>>,
+    license_use: Option<Response<Page<LicensedUse>>>,
     identity: Option<Response<Identity>>,
     messages: Option<Response<Page<Message>>>,
     forecast: Option<Response<Forecast>>,
@@ -57,6 +62,7 @@ impl Status {
         let is_for_people = !context.out.is_json();
         let overview = Overview {
             stacks: part(&client, Request::stacks().query("all", true)).await?,
+            license_use: part(&client, Request::license_use()).await?,
             identity: part(&client, Request::whoami()).await?,
             messages: part(&client, worst_messages.query("plain", is_for_people)).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
@@ -70,6 +76,7 @@ impl Status {
         let status = json!({
             "healthy": problems.is_empty(), "troubles": problems, "cluster": overview.cluster.json,
             "stacks": overview.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
+            "license_use": overview.license_use.as_ref().map(|rows| rows.part(ITEMS)),
             "notices": overview.identity.as_ref().map(|identity| &identity.notices),
             "forecast": overview.forecast.as_ref().map(|forecast| forecast.part(pointer!(Forecast.items))),
             "messages": overview.messages.as_ref().map(|messages| messages.part(ITEMS)),
@@ -158,6 +165,9 @@ impl Overview {
             let percent = used_bytes / (quota_bytes / 100).max(1);
             lines.push(("Stack", format!("{id}: {} today ({percent} %)", used_of(*used_bytes, *quota_bytes))));
         }
+        if let Some(rows) = &self.license_use {
+            lines.extend(use_lines(&rows.items, lists_all));
+        }
 
         // The forecast's notes go last, because they lie further ahead than anything that needs attention.
         let now = self.cluster.time;
@@ -168,6 +178,23 @@ impl Overview {
         lines.extend(attention_lines(&items, now, lists_all));
         format_lines(lines)
     }
+}
+
+/// Returns the lines about everything that is licensed except volumes, which the stacks' lines show. The further limits
+/// of seat types, such as workers, are listed only with `lists_all`.
+fn use_lines(rows: &[LicensedUse], lists_all: bool) -> Vec<(&'static str, String)> {
+    let is_main = |row: &LicensedUse| matches!(&*row.kind, "level" | "accounts" | "seats");
+    let mut rows = rows.iter().filter(|row| is_main(row) || (lists_all && row.kind != "quota_bytes"));
+
+    let line = |row: &LicensedUse| match row.vendor.as_deref().and_then(product) {
+        Some(product) => ("In use", format!("{product}: {}", row.text)),
+        None => ("In use", row.text.clone()),
+    };
+    let mut lines: Vec<_> = rows.by_ref().take(if lists_all { usize::MAX } else { MAX_USE_LINES }).map(line).collect();
+    if let rest @ 1.. = rows.count() {
+        lines.push(("", format!("and {rest} more: see quartermaster status --all")));
+    }
+    lines
 }
 
 pub(super) fn format_lines(lines: Vec<(&'static str, String)>) -> String {

@@ -19,6 +19,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::url::Url;
+use super::view::sentence;
 
 /// Timeout of one call.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -191,10 +192,10 @@ pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> 
     value.to_str().ok()
 }
 
-/// Returns the warnings in a response, separated by semicolons.
-pub(super) fn warnings(response: &Response) -> String {
+/// Returns the warnings in a response, as sentences.
+pub(super) fn warnings(response: &Response) -> Vec<String> {
     let headers = response.headers.iter().filter(|(name, _)| name == WARNING_HEADER);
-    headers.map(|(_, value)| String::from_utf8_lossy(value.as_bytes())).collect::<Vec<_>>().join("; ")
+    headers.map(|(_, value)| sentence(&String::from_utf8_lossy(value.as_bytes()))).collect()
 }
 
 /// Formats a value as text, without JSON's quotes.

@@ -210,7 +210,10 @@ impl Visit {
     fn data_time(&self) -> String {
         let age = if self.is_historical() { Duration::ZERO } else { self.age.unwrap_or_default() };
         let at = Timestamp::from_millis(self.clock.now.millis().saturating_sub(duration::millis(age)));
-        format!("{} {}", self.clock.zone.format(at, "%F %T"), self.clock.zone.abbreviation(at))
+        // Some zones have only an offset, such as `-11`, in place of an abbreviation.
+        let zone = self.clock.zone.abbreviation(at);
+        let prefix = if zone.starts_with(['+', '-']) { "UTC" } else { "" };
+        format!("{} {prefix}{zone}", self.clock.zone.format(at, "%F %T"))
     }
 
     fn banners(&self) -> impl Iterator<Item = Notice> {

@@ -126,6 +126,9 @@ names! {
     LICENSE_START = "quartermaster_license_start_timestamp_seconds";
     LICENSE_COVERED = "quartermaster_license_covered";
     LICENSE_LOSS = "quartermaster_license_loss";
+    LICENSE_NAME = "quartermaster_license_name_info";
+    LICENSED_IN_USE = "quartermaster_licensed_in_use";
+    LICENSED_LIMIT = "quartermaster_licensed_limit";
     LIMIT_EXCESS = "quartermaster_limit_excess";
     LICENSES = "quartermaster_licenses";
     RUNS_OUT = "quartermaster_runs_out_timestamp_seconds";
@@ -222,6 +225,21 @@ pub const ALL: &[Metric] = &[
     scraped(LICENSE_START, "Time at which a license becomes valid.", &["license", "stack"]),
     scraped(LICENSE_COVERED, "Whether other licenses fully cover a license when it expires.", &["license"]),
     scraped(LICENSE_LOSS, "Amount by which a limit drops when a license expires.", &["license", "kind", "name"]),
+    scraped(
+        LICENSE_NAME,
+        "The name of a license with its product, as messages show it; always 1.",
+        &["license", "name"],
+    ),
+    scraped(
+        LICENSED_IN_USE,
+        "Use of something that is licensed; absent if nobody reports it.",
+        &["vendor", "kind", "name"],
+    ),
+    scraped(
+        LICENSED_LIMIT,
+        "Amount that the valid licenses allow; absent if it is unlimited.",
+        &["vendor", "kind", "name"],
+    ),
     scraped(LIMIT_EXCESS, "Usage in excess of a licensed limit; absent while within the limit.", &["kind", "name"]),
     scraped(LICENSES, "Number of installed licenses by API dialect and state.", &["dialect", "state"]),
     recorded(LICENSE_INSTALLS, Counter, "License installations requested at this node, by result.").labelled(

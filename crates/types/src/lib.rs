@@ -4,6 +4,7 @@
 
 pub mod api;
 pub mod duration;
+pub mod license_name;
 mod log_format;
 pub mod quantity;
 pub mod text;

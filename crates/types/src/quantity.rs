@@ -168,6 +168,12 @@ pub fn counted(number: u64, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
+/// Like [`counted`], for a level such as `nodes`, whose name is a plural.
+#[must_use]
+pub fn of_level(number: u64, level: &str) -> String {
+    level.strip_suffix('s').map_or_else(|| format!("{number} {level}"), |noun| counted(number, noun))
+}
+
 /// Formats a quota or a licensed size in the largest unit from which [`bytes`] parses it back exactly.
 #[must_use]
 pub fn exact(amount: u64) -> String {

@@ -75,6 +75,10 @@ def corrected(recorded: Question, release: Version) -> Question:
         correct_demand(recorded)
     if release in exceptions.SIGNING_ADVICE:
         add_signing_advice(recorded)
+    if release in exceptions.LICENSE_NAMES:
+        add_products(recorded)
+    if release in exceptions.UNREPORTED_LEVELS:
+        correct_unreported_level(recorded)
     if release in exceptions.SKIPPED_DAYS:
         correct_accounting(recorded)
     if release in exceptions.ATTENTION_ITEMS:
@@ -155,6 +159,29 @@ def add_signing_advice(recorded: Question) -> None:
     command = f"quartermaster license sign --format {formats[recorded['path']]} --key KEY --claims FILE --request-body"
     advice = f"to sign a request body yourself, run `{command}`"
     recorded["answer"] = json.loads(json.dumps(recorded["answer"]).replace(hint, f"{hint}; {advice}"))
+
+
+def add_products(recorded: Question) -> None:
+    """Adds the product to the sentences that name a vendor's license."""
+    text = json.dumps(recorded["answer"])
+    for old, new in (
+        ('"Example Corp production: quota', '"Splunk Example Corp production: quota'),
+        ('"License Corp Example Ltd (', '"License Redis Enterprise for Corp Example Ltd ('),
+        ('"License elastic-last (', '"License Elasticsearch platinum ('),
+    ):
+        text = text.replace(old, new)
+    recorded["answer"] = json.loads(text)
+
+
+def correct_unreported_level(recorded: Question) -> None:
+    """Makes the use of flash shards unknown instead of 0, because the fixtures' slaves report only RAM shards."""
+    if not recorded["path"].startswith("/api/v1/renewals?") or not isinstance(recorded["answer"], dict):
+        return
+
+    for expiring in recorded["answer"].get("licenses", []):
+        for loss in expiring["losses"]:
+            if (loss["kind"], loss["name"]) == ("level", "flash_shards"):
+                loss["current"] = None
 
 
 def correct_metrics(metrics: dict[str, Any]) -> None:

@@ -30,10 +30,14 @@ impl Estate {
     }
 
     pub(super) fn of_first_release() -> Estate {
-        let estate = Estate { cluster: Cluster::new(), sequence: Cell::new(0) };
+        let estate = Estate::without_licenses();
         estate.run(Command::TrustKey(issuer()));
         estate.install(license("main", 1_000));
         estate
+    }
+
+    pub(super) fn without_licenses() -> Estate {
+        Estate { cluster: Cluster::new(), sequence: Cell::new(0) }
     }
 
     pub(super) fn run(&self, command: Command) {

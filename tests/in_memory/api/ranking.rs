@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_presentation::health::{Digest, Row};
+use quartermaster_presentation::health::{Digest, Row, is_urgent};
 use quartermaster_testkit::seeds;
 use quartermaster_testkit::world::{license, seats};
 use quartermaster_types::api::{Attention, AttentionItem, Timestamp};
@@ -156,7 +156,11 @@ async fn no_omitted_item_is_more_urgent_than_a_shown_one_of_its_kind() {
         site.check_shown(&items.iter().filter(|item| in_rows.contains(item)).collect::<Vec<_>>(), seed);
 
         let total: u64 = items.iter().map(|item| item.summarizes.unwrap_or(1)).sum();
-        assert_eq!(in_rows.len() as u64 + digest.omitted, total, "seed {seed}");
+        let shown: u64 = in_rows.iter().map(|item| item.summarizes.unwrap_or(1)).sum();
+        assert_eq!(shown + digest.omitted, total, "seed {seed}");
+        for item in items.iter().filter(|item| is_urgent(item, now(&site.estate))) {
+            assert!(in_rows.contains(&item), "seed {seed}: {item:?}");
+        }
     }
 }
 

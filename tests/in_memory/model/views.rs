@@ -1,15 +1,7 @@
 //! Compares the product's API responses with the model.
 
-use std::net::Ipv4Addr;
-use std::time::Duration;
-
-use hyper::{HeaderMap, Method};
-use quartermaster_api::request::{Head, Raw};
-use quartermaster_api::response::Content;
 use quartermaster_core::domain::name::hex;
-use quartermaster_server::http::{ServerState, limits, metrics_endpoint};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::history::SLAVES;
 use super::pair::{Pair, license_id};
@@ -248,17 +240,9 @@ impl Pair {
         gauge("seats_limit", "product=\"review\"", model.seats());
         gauge("seats_in_use", "product=\"review\"", model.held());
         let is_modelled = |line: &&str| expected.iter().any(|known| known.split('{').next() == line.split('{').next());
-        let text = self.scrape().await;
+        let text = self.cluster.scrape().await;
         let found = text.lines().filter(|line| !line.starts_with('#')).filter(is_modelled).map(str::to_owned).collect();
         self.check("metrics", "gauges", found, expected);
-    }
-
-    async fn scrape(&self) -> String {
-        let server = ServerState::new(self.cluster.context.clone(), None, limits::Limits::default());
-        let raw = Raw { method: Method::GET, path: "/metrics".into(), query: String::new(), headers: HeaderMap::new() };
-        let (head, _) = Head::of(raw, Ipv4Addr::LOCALHOST.into(), Instant::now() + Duration::from_secs(300));
-        let Content::Whole(text) = metrics_endpoint::serve(&server, &head).await.body else { panic!("a stream") };
-        String::from_utf8_lossy(&text).into_owned()
     }
 
     /// Checks the dialects that show volume or seats.

@@ -58,6 +58,9 @@ fn keygen_sign_and_inspect_work_offline() {
     sign("--format native --key r").exits(2);
     sign("--format elastic --key r").exits(2);
     cluster.anonymous("license inspect l --key k.pub").run().succeeds();
+    cluster.anonymous("license keygen --out other").run().succeeds();
+    assert_eq!(cluster.anonymous("license inspect l --key other.pub").run().code(), Some(6));
+    cluster.anonymous("license inspect l --key other.pub --key k.pub").run().succeeds();
 
     let license = fs::read_to_string(cluster.path("l")).unwrap();
     fs::write(cluster.path("bad"), license.replacen("eyJ", "eyK", 1).replacen("ewog", "ewoh", 1)).unwrap();

@@ -41,7 +41,7 @@ use tokio::time::Instant;
 const LOCK_OUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An authentication or authorization error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AuthError {
     /// The request has no credential.
     Anonymous,
@@ -57,14 +57,15 @@ pub enum AuthError {
     Forbidden { needs: Right },
     /// The queue of password checks is full.
     Busy,
-    /// The license that covers this account has expired and does not allow further logins.
-    LicenseEnded,
+    /// The license that covers this account has expired and does not allow further logins. `notice` is its issuer's
+    /// text for that case, and may be empty.
+    LicenseEnded { notice: Name },
 }
 
 impl AuthError {
     /// Returns the `reason` label for metrics.
     #[must_use]
-    pub const fn reason(self) -> &'static str {
+    pub const fn reason(&self) -> &'static str {
         match self {
             AuthError::Anonymous => "anonymous",
             AuthError::Unreadable => "unreadable",
@@ -72,7 +73,7 @@ impl AuthError {
             AuthError::LockedOut { .. } => "locked_out",
             AuthError::Forbidden { .. } => "forbidden",
             AuthError::Busy => "busy",
-            AuthError::LicenseEnded => "license_ended",
+            AuthError::LicenseEnded { .. } => "license_ended",
         }
     }
 }
@@ -445,7 +446,9 @@ fn by_token(text: &str, state: &State, replica: &Replica, uses: &token_use::Pend
 /// Returns the account if it may log in. A disabled account is treated like a missing one.
 fn live_user<'a>(state: &'a State, name: &str) -> Result<&'a User, AuthError> {
     right::live_user(state, name).ok_or_else(|| match state.accounts.users.get(name) {
-        Some(account) if !account.disabled => AuthError::LicenseEnded,
+        Some(account) if !account.disabled => {
+            AuthError::LicenseEnded { notice: account::license::notices(state).pop().unwrap_or_default() }
+        }
         Some(_) | None => AuthError::Wrong,
     })
 }

@@ -23,7 +23,7 @@ use super::handlers::{ACCEPT_ENTERPRISE, NO_BASIC, with_deprecation_warning};
 use super::json::{Node, list, object};
 use super::{media, routes};
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
 use crate::license_install::{explain, signing_advice};
 use crate::request::Head;
 use crate::response::Response;
@@ -101,7 +101,7 @@ impl ErrorBody {
 fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
     match api_error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(head, *auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(head, auth_error.clone()),
         ApiError::Refused(refusal) => refused(head, refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
@@ -233,10 +233,10 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
         )
         .with(RETRY_AFTER, &retry_after_s.to_string()),
         AuthError::Forbidden { needs } => forbidden(head, needs.name()),
-        AuthError::LicenseEnded => error(
+        AuthError::LicenseEnded { notice } => error(
             StatusCode::FORBIDDEN,
             SECURITY,
-            "the account license has expired; users cannot log in until a valid one is installed",
+            with_notice("the account license has expired; users cannot log in until a valid one is installed", &notice),
         ),
         AuthError::Busy => error(
             StatusCode::SERVICE_UNAVAILABLE,
@@ -267,10 +267,13 @@ fn refused(head: &Head, refusal: &Refusal) -> ErrorBody {
     if *refusal == Refusal::SignedBasicRefused {
         return error(StatusCode::BAD_REQUEST, ILLEGAL, NO_BASIC);
     }
+    if let Refusal::NotAllowed { needs } = refusal {
+        return forbidden(head, needs.name());
+    }
 
     match texts.status {
         StatusCode::UNAUTHORIZED => unauthenticated(reason),
-        StatusCode::FORBIDDEN => forbidden(head, texts.numbers.code()),
+        StatusCode::FORBIDDEN => error(texts.status, SECURITY, reason),
         StatusCode::NOT_FOUND => error(texts.status, "resource_not_found_exception", reason),
         StatusCode::CONFLICT => error(texts.status, "illegal_state_exception", reason),
         status => error(status, ILLEGAL, reason),

@@ -18,6 +18,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::signing::elastic::{self, Envelope};
 use quartermaster_core::signing::{Document, LicenseError};
+use quartermaster_presentation::refusal_messages;
 use quartermaster_replica::{Consistency, metrics};
 use quartermaster_types::text;
 
@@ -204,7 +205,7 @@ enum UploadOutcome {
     /// The license is not signed by a trusted key.
     Unverified,
     /// The signature was verified, but the cluster refused the license, for example because it is revoked.
-    Invalid,
+    Invalid(Refusal),
     Expired,
     /// The client must confirm the change from one license type to another. `older` is true if the new license was
     /// issued before the current one.
@@ -220,7 +221,7 @@ impl UploadOutcome {
         let acknowledged = |status: &str| object([("acknowledged", true.into()), ("license_status", status.into())]);
         match self {
             UploadOutcome::Valid => acknowledged("valid"),
-            UploadOutcome::Unverified | UploadOutcome::Invalid => acknowledged("invalid"),
+            UploadOutcome::Unverified | UploadOutcome::Invalid(_) => acknowledged("invalid"),
             UploadOutcome::Expired => acknowledged("expired"),
             UploadOutcome::Unacknowledged { from, to, older } => object([
                 ("acknowledged", false.into()),
@@ -244,22 +245,28 @@ pub(super) async fn put(call: &mut Call) -> Result {
     let outcome = install(call, &body, acknowledged).await;
     let result = match &outcome {
         Ok(UploadOutcome::Valid) => "installed",
-        Ok(UploadOutcome::Unverified | UploadOutcome::Invalid) => "bad_signature",
+        Ok(UploadOutcome::Unverified | UploadOutcome::Invalid(_)) => "bad_signature",
         Err(ApiError::License(_) | ApiError::BadRequest(_)) => "malformed",
         Ok(UploadOutcome::Expired | UploadOutcome::Unacknowledged { .. }) | Err(_) => "refused",
     };
     counter!(metrics::LICENSE_INSTALLS, "dialect" => "elastic", "result" => result).increment(1);
 
-    let is_unverified = matches!(outcome, Ok(UploadOutcome::Unverified));
-    let response = render(call, &options, outcome?.body());
+    let outcome = outcome?;
+    let response = render(call, &options, outcome.body());
 
     // Elasticsearch's body has no field for the reason, but its clients show warnings.
-    if is_unverified {
-        let advice = signing_advice(Format::Elastic);
-        let text = format!("the license has no valid signature from a key in `quartermaster key list`; {advice}");
-        return Ok(response.with("warning", &warning(&text)));
-    }
-    Ok(response)
+    let reason = match &outcome {
+        UploadOutcome::Unverified => {
+            let advice = signing_advice(Format::Elastic);
+            format!("the license has no valid signature from a key in `quartermaster key list`; {advice}")
+        }
+        UploadOutcome::Invalid(refusal) => {
+            let texts = refusal_messages::refusal(refusal);
+            format!("{}; {}", texts.message, texts.hint).replace(['"', '\\'], "'")
+        }
+        UploadOutcome::Valid | UploadOutcome::Expired | UploadOutcome::Unacknowledged { .. } => return Ok(response),
+    };
+    Ok(response.with("warning", &warning(&reason)))
 }
 
 /// Parses and verifies an upload, and submits it. Refusals that Elasticsearch reports with status 200 become outcomes.
@@ -289,12 +296,12 @@ async fn install(call: &mut Call, body: &[u8], acknowledged: bool) -> Result<Upl
             Ok(UploadOutcome::Unacknowledged { from, to, older })
         }
         Err(ApiError::Refused(
-            Refusal::NotYetValid { .. }
+            refusal @ (Refusal::NotYetValid { .. }
             | Refusal::NoSuchKey { .. }
             | Refusal::KeyDistrusted { .. }
             | Refusal::LicenseRevoked { .. }
-            | Refusal::LicenseSuperseded { .. },
-        )) => Ok(UploadOutcome::Invalid),
+            | Refusal::LicenseSuperseded { .. }),
+        )) => Ok(UploadOutcome::Invalid(refusal)),
         Err(error) => Err(error),
     }
 }
@@ -397,7 +404,7 @@ pub(super) async fn start_trial(call: &mut Call) -> Result {
     let acknowledged = params::flag(&call.head, "acknowledge")?.unwrap_or(false);
     let kind = call.head.param("type").unwrap_or("trial").to_ascii_lowercase();
     if !TRIAL_KINDS.contains(&kind.as_str()) {
-        let kind = quartermaster_presentation::refusal_messages::truncate(&kind);
+        let kind = refusal_messages::truncate(&kind);
         let kinds = TRIAL_KINDS.join(",");
         let message = match mode_of(&kind) {
             Some(_) => format!("Cannot start trial of type [{kind}]. Valid trial types are [{kinds}]"),

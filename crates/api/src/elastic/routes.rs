@@ -41,6 +41,18 @@ const fn delete(path: &'static str) -> Route {
         .vendor_query(TIMES)
 }
 
+const fn start_basic(path: &'static str) -> Route {
+    async_route("POST", path, WRITE, |call| Box::pin(handlers::start_basic(call)))
+        .permission("cluster:admin/xpack/license/start_basic")
+        .vendor_query(PUT)
+}
+
+const fn start_trial(path: &'static str) -> Route {
+    async_route("POST", path, WRITE, |call| Box::pin(handlers::start_trial(call)))
+        .permission("cluster:admin/xpack/license/start_trial")
+        .vendor_query(TRIAL)
+}
+
 const fn nodes_info(path: &'static str) -> Route {
     sync_route("GET", path, READ, nodes::nodes)
         .permission("cluster:monitor/nodes/info")
@@ -48,7 +60,7 @@ const fn nodes_info(path: &'static str) -> Route {
 }
 
 /// Every route.
-pub static ROUTES: [Route; 21] = [
+pub static ROUTES: [Route; 23] = [
     root("GET"),
     root("HEAD"),
     get("/_license"),
@@ -60,16 +72,14 @@ pub static ROUTES: [Route; 21] = [
     put("PUT", "/_xpack/license"),
     put("POST", "/_xpack/license"),
     delete("/_xpack/license"),
+    start_basic("/_xpack/license/start_basic"),
+    start_trial("/_xpack/license/start_trial"),
     sync_route("GET", "/_license/basic_status", WRITE, handlers::basic_status)
         .permission("cluster:admin/xpack/license/basic_status"),
     sync_route("GET", "/_license/trial_status", WRITE, handlers::trial_status)
         .permission("cluster:admin/xpack/license/trial_status"),
-    async_route("POST", "/_license/start_basic", WRITE, |call| Box::pin(handlers::start_basic(call)))
-        .permission("cluster:admin/xpack/license/start_basic")
-        .vendor_query(PUT),
-    async_route("POST", "/_license/start_trial", WRITE, |call| Box::pin(handlers::start_trial(call)))
-        .permission("cluster:admin/xpack/license/start_trial")
-        .vendor_query(TRIAL),
+    start_basic("/_license/start_basic"),
+    start_trial("/_license/start_trial"),
     sync_route("GET", "/_xpack", READ, handlers::xpack).permission("cluster:monitor/xpack/info").vendor_query(&[
         "accept_enterprise",
         "categories",

@@ -16,7 +16,7 @@ use quartermaster_replica::Unavailable;
 use serde::Serialize;
 
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
 use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
@@ -50,7 +50,7 @@ pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
 fn describe(head: &Head, api_error: &ApiError) -> Response {
     match api_error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(auth_error.clone()),
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
@@ -123,9 +123,12 @@ fn auth_error(auth_error: AuthError) -> Response {
         AuthError::Busy => {
             boom(StatusCode::SERVICE_UNAVAILABLE, "too many password checks are in progress").with("retry-after", "1")
         }
-        AuthError::LicenseEnded => boom(
+        AuthError::LicenseEnded { notice } => boom(
             StatusCode::FORBIDDEN,
-            "the license has expired and access is blocked; ask an administrator to add a valid one",
+            with_notice(
+                "the license has expired and access is blocked; ask an administrator to add a valid one",
+                &notice,
+            ),
         ),
     }
 }

@@ -6,15 +6,20 @@
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, CONNECTION, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use quartermaster_core::domain::account::license as accounts;
 use quartermaster_core::domain::refusal::Refusal;
+use quartermaster_core::projection::expiry::Coverage;
+use quartermaster_core::projection::license_name::name_and_id;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::{Description, RefusalMessage, truncate};
+use quartermaster_replica::Consistency;
 use quartermaster_replica::Unavailable;
 use serde_json::{Value, json};
 
 use super::schema::{Done, ErrorDetail, ErrorResponse, ID_TOKEN_REJECTED, Timestamp};
+use crate::Call;
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
 use crate::request::Head;
 use crate::response::Response;
 use crate::similar_routes::suggestion;
@@ -70,6 +75,22 @@ pub(super) fn response(head: &Head, error: &ApiError) -> Response {
     finish_error_response(head, error, render(error_message(head, error)))
 }
 
+/// Returns the response to a lack of licensed accounts if an expiry has caused it, or else the error unchanged. The
+/// refusal itself is stored in the journal, and has only the numbers.
+pub(super) async fn with_expired_license(call: &Call, error: ApiError) -> Result<Response, ApiError> {
+    let Ok(view) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await else { return Err(error) };
+    let state = &view.state;
+    let coverage = Coverage::new(state);
+    let licenses = accounts::installed(state).map(|(_, license, _)| license);
+    let lapsed = licenses.filter(|license| license.ends(state) <= state.now && !coverage.losses(license).is_empty());
+    let Some(license) = lapsed.max_by_key(|license| license.expires) else { return Err(error) };
+
+    let mut described = error_message(&call.head, &error);
+    described.message = format!("no licensed account is left, because license {} has expired", name_and_id(license));
+    "install a renewal of that license".clone_into(&mut described.hint);
+    Ok(finish_error_response(&call.head, &error, render(described)))
+}
+
 /// Returns the response for an ID token that is invalid, or that matches no user's trust rules.
 pub(super) fn id_token_rejected(message: String) -> Response {
     let hint = "an administrator can find the cause in the node's log, or with `quartermaster oidc check FILE`";
@@ -120,7 +141,7 @@ pub(super) fn message(head: &Head, error: &ApiError) -> String {
 fn error_message(head: &Head, error: &ApiError) -> ErrorMessage {
     match error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(auth_error.clone()),
         ApiError::Refused(refusal) => refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
@@ -272,10 +293,10 @@ fn auth_error(auth_error: AuthError) -> ErrorMessage {
             "try again in a moment, or use a token, which is faster to verify",
         )
         .with(RETRY_AFTER, "1"),
-        AuthError::LicenseEnded => describe(
+        AuthError::LicenseEnded { notice } => describe(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the license that covers this account has expired",
+            with_notice("the license that covers this account has expired", &notice),
             "ask an administrator to install a valid license",
         ),
     }

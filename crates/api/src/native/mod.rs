@@ -17,6 +17,7 @@ mod views;
 pub use errors::not_on_metrics_port;
 pub use handlers::cluster::settings::default_settings;
 use hyper::StatusCode;
+use quartermaster_core::domain::refusal::Refusal;
 
 use super::error::ApiError;
 use super::request::Head;
@@ -63,12 +64,18 @@ impl Dialect for Native {
 
     async fn respond(call: &mut Call) -> Result {
         // The rare branches are boxed, so that they do not enlarge the future of every request.
-        let response = if as_of::is_requested(&call.head) {
-            Box::pin(as_of::respond(call)).await?
+        let result = if as_of::is_requested(&call.head) {
+            Box::pin(as_of::respond(call)).await
         } else if call.head.dry_run || handlers::dry_run::replay::is_requested(&call.head) {
-            Box::pin(handlers::dry_run::respond(call)).await?
+            Box::pin(handlers::dry_run::respond(call)).await
         } else {
-            call.handle().await?
+            call.handle().await
+        };
+        let response = match result {
+            Err(error @ ApiError::Refused(Refusal::NoAccountSeat { .. })) => {
+                return Box::pin(errors::with_expired_license(call, error)).await;
+            }
+            other => handlers::license::warnings::add(call, other?),
         };
         handlers::with_age(call, enum_parameters::with_warnings(call.route, &call.head, response))
     }

@@ -219,6 +219,10 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
+    sync_route("GET", "/api/v1/license-use", VIEW, license::list_use)
+        .operation("listLicenseUse", "List the use and the limit of everything that is licensed")
+        .response(page::<schema::LicensedUse>())
+        .query(&[filter("license")]),
     async_route("POST", "/api/v1/grants", INSTALL_LICENSES, |call| Box::pin(license::grant(call)))
         .operation("grant", "Grant a built-in license, which does not need to be signed by an issuer")
         .request(one::<schema::GrantRequest>())

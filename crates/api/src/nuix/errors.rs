@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::handlers::SERVER_ID;
 use super::schema::{MEDIA, MISSING};
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
 use crate::request::Head;
 use crate::response::Response;
 use crate::similar_routes::with_suggestion;
@@ -55,7 +55,7 @@ pub(super) fn response(head: &Head, api_error: &ApiError) -> Response {
 fn describe(head: &Head, api_error: &ApiError) -> Response {
     match api_error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(auth_error.clone()),
         ApiError::Refused(refusal) => self::refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what, name } => {
@@ -145,10 +145,13 @@ fn auth_error(auth_error: AuthError) -> Response {
             error(StatusCode::SERVICE_UNAVAILABLE, "SERVICE_UNAVAILABLE", "too many password checks are in progress")
                 .with("retry-after", "1")
         }
-        AuthError::LicenseEnded => error(
+        AuthError::LicenseEnded { notice } => error(
             StatusCode::FORBIDDEN,
             "UNAUTHORISED",
-            "the license for this account has expired; ask an administrator to install a valid one",
+            with_notice(
+                "the license for this account has expired; ask an administrator to install a valid one",
+                &notice,
+            ),
         ),
     }
 }

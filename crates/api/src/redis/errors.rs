@@ -16,7 +16,7 @@ use quartermaster_replica::Unavailable;
 use serde_json::json;
 
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest, finish_error_response, token_expired};
+use crate::error::{ApiError, BadRequest, finish_error_response, token_expired, with_notice};
 use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
@@ -58,7 +58,7 @@ impl ErrorBody {
 fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
     match api_error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(*auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(auth_error.clone()),
         ApiError::Refused(refusal) => refused(refusal),
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         // The license is the only object in this API.
@@ -136,10 +136,10 @@ fn auth_error(auth_error: AuthError) -> ErrorBody {
             "insufficient_permissions",
             format!("this request requires the `{}` right", needs.name()),
         ),
-        AuthError::LicenseEnded => error(
+        AuthError::LicenseEnded { notice } => error(
             StatusCode::FORBIDDEN,
             "license_ended",
-            "the account license has expired; users cannot log in until a valid one is installed",
+            with_notice("the account license has expired; users cannot log in until a valid one is installed", &notice),
         ),
         AuthError::Busy => {
             error(StatusCode::SERVICE_UNAVAILABLE, "busy", "too many password checks are in progress; try again")

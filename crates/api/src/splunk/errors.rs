@@ -16,7 +16,7 @@ use super::params::{Mode, truncate};
 use super::render::{self, json, xml};
 use super::{refusal, routes, session};
 use crate::auth::AuthError;
-use crate::error::{ApiError, BadRequest};
+use crate::error::{ApiError, BadRequest, finish_error_response, with_notice};
 use crate::license_install::explain;
 use crate::request::Head;
 use crate::response::Response;
@@ -30,13 +30,11 @@ pub(super) struct ErrorBody {
     code: Option<&'static str>,
     text: String,
     headers: Vec<(HeaderName, String)>,
-    /// True if it is certain that a write did not happen.
-    not_done: bool,
 }
 
 /// Returns an error with this status.
 pub(super) fn error(status: StatusCode, text: impl Into<String>) -> ErrorBody {
-    ErrorBody { status, kind: "ERROR", code: None, text: text.into(), headers: Vec::new(), not_done: true }
+    ErrorBody { status, kind: "ERROR", code: None, text: text.into(), headers: Vec::new() }
 }
 
 fn warning(status: StatusCode, text: &str) -> ErrorBody {
@@ -53,26 +51,13 @@ impl ErrorBody {
 /// Returns the response to an error. For a 503 or 504, a header says whether it is certain that a write did not happen.
 pub(super) fn reply(head: &Head, mode: Mode, api_error: &ApiError) -> Response {
     let error = describe(head, api_error);
-    let status = error.status;
-    if status.is_server_error() {
-        tracing::error!(
-            request = head.id_text(),
-            path = %head.display_path(),
-            message = error.text,
-            "request failed"
-        );
-    }
-
     let mut reply = render_message(mode, &error);
     for (name, value) in error.headers {
         if let Ok(value) = value.parse() {
             reply.headers.push((name, value));
         }
     }
-    if status.is_server_error() {
-        reply = reply.with("quartermaster-write", if error.not_done { "not-done" } else { "unknown" });
-    }
-    reply
+    finish_error_response(head, api_error, reply)
 }
 
 fn render_message(mode: Mode, error: &ErrorBody) -> Response {
@@ -129,7 +114,7 @@ pub(super) fn no_license_file(name: &str) -> String {
 fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
     match api_error {
         ApiError::BadRequest(bad_request) => self::bad_request(head, bad_request),
-        ApiError::AuthError(auth_error) => self::auth_error(head, *auth_error),
+        ApiError::AuthError(auth_error) => self::auth_error(head, auth_error.clone()),
         ApiError::Refused(refusal) => {
             let error = refusal::describe(refusal);
             if error.status == StatusCode::UNAUTHORIZED { self::auth_error(head, AuthError::Wrong) } else { error }
@@ -137,10 +122,9 @@ fn describe(head: &Head, api_error: &ApiError) -> ErrorBody {
         ApiError::Unavailable(unavailable) => self::unavailable(unavailable),
         ApiError::NotFound { what: _, name } => missing(name),
         ApiError::License(problem) => error(StatusCode::BAD_REQUEST, bad_license(problem)),
-        ApiError::TooLate { write } => ErrorBody {
-            not_done: !write,
-            ..error(StatusCode::GATEWAY_TIMEOUT, "The request timed out. Check whether it took effect before retrying.")
-        },
+        ApiError::TooLate { .. } => {
+            error(StatusCode::GATEWAY_TIMEOUT, "The request timed out. Check whether it took effect before retrying.")
+        }
     }
 }
 
@@ -209,7 +193,9 @@ fn auth_error(head: &Head, auth_error: AuthError) -> ErrorBody {
         )
         .with(RETRY_AFTER, retry_after_s.to_string()),
         AuthError::Forbidden { needs } => forbidden(needs),
-        AuthError::LicenseEnded => error(StatusCode::FORBIDDEN, "The license for this account has expired."),
+        AuthError::LicenseEnded { notice } => {
+            error(StatusCode::FORBIDDEN, with_notice("The license for this account has expired.", &notice))
+        }
         AuthError::Busy => error(
             StatusCode::SERVICE_UNAVAILABLE,
             "Too many password checks are in progress. Try again, or use a session key.",
@@ -227,7 +213,7 @@ fn unavailable(unavailable: &Unavailable) -> ErrorBody {
         | Unavailable::Overloaded { .. }
         | Unavailable::NotServing(_)
         | Unavailable::TimeNotSet => busy(message),
-        Unavailable::Unknown => ErrorBody { not_done: false, ..error(StatusCode::GATEWAY_TIMEOUT, message) },
+        Unavailable::Unknown => error(StatusCode::GATEWAY_TIMEOUT, message),
         Unavailable::TooLarge { bytes: _, most: _ } => error(StatusCode::PAYLOAD_TOO_LARGE, message),
         Unavailable::Membership(_)
         | Unavailable::NeedsUpgrade(_)

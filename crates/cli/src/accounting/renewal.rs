@@ -88,7 +88,7 @@ fn verdict_line(subject: &str, verdict: Option<&Verdict>) -> String {
 fn reasons(renewals: &Renewals) -> String {
     let mut lines = String::new();
     for license in renewals.separate_licenses() {
-        lines += &verdict_line(&format!("Without {}", license.label), license.verdict.as_ref());
+        lines += &verdict_line(&format!("Without {}", license.name()), license.verdict.as_ref());
     }
     for contract in &renewals.contracts {
         let subject = format!("Without {} ({})", contract.source, format_cell(contract.expires, Kind::Time));
@@ -117,7 +117,7 @@ fn contracts_table(contracts: &[ExpiringContract]) -> String {
 
 /// Returns one row for each thing that is lost when the license expires.
 fn license_rows(license: &ExpiringLicense) -> Vec<Vec<String>> {
-    let license_cells = [plain(&license.label), format_cell(license.expires, Kind::Time)];
+    let license_cells = [plain(license.name()), format_cell(license.expires, Kind::Time)];
     if license.losses.is_empty() {
         return vec![[&license_cells[..], &["nothing", "-", "-", "-", "-"].map(str::to_owned)].concat()];
     }

@@ -23,7 +23,8 @@ pub(crate) fn show(reply: &Reply) {
 }
 
 fn row(change: &Change) -> Vec<String> {
-    let [kind, name, field] = [&change.kind, &change.name, &change.field].map(|text| format_cell(text, Kind::Plain));
+    let name = change.display_name.as_ref().unwrap_or(&change.name);
+    let [kind, name, field] = [&change.kind, name, &change.field].map(|text| format_cell(text, Kind::Plain));
     let Change { before, after, .. } = change;
     let unit = match field.as_str() {
         name if name.ends_with("_bytes") => Kind::ExactBytes,

@@ -271,6 +271,10 @@ fn record_row(record: &Value, with_header: bool) -> String {
     let columns = COLUMNS.iter().filter(|(.., kind)| *kind != Kind::Short);
     let head =
         if with_header { row(columns.clone().map(|(head, ..)| (*head).to_owned()).collect()) } else { String::new() };
-    let cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(record.pointer(at), *kind)).collect();
+    let value = |at: &str| match record.pointer(pointer!(JournalRecord.display_name)) {
+        Some(name) if at == pointer!(JournalRecord.about) => Some(name),
+        _ => record.pointer(at),
+    };
+    let cells: Vec<String> = columns.map(|(_, at, kind)| print::cell(value(at), *kind)).collect();
     head + &row(cells)
 }

@@ -27,7 +27,7 @@ use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
 use quartermaster_types::quantity::{self, counted, exact};
 use serde_json::{Map, Value, json};
 
-use super::{install_request, shrinking};
+use super::install_request;
 use crate::license::key;
 use crate::print::{self, Field, Kind, plain};
 use crate::{Context, Exit, Failure, Response, blocking, files, now, warnings};
@@ -153,7 +153,6 @@ impl Issue {
             } else {
                 let signed = signed.next().expect("every changed target was signed");
                 let was_trusted = issuer.as_ref().is_some_and(|issuer| issuer.was_trusted);
-                target.warn_about_pools(&client, &installed.items).await;
                 let license = target.install(context, &client, signed, was_trusted).await?;
                 (if target.previous.is_empty() { "created" } else { "replaced" }, license)
             };
@@ -161,7 +160,9 @@ impl Issue {
             items.push(json!({ "action": action, "label": target.amount.label(), "license": license }));
         }
 
-        if !context.client.is_dry_run() && targets.iter().any(|target| matches!(target.amount, Amount::Quota(_))) {
+        // The node warns about this when it installs a license.
+        let mut unchanged = targets.iter().filter(|target| target.up_to_date_license().is_some());
+        if !context.client.is_dry_run() && unchanged.any(|target| matches!(target.amount, Amount::Quota(_))) {
             warn_if_inactive(context, &client).await;
         }
         let output = json!({ "key": issuer.as_ref().map(Issuer::json), "items": items });
@@ -325,15 +326,6 @@ impl<'a> Target<'a> {
         }
         context.out.say(&format!("issued {summary}"));
         Ok(license)
-    }
-
-    /// Warns if a smaller quota affects pools.
-    async fn warn_about_pools(&self, client: &Client, installed: &[License]) {
-        let Amount::Quota(bytes) = self.amount else { return };
-        let total = self.granted_by_others(installed).saturating_add(bytes);
-        if total < self.amount.granted_by(installed) {
-            shrinking::warn_about_pools(client, STACK, total).await;
-        }
     }
 
     fn granted_by_others(&self, installed: &[License]) -> u64 {

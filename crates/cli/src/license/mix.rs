@@ -43,8 +43,8 @@ fn warning(lesser: &License, better: &License) -> Option<String> {
     let product = seat_types(better).find(|product| seat_types(lesser).any(|other| other == *product))?;
     let better_terms = program_terms(better)?;
 
-    let [name, better_name] =
-        [lesser, better].map(|license| format!("`{}` ({})", license.label, format_cell(&license.id, Kind::Short)));
+    let [name, better_name] = [lesser, better]
+        .map(|license| format!("`{}` ({})", license.display_name(), format_cell(&license.id, Kind::Short)));
     let remove = format!("`quartermaster license remove {}`", format_cell(&lesser.id, Kind::Short));
     let Some(lesser_terms) = program_terms(lesser) else {
         return Some(plain(&format!(

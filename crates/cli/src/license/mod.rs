@@ -11,7 +11,6 @@ pub(super) mod key;
 pub(super) mod message;
 pub(super) mod mix;
 mod request_body;
-mod shrinking;
 pub(super) mod stack;
 pub(super) mod summary;
 pub(super) mod vendor;
@@ -39,7 +38,7 @@ use summary::{say_other_terms, summary, table};
 use super::dry_run::replay::Replay;
 use super::new_credential::keep_if_shown;
 use super::print::{self, Field, Kind};
-use super::{Context, Exit, Failure, Response, files, labels, now, warnings};
+use super::{Context, Exit, Failure, Response, files, labels, now, status, warnings};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -112,13 +111,13 @@ pub(super) enum LicenseCommand {
     List,
     /// Show a license
     Show {
-        /// License label, ID or ID prefix
+        /// License name, label, ID or ID prefix
         id: String,
     },
     /// Remove a license
     #[command(visible_alias = "rm", aliases = ["delete"])]
     Remove {
-        /// License label, ID or ID prefix
+        /// License name, label, ID or ID prefix
         id: String,
         /// Skip the confirmation prompt
         #[arg(short, long)]
@@ -128,7 +127,7 @@ pub(super) enum LicenseCommand {
     },
     /// Remove a license and prevent it from ever being installed again
     Revoke {
-        /// License label or ID; use the full ID if the license is not installed
+        /// License name, label or ID; use the full ID if the license is not installed
         id: String,
         /// Also revoke all other revisions in the license's series
         #[arg(long)]
@@ -141,7 +140,7 @@ pub(super) enum LicenseCommand {
     },
     /// Print a license file exactly as it was installed
     Text {
-        /// License label, ID or ID prefix
+        /// License name, label, ID or ID prefix
         id: String,
     },
 }
@@ -235,12 +234,7 @@ impl LicenseCommand {
                     context.out.list(&page.json, &COLUMNS)
                 }
             }
-            LicenseCommand::Show { id } => {
-                let client = context.client.connect()?;
-                let id = labels::license(&client, id).await?;
-                let license = Response::<types::License>::to(Request::license(&id), &client).await?;
-                print_license(context, license.json.clone(), FIELDS.to_vec(), &license.terms)
-            }
+            LicenseCommand::Show { id } => show(context, id).await,
             LicenseCommand::Remove { id, yes, replay } => {
                 context.client.confirm_if_signed_in(&format!("remove license {id}?"), yes || replay.is_requested())?;
                 let client = context.client.connect()?;
@@ -262,6 +256,31 @@ impl LicenseCommand {
             }
         }
     }
+}
+
+/// Prints an installed license, and how much is in use of what it adds to.
+async fn show(context: &Context, name: String) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let id = labels::license(&client, name).await?;
+    let license = Response::<types::License>::to(Request::license(&id), &client).await?;
+    let request = Request::license_use().query("license", &id);
+    let in_use = status::part::<types::Page<types::LicensedUse>>(&client, request).await?;
+
+    let mut output = license.json.clone();
+    let mut fields = FIELDS.to_vec();
+    output["display_name"] = license.display_name().into();
+    if context.out.is_table() && license.display_name() != license.label {
+        fields.insert(1, ("Name", "/display_name", Kind::Plain));
+    }
+
+    let rows = in_use.as_ref().map_or(&[][..], |page| &page.items);
+    if !context.out.is_table() {
+        output["license_use"] = json!(in_use.as_ref().map(|page| &page.items));
+    } else if !rows.is_empty() {
+        output["license_use"] = Vec::from_iter(rows.iter().map(|row| &*row.text)).join("; ").into();
+        fields.push(("In use", "/license_use", Kind::Plain));
+    }
+    print_license(context, output, fields, &license.terms)
 }
 
 /// Prints a license's fields and terms. The issue number is a term, but tables show it next to the series.
@@ -378,6 +397,9 @@ fn inspect(context: &Context, file: PathBuf, key_files: Vec<PathBuf>) -> Result<
     fields.push(("Verdict", "/verdict", Kind::Plain));
     print_license(context, output, fields, &verdict.license.as_ref().map(terms).unwrap_or_default())?;
 
+    if has_other_signer {
+        return Err(Failure::refused("the license is not signed by any of the given keys"));
+    }
     match verdict.signature {
         Signature::Valid { .. } | Signature::NotChecked if verdict.license.is_ok() => Ok(()),
         _ => Err(Failure::refused("a cluster would reject this license")),

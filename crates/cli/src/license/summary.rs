@@ -4,7 +4,7 @@ use quartermaster_client::types::{License, LicenseState, Term};
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::signing::format_name;
 use quartermaster_types::duration;
-use quartermaster_types::quantity::{counted, exact};
+use quartermaster_types::quantity::{counted, exact, of_level};
 
 use crate::print::{Kind, format_cell, grid, plain, say};
 use crate::times;
@@ -37,10 +37,10 @@ pub(crate) fn table<'a>(licenses: impl Iterator<Item = &'a License>) -> String {
             _ => license.state.to_string(),
         };
         let id = format_cell(&license.id, Kind::Short);
-        let label = format_cell(&license.label, Kind::Plain);
-        vec![id, label, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", "))]
+        let name = format_cell(license.display_name(), Kind::Plain);
+        vec![id, name, state, format_cell(license.expires, Kind::Time), plain(&grants(license).join(", "))]
     };
-    grid(&["ID", "LABEL", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
+    grid(&["ID", "NAME", "STATE", "EXPIRES", "GRANTS"], licenses.map(row).collect(), &[])
 }
 
 /// Prints what `terms` grant, unless they are only volumes, which the license's fields already show.
@@ -55,8 +55,8 @@ fn grant(term: &Term) -> Option<String> {
     Some(match term {
         Term::Volume { quota_bytes, stack, .. } => format!("{} a day to stack {stack}", exact(*quota_bytes)),
         Term::Seats { count, seats, .. } => format!("{} of {seats}", counted(*count, "seat")),
-        Term::Accounts { accounts, .. } => format!("{accounts} accounts"),
-        Term::Level { level, limit: Some(limit) } => format!("{limit} {level}"),
+        Term::Accounts { accounts, .. } => counted(*accounts, "account"),
+        Term::Level { level, limit: Some(limit) } => of_level(*limit, level),
         Term::Features { features } if !features.is_empty() => {
             format!("features {}", format_cell(features, Kind::Plain))
         }

@@ -4,9 +4,10 @@ pub(super) mod headroom;
 pub(super) mod history;
 pub(super) mod report_file;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use headroom::HeadroomArgs;
 use history::{Changes, History};
 use quartermaster_client::types::UsageHours;
@@ -24,6 +25,7 @@ use crate::warnings::{self, Object};
 const EXAMPLES: &str = "\
 Examples:
   quartermaster usage report --slave web-1 --sequence 17 --bytes 120MB --sourcetype syslog
+  quartermaster usage report --slave redis-1 --sequence 18 --level ram_shards=23
   quartermaster usage report --file reports.ndjson
   quartermaster usage headroom
   quartermaster usage headroom web@host1 shop@host1
@@ -56,12 +58,13 @@ pub(super) enum UsageCommand {
 }
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("amount").multiple(true))]
 pub(super) struct ReportArgs {
     /// JSON file with a report, a list of reports or one report per line; - for standard input
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes"], required_unless_present = "slave")]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["slave", "bytes", "level"], required_unless_present = "slave")]
     file: Option<PathBuf>,
     /// GUID of the reporting slave
-    #[arg(long, value_name = "GUID", requires = "bytes")]
+    #[arg(long, value_name = "GUID", requires = "amount")]
     slave: Option<String>,
     /// Sequence number of the report; must increase within an epoch
     #[arg(long, required_unless_present_any = ["report_id", "file"])]
@@ -79,8 +82,11 @@ pub(super) struct ReportArgs {
     #[arg(long)]
     time: Option<String>,
     /// Amount of data, such as 120MB
-    #[arg(long, value_parser = quantity::bytes)]
+    #[arg(long, group = "amount", value_parser = quantity::bytes)]
     bytes: Option<u64>,
+    /// Current count, such as ram_shards=23 or nodes=9 (repeatable); replaces all earlier levels of the slave
+    #[arg(long, group = "amount", value_name = "NAME=COUNT", value_delimiter = ',', value_parser = parse_level)]
+    level: Vec<(String, u64)>,
     /// Sourcetype of the data
     #[arg(long)]
     sourcetype: Option<String>,
@@ -131,7 +137,7 @@ impl ReportArgs {
         let reports = match &self.file {
             Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
                 .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?,
-            None => vec![self.report()],
+            None => vec![self.report()?],
         };
 
         let client = context.client.connect()?;
@@ -158,24 +164,38 @@ impl ReportArgs {
         Ok(())
     }
 
-    fn report(self) -> Report {
-        let row = Row {
-            bytes: self.bytes.unwrap_or_default(),
+    fn report(self) -> Result<Report, Failure> {
+        let mut levels = BTreeMap::new();
+        for (name, count) in self.level {
+            if levels.insert(name.clone(), count).is_some() {
+                return Err(Failure::usage(format!("level {name} is specified more than once")));
+            }
+        }
+
+        let row = self.bytes.map(|bytes| Row {
+            bytes,
             sourcetype: self.sourcetype,
             host: self.host,
             source: self.source,
             index: self.index,
-        };
-        Report {
+        });
+        Ok(Report {
             slave: self.slave.unwrap_or_default(),
             sequence: self.sequence,
             epoch: self.epoch,
             report_id: self.report_id,
             pool: self.pool,
             time: self.time,
-            rows: vec![row],
-            ..Report::default()
-        }
+            rows: Vec::from_iter(row),
+            levels,
+        })
+    }
+}
+
+fn parse_level(text: &str) -> Result<(String, u64), &'static str> {
+    match text.rsplit_once('=').map(|(name, count)| (name.trim(), count.trim().parse())) {
+        Some((name, Ok(count))) if !name.is_empty() => Ok((name.to_owned(), count)),
+        _ => Err("expected a name and a whole number, such as ram_shards=23"),
     }
 }
 

@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use crate::types::{
     Agent, Attention, Cents, Cluster, Forecast, Group, Headroom, HeadroomQuery, IdTokenRequest, Identity,
-    JournalRecord, Key, KnownRight, License, Message, OidcStatus, Page, Pool, Renewals, Rights, Role, Seat, SeatType,
-    Settings, SignedPosition, Slave, SlaveIdentity, Source, SourceFeature, SourceHolder, Stack, Statement, Token,
-    UsageHours, User, UserGroup, WatchedLicense,
+    JournalRecord, Key, KnownRight, License, LicensedUse, Message, OidcStatus, Page, Pool, Renewals, Rights, Role,
+    Seat, SeatType, Settings, SignedPosition, Slave, SlaveIdentity, Source, SourceFeature, SourceHolder, Stack,
+    Statement, Token, UsageHours, User, UserGroup, WatchedLicense,
 };
 use crate::{Client, ClientError, Period, Request, StatementScope};
 
@@ -183,6 +183,11 @@ reads! {
     /// Creates a request for a license's original document.
     fn license_text(id: &str) {
         Request::get(["licenses", id, "text"]).accept("text/plain")
+    }
+
+    /// Returns the use and the limit of everything that is licensed, on a single page. Requires version 0.8.
+    fn license_use() -> Page<LicensedUse> {
+        Request::get(["license-use"])
     }
 
     /// Returns all license groups, on a single page.

@@ -33,7 +33,6 @@ pub(super) fn find(id: &str) -> Option<(&'static str, &'static Action)> {
     screens.into_iter().find_map(|(screen, actions)| Some((screen, actions.iter().find(|action| action.id == id)?)))
 }
 
-const LICENSE: Subject = Subject::Item("licenses", name!(License.label));
 const SLAVE: Subject = Subject::Item("slaves", name!(Slave.label));
 const USER: Subject = Subject::Item("users", name!(User.name));
 
@@ -130,7 +129,7 @@ const LICENSES: &[Action] = &[
         ..action("install-license", "Install license", "Install", "installLicense")
     },
     Action {
-        subject: LICENSE,
+        subject: Subject::License,
         fields: &[LICENSE_FILE],
         effect: "Choose the license that follows this one. The preview shows what changes when it starts, and how \
             recent days would have looked with only the new license. The old license stays valid until it expires. \
@@ -141,7 +140,7 @@ const LICENSES: &[Action] = &[
         ..action("renew-license", "Renew license", "Renew", "installLicense")
     },
     Action {
-        subject: LICENSE,
+        subject: Subject::License,
         fields: &[LICENSE_FILE],
         effect: "The new license is installed and this one is removed in a single step, so they never count together. \
             For a license that starts later, use Renew.",
@@ -151,21 +150,21 @@ const LICENSES: &[Action] = &[
         ..action("replace-license", "Replace license", "Replace", "replaceLicense")
     },
     Action {
-        subject: LICENSE,
+        subject: Subject::License,
         effect: "The license stops applying immediately. To reinstall it, you will need the license file.",
         confirm: Confirm::Name,
         replays: true,
         ..action("remove-license", "Remove license", "Remove", "removeLicense")
     },
     Action {
-        subject: LICENSE,
+        subject: Subject::License,
         effect: "The license is removed and can never be installed in this cluster again.",
         confirm: Confirm::Name,
         replays: true,
         ..action("revoke-license", "Revoke license", "Revoke", "revokeLicense")
     },
     Action {
-        subject: LICENSE,
+        subject: Subject::License,
         effect: "Downloads the license document exactly as it was installed.",
         then: NextStep::Download("license"),
         ..action("license-text", "Download license", "Download", "getLicenseText")

@@ -188,10 +188,9 @@ impl<'a> Draft<'a> {
         let response = if self.action.writes() { api.write(&call).await? } else { api.read(call.url).await? };
         let Some(password) = one_time else { return self.success_response(response).map(Some) };
 
-        let warning = api::warnings(&response);
-        let consequence = if warning.is_empty() { warning } else { sentence(&warning) + " " };
-        let lead = format!("{consequence}Give the password to the user.");
-        Ok(Some(self.secret_page("The one-time password", &lead, password)))
+        let mut lead = api::warnings(&response);
+        lead.push("Give the password to the user.".to_owned());
+        Ok(Some(self.secret_page("The one-time password", &lead.join(" "), password)))
     }
 
     /// Checks the subject's name and the user's own password, if the form asks for them.
@@ -260,7 +259,7 @@ impl<'a> Draft<'a> {
         Ok(match self.action.then {
             NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
-                let warning = api::warnings(&response);
+                let warning = api::warnings(&response).join(" ");
                 // The next page builds its success notice from the URL. The seal shows that this session has made that
                 // URL.
                 let seal = self.visit.seal(&[self.action.id, record, &warning]);

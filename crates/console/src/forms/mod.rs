@@ -55,7 +55,7 @@ pub(super) fn success_notice(visit: &Visit) -> Option<Notice> {
 
     let mut notice = Notice::new(Tone::Good, format!("Done: {}.", action.title.to_lowercase()));
     if !warning.is_empty() {
-        notice = notice.more(sentence(warning));
+        notice = notice.more(warning);
     }
 
     let Ok(record) = visit.param("record").parse::<u64>() else { return Some(notice) };

@@ -14,7 +14,7 @@ use quartermaster_types::quantity::counted;
 use serde_json::Value;
 
 use super::action::Action;
-use crate::api::{Call, Result, body};
+use crate::api::{Call, Result, body, warnings};
 use crate::screens::licenses;
 use crate::url::Url;
 use crate::view::{Block, Cell, Notice, Section, Table, Tone, joined, sentence, words};
@@ -51,7 +51,14 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
         Err(_) => None,
     };
     let access = access_warnings(action, visit, &response).await;
-    Ok([license, changes, replay, access].into_iter().flatten().collect())
+    Ok([consequences(&response), license, changes, replay, access].into_iter().flatten().collect())
+}
+
+fn consequences(response: &Response) -> Option<Section> {
+    let warnings = warnings(response);
+    let (first, others) = warnings.split_first()?;
+    let notice = others.iter().fold(Notice::new(Tone::Warning, first), Notice::more);
+    Some(Section::new("Consequences").block(Block::Notice(notice)))
 }
 
 /// Returns the effects of an account change that its form does not show.
@@ -112,7 +119,7 @@ fn changes_section(visit: &Visit, response: &DryRunChanges) -> Section {
     let shown = response.changes.iter().filter(|change| !change.before.is_array() && !change.after.is_array());
     let rows = shown.map(|change| {
         let value = |value| Cell::field(&visit.clock, &change.field, value);
-        let object = Cell::text(&change.name).note(words(&change.kind));
+        let object = Cell::text(change.display_name.as_ref().unwrap_or(&change.name)).note(words(&change.kind));
         let from = change.from.map(|from| format!("From {}.", visit.clock.minute(from)));
         vec![
             object,

@@ -7,7 +7,7 @@ use chrono::Datelike as _;
 use hyper::StatusCode;
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{Cluster, Page, Pool, Seat, SeatType, Settings, Stack, Token};
+use quartermaster_types::api::{Cluster, License, Page, Pool, Seat, SeatType, Settings, Stack, Token};
 use quartermaster_types::quantity;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -26,6 +26,7 @@ pub(super) enum Subject {
     New(&'static str),
     /// An item of this API list, and the field with its display name.
     Item(&'static str, &'static str),
+    License,
     Token,
     Seat,
     Pool,
@@ -66,6 +67,10 @@ impl Subject {
             Subject::Item(list, label_field) => {
                 let (values, etag) = read_versioned::<Value>(visit, item_url(visit, list)?).await?;
                 Ok(SubjectState { etag, ..SubjectState::with_label_from(visit, values, label_field) })
+            }
+            Subject::License => {
+                let license: License = visit.api.get(item_url(visit, "licenses")?).await?;
+                Ok(SubjectState { label: license.display_name(), ..SubjectState::default() })
             }
             Subject::Token => token(visit).await,
             Subject::Seat => Ok(seat(visit, &visit.api.get(item_url(visit, "sessions")?).await?)),

@@ -19,12 +19,14 @@ pub(crate) fn summary(visit: &Visit, items: &[AttentionItem]) -> Summary {
     };
 
     let digest = Digest::new(items, visit.clock.now);
-    let text = match digest.rows.len() as u64 + digest.omitted {
+    let shown: u64 = digest.rows.iter().map(|row| row.worst.summarizes.unwrap_or(1)).sum();
+    let text = match shown + digest.omitted {
         1 => "1 item needs attention".to_owned(),
         count => format!("{} items need attention", grouped(count)),
     };
+    let tone = if health::is_urgent(worst, visit.clock.now) { Tone::Bad } else { tone(worst.severity) };
     Summary {
-        badge: Cell::badge(tone(worst.severity), &text),
+        badge: Cell::badge(tone, &text),
         list: Some(table(visit, &digest.rows)),
         more: link_to_omitted(visit, &digest),
     }

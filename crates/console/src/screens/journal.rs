@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use quartermaster_core::domain::command::CommandKind;
 use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
@@ -117,7 +118,16 @@ async fn extent(visit: &Visit, position: u64) -> String {
 
 /// Returns a row for each record of a page of the journal, newest first.
 pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
-    page.records.iter().rev().map(|record| row(visit, page, record)).collect()
+    let mut records: Vec<&JournalRecord> = page.records.iter().rev().collect();
+    if visit.param("bulk") != "true" {
+        // Every outage takes several such records, and they all read the same.
+        records.dedup_by(|older, newer| extends_seats(older) && extends_seats(newer));
+    }
+    records.into_iter().map(|record| row(visit, page, record)).collect()
+}
+
+fn extends_seats(record: &JournalRecord) -> bool {
+    record.command == CommandKind::ExtendSeats.name()
 }
 
 fn row(visit: &Visit, page: &JournalPage, record: &JournalRecord) -> Vec<Cell> {
@@ -130,6 +140,8 @@ fn row(visit: &Visit, page: &JournalPage, record: &JournalRecord) -> Vec<Cell> {
     let action = Cell::text(command_label(record));
     let (action, details) = if record.refusal.is_some() || record.repeats.is_some() {
         (action.note(object_name(record)), outcome(visit, record))
+    } else if extends_seats(record) {
+        (action, Cell::text("Leases were extended after an outage of the cluster"))
     } else {
         let text = page.changes.get(&seq).map_or_else(|| object_name(record).to_owned(), |lines| lines.join(" · "));
         (action, Cell::text(visit.clock.localize(&text)).note(origin(record).reason))
@@ -151,7 +163,7 @@ fn origin(record: &JournalRecord) -> Origin {
 }
 
 fn object_name(record: &JournalRecord) -> &str {
-    record.about.as_deref().unwrap_or_default()
+    record.display_name.as_deref().or(record.about.as_deref()).unwrap_or_default()
 }
 
 /// Returns a readable name for the record's command.

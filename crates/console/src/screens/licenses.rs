@@ -10,9 +10,9 @@ use quartermaster_presentation::fields::{name, names};
 use quartermaster_presentation::vendors;
 use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};
 use quartermaster_types::quantity;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::attention;
+use super::{attention, license_use};
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
@@ -60,7 +60,7 @@ fn list_row(visit: &Visit, license: &License, active_group: Option<&String>, is_
     };
 
     vec![
-        link(visit, name(license), &license.id).note(&license.owner),
+        link(visit, &license.display_name(), &license.id).note(&license.owner),
         state,
         entitlements(visit, license),
         visit.clock.end(license.expires),
@@ -135,14 +135,14 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let license: License = visit.api.get(Url::api("licenses").join(visit.name()?)).await?;
     let id = &license.id;
     let fields = json!(license);
-    let field = |name: &str, value| (words(name), Cell::field(&visit.clock, name, value));
+    let field = |name: &str, value: &Value| (words(name), Cell::field(&visit.clock, name, value));
     // The API's `issue` field is an id that a license shares with its reissued versions, so it is labeled "Series id".
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 
     let lapse = lapses(visit).await?.remove(id);
     let state = installed_state(&license, lapse.is_some());
-    let mut page = Page::new("licenses", name(&license))
+    let mut page = Page::new("licenses", &license.display_name())
         .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
         .actions(
@@ -150,16 +150,31 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
                 .actions(&["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"], id),
         )
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
-        .section(Section::new("Origin").half().block(Block::facts(origin)));
+        .section(Section::new("Origin").half().block(Block::facts(origin)))
+        .section(license_use::of_license(visit, id).await);
 
     let hides_features = vendors::hides_features(&license.format, &license.terms);
-    let terms = fields[name!(License.terms)].as_array().into_iter().flatten();
-    for term in terms.filter_map(|term| term.as_object()) {
-        let shown = term.iter().filter(|(name, _)| !hides_features || name.as_str() != "features");
+    for term in &license.terms {
+        let Some(title) = term_title(term) else { continue };
+        let term = json!(term);
+        let shown = term.as_object().into_iter().flatten().filter(|(name, _)| !hides_features || *name != "features");
         let facts = Block::facts(shown.map(|(name, value)| field(name, value)));
-        page = page.section(Section::new("Term").half().block(facts));
+        page = page.section(Section::new(&title).half().block(facts));
     }
     Ok(page)
+}
+
+/// Returns the title of a term's section, or `None` if the rest of the page says everything about the term.
+fn term_title(term: &Term) -> Option<String> {
+    Some(match term {
+        Term::Level { .. } | Term::Features { .. } => return None,
+        Term::Volume { stack, .. } => format!("Volume for {stack}"),
+        Term::Seats { seats, .. } => format!("Seats of {seats}"),
+        Term::Limits { limits_of, .. } => format!("Limits of {limits_of}"),
+        Term::Accounts { .. } => "Accounts".to_owned(),
+        Term::Issue { .. } => "Revision".to_owned(),
+        _ => "Conditions".to_owned(),
+    })
 }
 
 pub(crate) fn facts(visit: &Visit, license: &License) -> Block {
@@ -181,10 +196,6 @@ pub(super) fn link(visit: &Visit, text: &str, id: &str) -> Cell {
     Cell::text(text).link(visit.page("license").with("name", id))
 }
 
-fn name(license: &License) -> &str {
-    if license.label.trim().is_empty() { &license.id } else { &license.label }
-}
-
 /// Shows whether a license is valid, and if not, why.
 fn state(license: &License) -> Cell {
     let (tone, reason) = match license.state {
@@ -198,11 +209,13 @@ fn state(license: &License) -> Cell {
 }
 
 fn entitlements(visit: &Visit, license: &License) -> Cell {
+    let has_limit = license.terms.iter().any(|term| matches!(term, Term::Level { limit: Some(_), .. }));
     let describe = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
         Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
         Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
-        Term::Level { level, limit } => Some(format!("{} {level}", limit.map_or("unlimited".to_owned(), grouped))),
+        Term::Level { level, limit: Some(limit) } => Some(quantity::of_level(*limit, level)),
+        Term::Level { level, limit: None } if !has_limit => Some(format!("unlimited {level}")),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),
         Term::Program { releases_until: Some(until), .. } => {
             Some(format!("releases until {}", visit.clock.minute(*until)))

@@ -4,6 +4,7 @@ pub(super) mod attention;
 mod cluster;
 mod features;
 mod journal;
+mod license_use;
 pub(super) mod licenses;
 mod missing_data;
 mod people;

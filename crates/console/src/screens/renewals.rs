@@ -115,8 +115,8 @@ fn licenses(visit: &Visit, licenses: &[ExpiringLicense]) -> Section {
     for license in licenses.iter().take(MAX_ROWS) {
         let license_cells = || {
             let name = match &license.sources[..] {
-                [] => Cell::text(&license.label).link(visit.page("license").with("name", &license.id)),
-                [first, ..] => Cell::text(&license.label)
+                [] => Cell::text(license.name()).link(visit.page("license").with("name", &license.id)),
+                [first, ..] => Cell::text(license.name())
                     .link(visit.page("source").with("name", first))
                     .note(format!("On {}", joined(&license.sources))),
             };
@@ -205,8 +205,13 @@ fn seats(seats: &SeatDemand, chart: Result<Block>) -> Section {
         ("Waiting time", Cell::figure(format!("{} hours", hours_text(seats.waited_ms))).note(waiters(seats.served))),
     ];
 
-    Section::new(&format!("Seats of {}", seats.product))
-        .half()
+    let section = Section::new(&format!("Seats of {}", seats.product)).half();
+    if seats.levels.is_empty() && seats.peak_used == 0 && seats.true_denials == 0 && seats.waited_ms == 0 {
+        // Only the verdict and the licensed number say anything about a type without data.
+        return section.block(Block::facts(facts.into_iter().take(2)));
+    }
+
+    section
         .block(Block::facts(facts))
         .block(chart)
         .blocks((!repeats_verdict).then(|| Block::text(&seats.text)))

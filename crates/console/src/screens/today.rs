@@ -7,7 +7,7 @@ use quartermaster_types::api::{
     self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };
 
-use super::{attention, licenses, pools, seats, usage};
+use super::{attention, license_use, licenses, pools, seats, usage};
 use crate::api::Result;
 use crate::list::List;
 use crate::url::Url;
@@ -51,6 +51,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .lead(&format!("License day {}", cluster.day))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(needs_attention(visit))
+        .section(license_use::by_vendor(visit).await?)
         .section(first_steps(visit, slave_count, &seats).await?)
         .section(
             Section::new("Fullest pools")
@@ -148,7 +149,7 @@ async fn forecast(visit: &Visit) -> Option<Section> {
     let rows = upcoming.take(2 * SHORT_LIST_ROWS).map(|item| {
         let name = &item.name;
         let object_link = match item.kind {
-            ForecastKind::License => licenses::link(visit, name, item.license.as_deref().unwrap_or_default()),
+            ForecastKind::License => licenses::link(visit, "License", item.license.as_deref().unwrap_or_default()),
             ForecastKind::Seats => visit.named("seat-type", name),
             ForecastKind::Stack => Cell::text(name).link(visit.page("pools")),
             _ => visit.named("pool", name),

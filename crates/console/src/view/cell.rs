@@ -182,6 +182,13 @@ impl Cell {
         Cell::meter(used, total, &format!("{} of {}", grouped(used), grouped(total)))
     }
 
+    /// Shows the use of a license. Only an excess is highlighted, because a site may rightly use all that it has bought.
+    pub(crate) fn licensed(text: &str, used: u64, limit: u64) -> Cell {
+        let percent = u128::from(used) * 100 / u128::from(limit.max(1));
+        let look = if used > limit { Look::Meter(100, Tone::Bad) } else { Look::Meter(percent, Tone::Info) };
+        Cell { look, ..Cell::text(text) }
+    }
+
     /// Shows a text above a bar. The percentage is appended to the text, unless `total` is 0 or it is 1,000% or more.
     fn meter(used: u64, total: u64, text: &str) -> Cell {
         let percent = (u128::from(used) * 100).checked_div(total.into());

@@ -2,7 +2,7 @@
 //! `shop`.
 //!
 //! A record holds the outcome of one write: its events, a batch of usage reports, a refusal, or a reference to the
-//! earlier write that it repeats. Licenses and slaves are recorded by id, and are shown by their label (display name).
+//! earlier write that it repeats. Licenses and slaves are recorded by id, and are shown by their label.
 
 use super::slaves::label;
 use crate::domain::command::CommandKind;
@@ -32,6 +32,27 @@ pub fn subject_name(record: &Record, state: &State) -> Option<String> {
         }
         Outcome::Repeated { .. } => None,
     }
+}
+
+/// Returns the licenses that a record's events install, remove, start or end. A replacement begins with the new one,
+/// but a removal begins with the removed one, even if a built-in license takes its place.
+#[must_use]
+pub fn license_ids(record: &Record) -> Vec<LicenseId> {
+    let Outcome::Done(events) = &record.outcome else { return Vec::new() };
+    let is_removal = matches!(record.kind, CommandKind::RemoveLicense | CommandKind::RevokeLicense);
+
+    let mut ids = Vec::new();
+    for event in events {
+        match event {
+            Event::LicenseInstalled { license } => ids.insert(if is_removal { ids.len() } else { 0 }, license.id),
+            Event::LicenseRemoved { license }
+            | Event::LicenseStarted { license }
+            | Event::LicenseExpired { license }
+            | Event::LicenseRevoked { license, .. } => ids.push(*license),
+            _other => {}
+        }
+    }
+    ids
 }
 
 /// Returns a license's label if it is installed, or a prefix of its id otherwise.

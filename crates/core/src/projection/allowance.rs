@@ -4,6 +4,9 @@ use std::fmt;
 
 use quartermaster_types::quantity::exact;
 
+use crate::domain::license::License;
+use crate::domain::license::term::LevelLimit;
+
 /// A resource that licenses limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Allowance<'a> {
@@ -72,4 +75,11 @@ impl fmt::Display for Allowance<'_> {
             Allowance::OtherSourcetypes => f.write_str("today's volume of sourcetypes that are not licensed"),
         }
     }
+}
+
+/// Returns the levels that a license limits. If it limits none, returns the first, which stands for the whole product.
+/// For example, a Redis license always has terms for RAM and flash shards, even if its issuer has not mentioned them.
+pub(super) fn stated_levels(license: &License) -> Vec<&LevelLimit> {
+    let limited: Vec<&LevelLimit> = license.levels().filter(|term| term.limit.is_some()).collect();
+    if limited.is_empty() { license.levels().take(1).collect() } else { limited }
 }

@@ -4,12 +4,15 @@
 //! column for each field. [`between`] names the columns, and compares the tables of both states cell by cell.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use super::licensed_use::{main_allowances, valid_licenses};
 use crate::domain::account::license as accounts;
-use crate::domain::license::{License, LicenseId, LicenseStatus};
+use crate::domain::license::{License, LicenseId, LicenseStatus, outlook};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Members};
 use crate::domain::state::State;
+use crate::domain::time::{Moment, NEVER};
 
 /// The value of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,6 +57,37 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = 
         .chain(compare("limit", ["limit"], states.map(limits)))
         .chain(switched("feature", "enabled", states.map(features)))
         .chain(compare("pool", ["quota_bytes", "slaves", "over", "in_violation"], states.map(pools)))
+}
+
+/// Returns the two states to compare for a write that adds or removes a license that `starts` later.
+///
+/// Both are as of that time, so the expiries of unrelated licenses cancel out. In the first, the new license has not
+/// started, and today's licenses for the same things still count. A renewal of 70 GB that follows 100 GB is therefore a
+/// drop to 70 GB, and not a rise from 0.
+#[must_use]
+pub fn at_start(before: &State, after: &State, starts: Moment) -> [State; 2] {
+    let old = &before.licensing.licenses;
+    let new = &after.licensing.licenses;
+    let mut subjects: Vec<_> = old.values().chain(new.values()).filter(|license| license.starts == starts).collect();
+    // Many renewals start on the same day. The preview of one that is already installed cannot tell which it is.
+    let is_changed = |license: &&Arc<License>| old.contains_key(&license.id) != new.contains_key(&license.id);
+    if subjects.iter().any(is_changed) {
+        subjects.retain(is_changed);
+    }
+    let affected: BTreeSet<_> = subjects.into_iter().flat_map(|license| main_allowances(license)).collect();
+
+    let mut unchanged = after.clone();
+    for license in new.values().filter(|license| !main_allowances(license).is_disjoint(&affected)) {
+        let kept = match license.status(after, after.now) {
+            LicenseStatus::Valid => License { expires: NEVER, ..License::clone(license) },
+            LicenseStatus::NotYetValid => License { starts: NEVER, expires: NEVER, ..License::clone(license) },
+            LicenseStatus::Expired | LicenseStatus::Untrusted => continue,
+        };
+        unchanged.licensing.deadlines.remove(&(license.starts, license.id));
+        unchanged.licensing.deadlines.remove(&(license.ends(after), license.id));
+        unchanged.licensing.licenses.insert(license.id, Arc::new(kept));
+    }
+    [&unchanged, after].map(|state| outlook::as_of(state, starts))
 }
 
 /// Returns the fields that differ. For an object that is added or removed, the first field is always listed, and the
@@ -102,11 +136,6 @@ fn licenses(state: &State) -> Objects<'_, 1> {
         .collect()
 }
 
-fn valid_licenses(state: &State) -> impl Iterator<Item = &License> {
-    let all = state.licensing.licenses.values().map(AsRef::as_ref);
-    all.filter(|license: &&License| license.status(state, state.now) == LicenseStatus::Valid)
-}
-
 fn stacks(state: &State) -> Objects<'_, 4> {
     let stacks = state.licensing.stacks.values().map(|stack| {
         let values = [
@@ -138,7 +167,10 @@ fn limits(state: &State) -> Objects<'_, 1> {
 
 fn features(state: &State) -> BTreeSet<&Name> {
     let of_stacks = state.licensing.features.iter().filter(|(_, enabled)| *enabled).map(|(feature, _)| feature);
-    of_stacks.chain(valid_licenses(state).flat_map(License::features)).collect()
+    let grants = valid_licenses(state).filter_map(License::account_grant);
+    let switches = grants.flat_map(|grant| grant.features.iter().chain(&grant.handlers));
+    let of_accounts = switches.filter(|(_, enabled)| **enabled).map(|(feature, _)| feature);
+    of_stacks.chain(of_accounts).chain(valid_licenses(state).flat_map(License::features)).collect()
 }
 
 fn pools(state: &State) -> Objects<'_, 4> {

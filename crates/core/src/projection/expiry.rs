@@ -7,7 +7,8 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-use super::allowance::Allowance;
+use super::allowance::{Allowance, stated_levels};
+use crate::domain::account::license::locks_out;
 use crate::domain::license::stack::POOLABLE_GROUP;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
 use crate::domain::license::{License, RESET_FEATURE, Term};
@@ -17,13 +18,22 @@ use crate::domain::time::{Moment, NEVER};
 /// Maximum number of features that are listed per license.
 const MAX_FEATURES: usize = 5;
 
-/// An allowance that decreases when a license expires.
+/// Describes the effect of a hard expiry.
+pub(super) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
+                                  API, which stops their jobs and reports";
+
+/// Returns true if accounts will be locked out when this license expires, or are now if it has expired.
+pub(super) fn ends_in_lockout(state: &State, license: &License) -> bool {
+    license.account_grant().is_some() && locks_out(state, license.ends(state).max(state.now))
+}
+
+/// An allowance that decreases when a license expires or is changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Loss<'a> {
     pub allowance: Allowance<'a>,
-    /// The licensed amount just before the expiry.
+    /// The licensed amount before, or `u64::MAX` if it was unlimited.
     pub before: u64,
-    /// The licensed amount after the expiry.
+    /// The licensed amount afterwards.
     pub after: u64,
 }
 
@@ -35,7 +45,7 @@ impl Loss<'_> {
                 return format!("{} {}", self.allowance, if is_past { "ended" } else { "ends" });
             }
             (_, true) => "dropped",
-            (Allowance::Quota(_), false) => "drops",
+            (Allowance::Quota(_) | Allowance::Audited(_), false) => "drops",
             (_, false) => "drop",
         };
         format!(
@@ -165,11 +175,18 @@ fn granted<'a>(state: &State, license: &'a License) -> BTreeMap<Allowance<'a>, u
                 let switches = accounts.features.iter().chain(&accounts.handlers);
                 switches.for_each(|(name, on)| add(Allowance::Feature(name), (*on).into()));
             }
-            // `u64::MAX` stands for "unlimited".
-            Term::Level(level) => add(Allowance::Level(&level.level), level.limit.unwrap_or(u64::MAX)),
             Term::Features(features) => features.iter().for_each(|name| add(Allowance::Feature(name), 1)),
-            Term::Meter(_) | Term::SeatLimits(_) | Term::Cluster(_) | Term::Issue(_) | Term::Program(_) => {}
+            Term::Meter(_)
+            | Term::Level(_)
+            | Term::SeatLimits(_)
+            | Term::Cluster(_)
+            | Term::Issue(_)
+            | Term::Program(_) => {}
         }
+    }
+    for term in stated_levels(license) {
+        // `u64::MAX` stands for "unlimited".
+        add(Allowance::Level(&term.level), term.limit.unwrap_or(u64::MAX));
     }
     amounts
 }

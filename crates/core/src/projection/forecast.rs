@@ -15,7 +15,7 @@ use super::select::fullness;
 use super::usage::UsageHistory;
 use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
-use crate::domain::license::{LicenseId, LicenseStatus, warning};
+use crate::domain::license::{License, LicenseStatus, warning};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Pool};
 use crate::domain::seat::available;
@@ -92,7 +92,7 @@ pub enum Basis<'a> {
         peak_before: u64,
     },
     /// A license expires, which reduces an allowance.
-    License(&'a LicenseId),
+    License(&'a License),
 }
 
 /// The days on which a pool is assumed to exceed its quota.
@@ -326,5 +326,5 @@ fn licenses(state: &State) -> impl Iterator<Item = Item<'_>> {
     let unexpired =
         state.licensing.licenses.values().filter(|license| license.status(state, state.now) != LicenseStatus::Expired);
     let ending = unexpired.filter(move |license| !coverage.losses(license).is_empty());
-    ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(&license.id) })
+    ending.map(|license| Item { at: license.expires, name: &license.label, basis: Basis::License(license) })
 }

@@ -246,9 +246,13 @@ pub(super) fn orphan_predicate(state: &State) -> impl FnMut(&Name) -> bool + '_ 
     let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
     let has_catch_all = placement::pool_for_all(state).is_some();
     let mut is_listed = if has_catch_all { None } else { Some(listed_by(state, is_active)) };
+    let needs_pool = |id: &Name| {
+        !state.usage.slaves_with_gauges.contains(id)
+            || state.slaves.get(id).is_some_and(|slave| slaves::needs_pool(slave))
+    };
 
     move |id| match &mut is_listed {
-        Some(is_listed) => !is_listed(id) && placement::pool_by_pattern(state, id).is_none(),
+        Some(is_listed) => !is_listed(id) && placement::pool_by_pattern(state, id).is_none() && needs_pool(id),
         // A catch-all pool leaves no orphans.
         None => false,
     }

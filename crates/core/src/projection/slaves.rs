@@ -26,7 +26,7 @@ pub enum SlaveStatus {
     Active,
     /// The slave has not reported for longer than the settings allow.
     Silent,
-    /// The slave is not in any pool of the active group.
+    /// The slave needs a pool, but is in none of the active group.
     Orphan,
     /// The slave has too many warnings.
     Violating,
@@ -118,6 +118,12 @@ pub fn label<'a>(state: &'a State, id: &'a str) -> &'a str {
     state.slaves.get(id).map(|slave| slave.label.as_str()).filter(|label| !label.trim().is_empty()).unwrap_or(id)
 }
 
+/// Returns false for a slave that reports only levels, because a pool only counts bytes.
+#[must_use]
+pub fn needs_pool(slave: &Slave) -> bool {
+    slave.levels.is_empty() || slave.used.bytes > 0
+}
+
 pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
     let today = state.calendar.today;
     let active_pool = placement::pool_of(state, &slave.id, &slave.requested_pool).map(|pool| &pool.name);
@@ -126,7 +132,7 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
 
     let status = if usage::is_silent(state, slave) {
         SlaveStatus::Silent
-    } else if active_pool.is_none() {
+    } else if active_pool.is_none() && needs_pool(slave) {
         SlaveStatus::Orphan
     } else if in_violation {
         SlaveStatus::Violating

@@ -4,16 +4,20 @@
 //! refer to objects by an id or a number instead. [`Subject::new`] therefore looks up everything that the name could
 //! stand for, and a record matches if it refers to any of that.
 
+use super::license_name::display_name;
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
 use crate::domain::license::LicenseId;
-use crate::domain::name::{Name, from_hex};
+use crate::domain::name::{Name, from_hex, hex};
 use crate::domain::objects::{Object, Relation};
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+
+/// Minimum number of digits that identify a license, which is how many a warning shows.
+const MIN_ID_DIGITS: usize = 8;
 
 /// A name, and the other ways in which records refer to the object with that name.
 #[derive(Debug, Clone)]
@@ -35,7 +39,8 @@ impl Subject {
     /// Creates a subject for any object with this name. Licenses and slaves match by id or by label.
     #[must_use]
     pub fn new(state: &State, name: &str) -> Subject {
-        let labelled = state.licensing.licenses.values().filter(|license| license.label == name);
+        let labelled =
+            state.licensing.licenses.values().filter(|license| license.label == name || display_name(license) == name);
         let node = state.nodes.by_id.iter().rev().find(|(_, node)| node.address.name == name).map(|(id, _)| *id);
         let id = known_as(state, name);
         let slave = state.slaves.get(&id).or_else(|| state.slaves.values().find(|slave| slave.label == name));
@@ -119,7 +124,9 @@ impl Subject {
             | Object::Slave(name) => self.is(name),
             Object::Node(id) => self.node == Some(id),
             Object::Policy(policy) => self.is(policy.name()),
-            Object::License(id) => self.licenses.contains(id),
+            Object::License(id) => {
+                self.licenses.contains(id) || (self.name.len() >= MIN_ID_DIGITS && hex(id).starts_with(&*self.name))
+            }
             Object::PoolUid(uid) => self.pools.contains(&uid),
             Object::PoolMembers(members) => {
                 members.named.contains(&self.slave)

@@ -27,6 +27,7 @@ pub use document::{Document, Signer};
 use keys::{KeyError, SigningKey};
 use vendor::VendorLicense;
 
+pub use crate::domain::license::format_name;
 use crate::domain::license::issuer_key::TrustedKey;
 use crate::domain::license::{Format, License};
 use crate::domain::name::{Map, Name};
@@ -147,20 +148,6 @@ pub const FORMATS: [(&str, Format); 6] = [
     ("immuta", Format::Immuta),
     ("nuix", Format::Nuix),
 ];
-
-/// Returns a format's name.
-#[must_use]
-pub const fn format_name(format: Format) -> &'static str {
-    match format {
-        Format::Native => "native",
-        Format::Splunk => "splunk",
-        Format::Elastic => "elastic",
-        Format::Redis => "redis",
-        Format::Immuta => "immuta",
-        Format::Nuix => "nuix",
-        Format::Builtin => "builtin",
-    }
-}
 
 /// Parses a license document of any supported format and verifies it with the `trusted` keys. A document that mail or
 /// an editor changed is restored first, if that gives a valid signature.

@@ -4,12 +4,11 @@
 //! deadline. The overview (`Digest`) puts the items about one object, such as a pool, into one row. It stops at
 //! `MAX_ROWS` rows, but always has room for errors and for warnings that are due soon.
 
+use quartermaster_core::projection::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 
 use super::attention::DAY_MS;
 
-/// A warning is urgent if it is due within this many days.
-const URGENT_DAYS: u64 = 7;
 /// A warning without a deadline ranks like one that is due in this many days.
 const UNDATED_DAYS: u64 = 30;
 /// Maximum number of rows in an overview, unless there are more errors and urgent warnings.
@@ -105,8 +104,9 @@ impl<'a> Digest<'a> {
         let mut digest = Digest { rows: Vec::new(), omitted: 0 };
         let mut is_full = false;
         for item in items {
-            // An item such as "12 more pools" gets no row, and only adds to the count.
-            if let Some(count) = item.summarizes {
+            // An item such as "12 more pools" only adds to the count, unless that would hide urgent problems.
+            let count = item.summarizes.unwrap_or(1);
+            if item.summarizes.is_some() && Urgency::of(item, now) > Urgency::Blocking {
                 digest.omitted += count;
                 continue;
             }
@@ -117,7 +117,7 @@ impl<'a> Digest<'a> {
             let exceeds_max_rows = row.is_none() && digest.rows.len() >= MAX_ROWS;
             is_full |= exceeds_max_rows && can_wait;
             match row {
-                _ if is_full => digest.omitted += 1,
+                _ if is_full => digest.omitted += count,
                 Some(row) => digest.rows[row].others.push(item),
                 None => digest.rows.push(Row::from(item)),
             }

@@ -20,12 +20,14 @@ use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::slave::transient::{is_idle, is_transient};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::excess::exceeded;
 use quartermaster_core::projection::expiry::Coverage;
 use quartermaster_core::projection::forecast::{Basis, Item, forecast};
+use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::licensed_use::{self, Grantors, exceeded};
 use quartermaster_core::projection::messages::{self, Category};
 use quartermaster_core::projection::pools::{self, PoolView};
 use quartermaster_core::projection::seats::{self, TypeView};
+use quartermaster_core::projection::slaves::needs_pool;
 use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable, View};
@@ -110,6 +112,7 @@ fn state_metrics(text: &mut Exposition, view: View, context: &Context, releases:
     gate_metrics::write(text, state);
     missing_data_metrics::write(text, state);
     runs_out(text, &forecast(state, &view.usage));
+    use_and_limits(text, state);
     shortfalls(text, state);
     volumes(text, state);
 
@@ -215,12 +218,30 @@ fn licenses(text: &mut Exposition, state: &State) {
     }
 
     text.gauge(metrics::LICENSE_INFO, info);
+    let names = state.licensing.licenses.iter().map(|(id, license)| (vec![hex(&id[..6]), display_name(license)], 1.0));
+    text.gauge(metrics::LICENSE_NAME, names);
     text.gauge(metrics::LICENSE_START, starts);
     text.gauge(metrics::LICENSE_EXPIRY, ends);
     text.gauge(
         metrics::LICENSES,
         counts.into_iter().map(|((dialect, status), count)| (vec![dialect, status], value(count))),
     );
+}
+
+/// Exports the use and the limit of everything that is licensed.
+fn use_and_limits(text: &mut Exposition, state: &State) {
+    let grantors = Grantors::new(state);
+    let mut used = Vec::new();
+    let mut limits = Vec::new();
+    for row in licensed_use::all(state).take(MAX_SERIES) {
+        let [kind, name] = row.allowance.labels();
+        let vendor = grantors.vendor(row.allowance).unwrap_or("native");
+        let series = |amount: u64| (vec![vendor, kind, name], value(amount));
+        used.extend(row.used.map(series));
+        limits.extend(row.limit.map(series));
+    }
+    text.gauge(metrics::LICENSED_IN_USE, used);
+    text.gauge(metrics::LICENSED_LIMIT, limits);
 }
 
 /// Exports how much capacity will be lost when each license expires, and by how much each limit is exceeded.
@@ -320,7 +341,8 @@ fn slaves(text: &mut Exposition, state: &State) {
     let total = state.slaves.len() as u64;
     // An orphan is a slave without a pool. Transient slaves are expected to disappear, so once they stop reporting,
     // they count neither as orphans nor as silent.
-    let orphans = state.placements.orphans.iter().filter(|slave| !is_idle(state, slave)).count() as u64;
+    let unpooled = state.placements.orphans.iter().filter_map(|id| state.slaves.get(id));
+    let orphans = unpooled.filter(|slave| needs_pool(slave) && !is_idle(state, &slave.id)).count() as u64;
     let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
     let silent_before = state.now.minus_ms(state.settings.silent_after_ms);
     let overdue = state.slaves.values().filter(|slave| slave.last_report < silent_before);

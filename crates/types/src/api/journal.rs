@@ -164,6 +164,10 @@ pub struct JournalRecord {
     /// The name or label of the record's main subject; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
+    /// The name, with its product, of the license that the record is about. In a replacement, that is the new license.
+    /// Absent if it equals `about`, or if the node is older than 0.8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
 }
 
 /// The explanation of a record. Names that end in `_bytes` are sizes, and names that end in `_ms` are durations.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Timestamp;
+use crate::license_name::LicenseName;
 
 /// An issuer's public key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +66,37 @@ pub struct License {
     /// Tables omit such a license. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub unused: bool,
+}
+
+impl License {
+    /// Returns the license's name with its product, such as "Elasticsearch platinum".
+    #[must_use]
+    pub fn display_name(&self) -> String {
+        let License { id, format, label, kind, issue, .. } = self;
+        LicenseName { id, format, label, kind, issue }.to_string()
+    }
+}
+
+/// The use and the limit of something that is licensed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct LicensedUse {
+    /// What is limited: `quota_bytes`, `level`, `accounts`, `seats`, `workers`, `users`, `legal_holds` or
+    /// `audited_bytes`.
+    pub kind: String,
+    /// The name of the stack, the level or the seat type; empty for accounts.
+    pub name: String,
+    /// The vendor: `splunk`, `elastic`, `redis`, `immuta` or `nuix`; null if all of the licenses are native.
+    pub vendor: Option<String>,
+    /// The amount in use now, or today for bytes; null if nobody reports it.
+    pub used: Option<u64>,
+    /// The amount that the valid licenses allow together; null if it is unlimited.
+    pub limit: Option<u64>,
+    /// A description, such as "23 of 24 shards".
+    pub text: String,
+    /// The ids of the installed licenses that have a term for it, valid ones first.
+    pub licenses: Vec<String>,
 }
 
 /// An entitlement or condition of a license.

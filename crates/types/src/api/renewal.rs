@@ -99,6 +99,9 @@ pub struct ExpiringLicense {
     pub id: String,
     /// A human-readable name for the license.
     pub label: String,
+    /// The license's name with its product. Absent if it equals `label`, or if the node is older than 0.8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
     /// The sources on which the license is installed; empty if it is installed on this cluster.
     pub sources: Vec<String>,
     /// The time at which the license expires.
@@ -108,6 +111,14 @@ pub struct ExpiringLicense {
     /// The worst verdict among `losses`; absent if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
+}
+
+impl ExpiringLicense {
+    /// Returns the name to show for the license.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.display_name.as_deref().unwrap_or(&self.label)
+    }
 }
 
 /// The features of a source that expire at the same time.

@@ -97,6 +97,9 @@ async fn a_pool_that_cannot_be_edited_needs_a_license_instead_of_a_quota() {
     let desk = Desk::new().await;
     desk.api("POST", "grants", json!({"grant": "splunk_forwarder"})).await;
     desk.act("activate-group?name=Forwarder", &[]).await;
+    // With a larger license in another group, the advice would be to activate that group.
+    let larger = desk.read("licenses?search=Acme").await;
+    desk.api("DELETE", &format!("licenses/{}", larger["items"][0]["id"].as_str().unwrap()), json!({})).await;
     desk.api("POST", "usage", json!({"slave": "edge", "sequence": 1, "rows": [{"bytes": 1_u64 << 40}]})).await;
 
     let all = desk.read("attention").await;

@@ -114,9 +114,14 @@ async fn problems_are_listed_once_and_a_summary_links_to_the_rest() {
         desk.api("POST", "usage", json!({"slave": name, "sequence": 1, "rows": [{"bytes": 2}]})).await;
     }
     let rest = "/ui/messages?category=pool_over_quota";
-    desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show 1 more item<");
+    // These pools are far over their quotas, so the summary is urgent, and has its own row.
+    desk.get("/ui/").await.is(200, rest);
     desk.get("/ui/messages").await.is(200, rest);
     desk.get(rest).await.is(200, "Pool web is over its quota");
+
+    desk.api("PATCH", "pools/c", json!({"quota": 2})).await;
+    desk.api("POST", "usage", json!({"slave": "c", "sequence": 2, "rows": [{"bytes": 1}]})).await;
+    desk.get("/ui/").await.is(200, "href=\"/ui/messages\">Show 1 more item<");
 }
 
 #[tokio::test]

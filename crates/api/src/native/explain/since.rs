@@ -17,6 +17,7 @@ use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::seat::Session;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_replica::{Page, Replica, Unavailable};
 
 use super::tables::SubjectFilter;
@@ -61,7 +62,7 @@ impl LaterSearch<'_> {
         let holders = holders.into_iter().map(|session| (session.id, Arc::clone(session))).collect();
 
         let licenses = state.licensing.licenses.values().filter(|license| relevant.license(license));
-        let licenses = licenses.map(|license| (license.id, license.label.clone())).collect();
+        let licenses = licenses.map(|license| (license.id, display_name(license).into())).collect();
         let pools = state.pools.by_name.values().filter(|pool| relevant.stack(&pool.stack));
         let pools = pools.map(|pool| pool.name.clone()).collect();
 
@@ -161,8 +162,8 @@ impl LaterSearch<'_> {
 
         Some(match event {
             Event::LicenseInstalled { license } if relevant.license(license) => {
-                self.licenses.insert(license.id, license.label.clone());
-                format!("{actor} installed license \"{}\"", license.label)
+                self.licenses.insert(license.id, display_name(license).into());
+                format!("{actor} installed license \"{}\"", display_name(license))
             }
             Event::LicenseRemoved { license } => format!("{actor} removed license \"{}\"", self.licenses.get(license)?),
             Event::LicenseStarted { license } => format!("license \"{}\" became valid", self.licenses.get(license)?),

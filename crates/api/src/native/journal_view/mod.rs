@@ -62,6 +62,7 @@ pub fn record(stored: &StoredRecord, record: &Record, state: &State) -> JournalR
         digest: hex(&stored.digest),
         explanation: None,
         about: subject_name(record, state),
+        display_name: None,
     }
 }
 

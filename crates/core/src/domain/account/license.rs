@@ -199,32 +199,38 @@ pub(in crate::domain) fn check_seats(state: &State, events: &[Event]) -> Result<
     Err(Refusal::NoAccountSeat { taken, seats: seats.total })
 }
 
-/// Returns true if an account is denied access: it needs a license, no license is valid, and one with `hard_expiration`
-/// has expired.
+/// Returns true if an account is denied access, because it needs a license and [`locks_out`] is true.
 #[must_use]
 pub fn is_shut_out(state: &State, name: &str, user: &User) -> bool {
+    locks_out(state, state.now) && is_licensed(state, name, user)
+}
+
+/// Returns true if no account license is valid at this time, and one with `hard_expiration` has expired.
+#[must_use]
+pub fn locks_out(state: &State, at: Moment) -> bool {
     if state.accounts.licenses.installed().is_empty() {
         return false;
     }
 
     let mut has_hard_expiry = false;
     for (_, license, grant) in installed(state) {
-        match license.status(state, state.now) {
+        match license.status(state, at) {
             LicenseStatus::Valid => return false,
             LicenseStatus::Expired => has_hard_expiry |= grant.hard_expiration,
             LicenseStatus::NotYetValid | LicenseStatus::Untrusted => {}
         }
     }
-    has_hard_expiry && is_licensed(state, name, user)
+    has_hard_expiry
 }
 
-/// Returns the notices that are shown after a login.
+/// Returns the notices that are shown at a login. That of an expired license ends with its renewal.
 #[must_use]
 pub fn notices(state: &State) -> Vec<Name> {
+    let has_valid = installed(state).any(|(_, license, _)| license.status(state, state.now) == LicenseStatus::Valid);
     let texts = installed(state).map(|(_, license, grant)| match license.status(state, state.now) {
         LicenseStatus::Valid => grant.notice.clone(),
-        LicenseStatus::Expired => grant.notice_on_expire.clone(),
-        LicenseStatus::NotYetValid | LicenseStatus::Untrusted => Name::default(),
+        LicenseStatus::Expired if !has_valid => grant.notice_on_expire.clone(),
+        LicenseStatus::Expired | LicenseStatus::NotYetValid | LicenseStatus::Untrusted => Name::default(),
     });
     texts.filter(|notice| !notice.is_empty()).collect()
 }

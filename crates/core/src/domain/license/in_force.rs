@@ -103,6 +103,31 @@ pub fn product_of(license: &License) -> Option<Format> {
     }
 }
 
+/// Returns the format of the vendor whose product a license is for. A native license has none.
+#[must_use]
+pub fn vendor_of(license: &License) -> Option<Format> {
+    match license.format {
+        Format::Native => None,
+        Format::Builtin => product_of(license).or(Some(Format::Splunk)),
+        Format::Splunk | Format::Elastic | Format::Redis | Format::Immuta | Format::Nuix => Some(license.format),
+    }
+}
+
+/// Returns true for the free license that every cluster starts with, and that returns when its replacement is removed.
+#[must_use]
+pub fn is_fallback(license: &License) -> bool {
+    license.id == BuiltinGrant::ElasticBasic.id()
+}
+
+/// Returns the license in force that has an edition, and a mode that ranks it by its features.
+#[must_use]
+pub fn edition(state: &State) -> Option<(&License, Mode)> {
+    let license = in_force(state, Format::Elastic)?;
+    let mode = mode_of(&license.kind)?;
+    // A trial has all features. The other modes are in ascending order.
+    Some((license, if mode == Mode::Trial { Mode::Enterprise } else { mode }))
+}
+
 /// Returns a product's active license, even if it has expired.
 #[must_use]
 pub fn in_force(state: &State, product: Format) -> Option<&License> {

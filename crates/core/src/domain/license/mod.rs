@@ -60,6 +60,20 @@ pub enum Format {
     Builtin,
 }
 
+/// Returns a format's name.
+#[must_use]
+pub const fn format_name(format: Format) -> &'static str {
+    match format {
+        Format::Native => "native",
+        Format::Splunk => "splunk",
+        Format::Elastic => "elastic",
+        Format::Redis => "redis",
+        Format::Immuta => "immuta",
+        Format::Nuix => "nuix",
+        Format::Builtin => "builtin",
+    }
+}
+
 /// A built-in license, which needs no issuer. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum BuiltinGrant {

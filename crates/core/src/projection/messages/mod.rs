@@ -15,9 +15,10 @@ use std::cell::LazyCell;
 use quartermaster_types::duration;
 use quartermaster_types::quantity::{counted, used_of};
 
-pub use self::ranking::{Shortlist, by_category, worst};
-use super::excess::{Excess, exceeded};
-use super::expiry::{Coverage, Loss};
+pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
+use super::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
+use super::license_name::name_and_id;
+use super::licensed_use::{Excess, exceeded};
 use super::slave_search;
 use crate::codec::sha256::sha256;
 use crate::domain::gate::enforcement::{self, GateState};
@@ -269,10 +270,10 @@ impl<'a> Cause<'a> {
             }
             Cause::Expiring(license, ref losses) => (
                 expiry_notice_start(license).max(license.installed),
-                self.expiry_text(license, &format!("ends at {}", license.expires), losses),
+                self.expiry_text(state, license, &format!("ends at {}", license.expires), losses),
             ),
             Cause::Expired(license, ref losses) => {
-                (license.expires, self.expiry_text(license, &format!("ended at {}", license.expires), losses))
+                (license.expires, self.expiry_text(state, license, &format!("ended at {}", license.expires), losses))
             }
             Cause::Exceeded(Excess { allowance, used, limit }) => (
                 day_start,
@@ -319,19 +320,22 @@ impl<'a> Cause<'a> {
                 format!("stack {} is over its quota: {usage} today", stack.id)
             }
             Cause::Expiring(license, losses) => {
-                self.expiry_text(license, &format!("expires in {}", distance(license)), losses)
+                self.expiry_text(state, license, &format!("expires in {}", distance(license)), losses)
             }
             Cause::Expired(license, losses) => {
-                self.expiry_text(license, &format!("expired {} ago", distance(license)), losses)
+                self.expiry_text(state, license, &format!("expired {} ago", distance(license)), losses)
             }
             Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) | Cause::GateClosed(_) => return None,
         })
     }
 
-    fn expiry_text(&self, license: &License, when: &str, losses: &[Loss<'_>]) -> String {
+    fn expiry_text(&self, state: &State, license: &License, when: &str, losses: &[Loss<'_>]) -> String {
         let is_past = matches!(self, Cause::Expired(..));
-        let losses: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
-        format!("license {} ({}) {when}: {}", license.label, hex(&license.id[..4]), losses.join("; "))
+        let mut effects: Vec<String> = losses.iter().map(|loss| loss.text(is_past)).collect();
+        if ends_in_lockout(state, license) {
+            effects.insert(0, LOCKOUT.to_owned());
+        }
+        format!("license {} {when}: {}", name_and_id(license), effects.join("; "))
     }
 }
 

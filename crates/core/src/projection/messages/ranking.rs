@@ -6,9 +6,13 @@
 
 use std::cmp::Reverse;
 
-use super::{Category, Cause, MessageView, causes};
+use super::{Category, Cause, DAY_MS, MessageView, causes};
 use crate::domain::state::State;
+use crate::projection::expiry::ends_in_lockout;
 use crate::projection::select::fullness;
+
+/// A warning is urgent if it is due within this many days.
+pub const URGENT_DAYS: u64 = 7;
 
 /// The most urgent messages of a category.
 #[derive(Debug)]
@@ -89,8 +93,13 @@ impl Cause<'_> {
             Cause::PoolOver { pool, quota } => fullness(pool.used.on(today), *quota),
             Cause::StackOver(stack) => fullness(stack.used.on(today), stack.quota_bytes),
             Cause::Exceeded(excess) => fullness(excess.used, excess.limit),
-            // The subtraction reverses the order, so that the earliest expiry is the most urgent.
-            Cause::Expiring(license, _) | Cause::Expired(license, _) => (u64::MAX - license.expires.0).into(),
+            Cause::Expiring(license, _) | Cause::Expired(license, _) => {
+                // An urgent lockout comes first, because it also stops the users of all other licenses. After that, the
+                // earliest expiry is the most urgent.
+                let is_urgent = license.expires <= state.now.plus_ms(URGENT_DAYS * DAY_MS);
+                let comes_first = is_urgent && ends_in_lockout(state, license);
+                (u128::from(comes_first) << u64::BITS) + u128::from(u64::MAX - license.expires.0)
+            }
             Cause::Warnings { pool, warnings } => {
                 match state.licensing.stacks.get(&pool.stack).map(|stack| stack.max_violations) {
                     // A stack whose limit is 0 never enforces it.

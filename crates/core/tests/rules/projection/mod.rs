@@ -1,4 +1,5 @@
 //! Tests of the read models.
 
+mod consequences;
 mod properties;
 mod sources;

@@ -67,7 +67,8 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
         Category::LicenseExpiring => {
-            (Severity::Warn, Topic::License, "install a renewal", "license add FILE --dry-run".to_owned())
+            let step = "install a renewal; if its renewal has already started, remove this license";
+            (Severity::Warn, Topic::License, step, "license add FILE --dry-run".to_owned())
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");

@@ -7,6 +7,7 @@
 mod messages;
 mod outlook;
 mod shortlist;
+mod unused_quota;
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
@@ -56,6 +57,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
 
     items.extend(no_license(state));
+    items.extend(unused_quota::unlisted_slaves(state));
     items.extend(limited_accounts(state));
     items.extend(misnamed::attention(state, MAX_PER_KIND));
     items.extend(misnamed::host_attention(state, MAX_PER_KIND));
@@ -78,6 +80,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }));
 
     replace_impossible_remedies(&mut items, state);
+    unused_quota::advise_activation(&mut items, state);
     health::sort(&mut items, state.now.into());
     Ok(Response::ok(&Attention { items }))
 }

@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::license::outlook;
 use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::changes::{self, Change};
+use quartermaster_core::projection::license_name::display_name;
 use serde_json::{Map, Value, json};
 
 use super::{Call, Result};
@@ -66,22 +67,24 @@ fn with_fields(response: Response, added: Value) -> Response {
 
 /// Returns what a write would change. A request that submits no command, such as a leader transfer, changes nothing.
 fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
-    let Some(Preview { before, after, starts }) = preview else {
+    let Some(Preview { before, after, starts, .. }) = preview else {
         return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };
     };
 
     // If the write installs a license that starts in the future, the changes at that time follow the immediate ones.
-    let future = starts.map(|starts| outlook::as_of(&after.state, starts));
-    let later = future.iter().flat_map(|future| changes::between(&after.state, future)).map(|change| (change, *starts));
+    let future = starts.map(|starts| changes::at_start(&before.state, &after.state, starts));
+    let later =
+        future.iter().flat_map(|[without, with]| changes::between(without, with)).map(|change| (change, *starts));
     let immediate = changes::between(&before.state, &after.state).map(|change| (change, None));
 
     let mut all = immediate.chain(later);
-    let changes = all.by_ref().take(MAX_CHANGES).map(|(change, from)| to_schema(change, from)).collect();
+    let states = [&*before.state, &*after.state];
+    let changes = all.by_ref().take(MAX_CHANGES).map(|(change, from)| to_schema(change, from, states)).collect();
     schema::DryRunChanges { changes, more_changes: all.count() }
 }
 
 /// Converts a change. `from` is the time at which it takes effect, unless that is now.
-fn to_schema(change: Change<'_>, from: Option<Moment>) -> schema::Change {
+fn to_schema(change: Change<'_>, from: Option<Moment>, states: [&State; 2]) -> schema::Change {
     let Change { kind, name, license, field, before, after } = change;
     let [before, after] = [before, after].map(|value| match value {
         None => Value::Null,
@@ -93,5 +96,16 @@ fn to_schema(change: Change<'_>, from: Option<Moment>) -> schema::Change {
     let kind = kind.into();
     let field = field.into();
     let from = from.map(Into::into);
-    schema::Change { kind, name: name.to_owned(), license: license.map(|id| hex(id)), field, before, after, from }
+    let stored = states.iter().find_map(|state| state.licensing.licenses.get(license?));
+    let display_name = stored.map(|license| display_name(license)).filter(|shown| shown != name);
+    schema::Change {
+        kind,
+        name: name.to_owned(),
+        display_name,
+        license: license.map(|id| hex(id)),
+        field,
+        before,
+        after,
+        from,
+    }
 }

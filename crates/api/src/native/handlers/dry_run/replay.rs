@@ -62,8 +62,9 @@ pub(in crate::native) fn days(call: &Call) -> Result<Option<u32>> {
 /// Volume is recomputed from the daily totals. Seats need a scan of the audit records, so they are replayed only if a
 /// seat type shrinks.
 pub(in crate::native) async fn answer(call: &Call, days: u32) -> Result<Replay> {
-    let unchanged = || Preview { before: call.view().clone(), after: call.view().clone(), starts: None };
-    let Preview { before, after: View { state: mut after, .. }, starts } =
+    let unchanged =
+        || Preview { before: call.view().clone(), after: call.view().clone(), starts: None, changes_licenses: false };
+    let Preview { before, after: View { state: mut after, .. }, starts, .. } =
         call.head.preview.get().map_or_else(unchanged, |preview| Preview::clone(preview));
     if let Some(id) = call.head.param(INSTEAD_OF) {
         let license = from_hex(id).filter(|id| before.state.licensing.licenses.contains_key(id));

@@ -18,7 +18,7 @@ use crate::native::handlers::Result;
 /// Maximum number of events that are described on one page.
 const MAX_CHANGES: usize = 200;
 /// Maximum size of the records that are searched for old values.
-const MAX_SEARCHED_BYTES: usize = 16 << 20;
+pub(super) const MAX_SEARCHED_BYTES: usize = 16 << 20;
 
 #[derive(Default)]
 pub(super) struct Changes(Vec<Change>);
@@ -104,7 +104,7 @@ impl Changes {
 }
 
 /// Returns the command and the events of a record that may have edited something.
-fn events_of(stored: &StoredRecord) -> Result<Option<(CommandKind, Vec<Event>)>> {
+pub(super) fn events_of(stored: &StoredRecord) -> Result<Option<(CommandKind, Vec<Event>)>> {
     // Bulk records, such as usage reports, edit nothing. Neither does closing a day, whose record can be very large.
     if stored.class == Class::Bulk
         || Record::decode_without_events(&stored.bytes).is_some_and(|record| record.kind == CommandKind::CloseDay)

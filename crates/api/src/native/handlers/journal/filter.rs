@@ -13,9 +13,12 @@ use quartermaster_core::domain::account::user::TokenKind;
 use quartermaster_core::domain::command::{Class, CommandKind};
 use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::license::License;
+use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::projection::about::subject_name;
+use quartermaster_core::projection::about::{license_ids, subject_name};
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_core::projection::select::Search;
 use quartermaster_core::projection::subject::Subject;
 use quartermaster_presentation::refusal_messages;
@@ -94,7 +97,9 @@ impl Filter {
         Ok(Filter { kind, actor, outcome, object, words, times, is_audit_only, is_brief, positions, past_state })
     }
 
-    pub(in crate::native) fn matches(&self, record: &Record, state: &State) -> bool {
+    /// Returns true if a record matches. It can be found under each of its `licenses`, such as both of a replacement.
+    pub(in crate::native) fn matches(&self, record: &Record, licenses: &[Arc<License>], state: &State) -> bool {
+        let names = || licenses.iter().flat_map(|license| [license.label.to_string(), display_name(license)]);
         let subject = LazyCell::new(|| subject_name(record, state).unwrap_or_default());
         let occurs = |word: &Search| {
             word.is_in(&record.actor.user)
@@ -102,11 +107,15 @@ impl Filter {
                 || (record.kind == CommandKind::CreateToken && word.is_in("sign-in") && is_sign_in(record))
                 || (record.kind == CommandKind::SignIn && word.is_in("sign-in"))
                 || word.is_in(&subject)
+                || names().any(|name| word.is_in(&name))
+                || license_ids(record).iter().any(|id| word.is_in(&hex(&id[..6])))
         };
 
         self.matches_header(record)
             && self.words.iter().all(occurs)
-            && self.object.as_ref().is_none_or(|object| object.is_in(record) || is_in_refusal(object, record))
+            && self.object.as_ref().is_none_or(|object| {
+                object.is_in(record) || is_in_refusal(object, record) || names().any(|name| object.is(&name))
+            })
     }
 
     /// Checks the parts of the filter that do not need the record's events.

@@ -11,6 +11,7 @@
 pub(crate) mod audit;
 mod changes;
 pub(super) mod filter;
+mod licenses;
 mod properties;
 
 use std::collections::BTreeMap;
@@ -18,12 +19,13 @@ use std::time::Duration;
 
 use changes::Changes;
 use filter::Filter;
+use licenses::LicenseSearch;
 use quartermaster_core::domain::command::CommandKind;
 use quartermaster_core::domain::engine::record::{Record, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_presentation::refusal_messages::truncate;
-use quartermaster_replica::{Consistency, Page, PageBack, Unavailable};
+use quartermaster_replica::{Consistency, Page, PageBack, Replica, Unavailable};
 use serde::Serialize;
 use serde_json::json;
 use serde_json::value::{RawValue, to_raw_value};
@@ -70,14 +72,16 @@ struct PageBuilder {
     scanned: usize,
     #[serde(skip)]
     scanned_bytes: usize,
+    #[serde(skip)]
+    licenses: LicenseSearch,
 }
 
 impl PageBuilder {
     /// Adds a record if it matches the filter.
-    fn offer(&mut self, stored: &StoredRecord, filter: &Filter, state: &State) -> Result<()> {
+    async fn offer(&mut self, stored: &StoredRecord, filter: &Filter, state: &State, replica: &Replica) -> Result<()> {
         self.scanned += 1;
         self.scanned_bytes += stored.bytes.len();
-        if let Some(record) = matching(stored, filter, state)? {
+        if let Some(record) = matching(stored, filter, state, &mut self.licenses, replica).await? {
             let json = to_raw_value(&record).map_err(|error| Unavailable::NotServing(error.to_string()))?;
             self.bytes += json.get().len();
             self.records.push(json);
@@ -192,7 +196,7 @@ async fn newest(call: &Call, filter: &Filter, mut page: PageBuilder) -> Result {
             }
             previous = stored.seq;
             let count_before = page.records.len();
-            page.offer(stored, filter, &view.state)?;
+            page.offer(stored, filter, &view.state, &call.cx.replica).await?;
             if wants_changes && page.records.len() > count_before {
                 changes.add(stored)?;
             }
@@ -241,13 +245,19 @@ async fn read_next_chunk(call: &mut Call, filter: &Filter, page: &mut PageBuilde
             break;
         }
         read += 1;
-        page.offer(stored, filter, state)?;
+        page.offer(stored, filter, state, &call.cx.replica).await?;
     }
     Ok(read)
 }
 
 /// Returns the API form of a record if it matches the filter.
-fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Option<schema::JournalRecord>> {
+async fn matching(
+    stored: &StoredRecord,
+    filter: &Filter,
+    state: &State,
+    search: &mut LicenseSearch,
+    replica: &Replica,
+) -> Result<Option<schema::JournalRecord>> {
     let show = |record: &Record| journal_view::record(stored, record, filter.past_state.as_deref().unwrap_or(state));
 
     // Try to decide about a large record without decoding its events.
@@ -255,14 +265,18 @@ fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Opt
         if stored.bytes.len() > LARGE_BYTES { Record::decode_without_events(&stored.bytes) } else { None };
     match &without_events {
         Some(without_events) if !filter.matches_header(without_events) => return Ok(None),
-        Some(without_events) if filter.is_brief && filter.matches(without_events, state) => {
+        Some(without_events) if filter.is_brief && filter.matches(without_events, &[], state) => {
             return Ok(Some(show(without_events)));
         }
         Some(_) | None => {}
     }
 
     let record = decode(stored)?;
-    if !filter.matches(&record, state) {
+    if !filter.matches_header(&record) {
+        return Ok(None);
+    }
+    let licenses = search.of(&record, state, replica).await?;
+    if !filter.matches(&record, &licenses, state) {
         return Ok(None);
     }
 
@@ -276,6 +290,7 @@ fn matching(stored: &StoredRecord, filter: &Filter, state: &State) -> Result<Opt
     if filter.is_brief && is_description && stored.bytes.len() > LARGE_BYTES {
         converted.events.clear();
     }
+    licenses::set_display_name(&mut converted, &licenses);
     Ok(Some(converted))
 }
 
@@ -319,6 +334,8 @@ pub(in crate::native) async fn get(call: &mut Call) -> Result {
     let record = decode(stored)?;
 
     let mut converted = journal_view::record(stored, &record, &call.view().state);
+    let licenses = LicenseSearch::default().of(&record, &call.view().state, &call.cx.replica).await?;
+    licenses::set_display_name(&mut converted, &licenses);
     if call.head.flag("explain")? {
         converted.explanation = Some(explain::explain(call, stored, &record).await?);
     }

@@ -10,6 +10,7 @@ use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::pattern;
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_presentation::convert::seat_rules;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_presentation::settings::SETTINGS;
@@ -87,7 +88,7 @@ impl Properties {
                 GateEvent::Changed { pool, state, .. } => standalone(pool).text("gate", state.name()),
                 _other => return None,
             },
-            Event::LicenseInstalled { license } => standalone(&license.label)
+            Event::LicenseInstalled { license } => standalone(&display_name(license))
                 .names("quota", license.meters().map(|meter| quantity::exact(meter.quota_bytes)))
                 .names("seats", license.seat_grants().map(|grant| format!("{} × {}", grant.count, grant.seat_type))),
             Event::UserPut { name, user } => Properties::new(Kind::User, name)

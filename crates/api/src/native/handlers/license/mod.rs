@@ -4,6 +4,8 @@
 //! such as a trial, which needs no signature. A license's *meters* are its daily quotas, and its *levels* are its
 //! limits on other quantities that slaves report, such as nodes.
 
+pub(in crate::native) mod warnings;
+
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
@@ -16,6 +18,8 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::levels;
 use quartermaster_core::projection::groups::{self, GroupView};
+use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::licensed_use::{self, Grantors};
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{name_list, term};
@@ -170,8 +174,9 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
             let id = hex(id);
             let state = standing(stored.status(&view.state, view.state.now));
             let in_stack = stack.as_deref().is_none_or(|stack| stored.meters().any(|meter| *meter.stack == *stack));
-            let matches_search =
-                [&*stored.label, &stored.owner, &stored.kind, &id].iter().any(|text| search.is_in(text));
+            let matches_search = [&*stored.label, &display_name(stored), &stored.owner, &stored.kind, &id]
+                .iter()
+                .any(|text| search.is_in(text));
             let matches = in_stack
                 && matches_search
                 && expected_state.as_deref().is_none_or(|expected_state| expected_state == state.as_str());
@@ -179,6 +184,33 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
         });
         Rows::collect(rows, limit)
     })
+}
+
+/// Lists the use and the limit of everything that is licensed, or with `?license=`, of what one license adds to.
+pub(in crate::native) fn list_use(call: &Call) -> Result {
+    let state = &call.view().state;
+    let wanted = call.head.param("license").map(from_hex);
+    let grantors = Grantors::new(state);
+
+    let mut items = Vec::new();
+    for row in licensed_use::all(state) {
+        let licenses = grantors.of(row.allowance);
+        if wanted.is_some_and(|wanted| licenses.iter().all(|license| wanted != Some(license.id))) {
+            continue;
+        }
+
+        let [kind, name] = row.allowance.labels().map(str::to_owned);
+        items.push(schema::LicensedUse {
+            kind,
+            name,
+            vendor: grantors.vendor(row.allowance).map(str::to_owned),
+            used: row.used,
+            limit: row.limit,
+            text: row.text(),
+            licenses: licenses.iter().map(|license| hex(&license.id)).collect(),
+        });
+    }
+    Ok(list::whole(items))
 }
 
 /// Installs a license. A preview also succeeds for a license that is already installed.
@@ -205,7 +237,8 @@ async fn preview_install(call: &mut Call, text: &str) -> Result {
     // and stores nothing, so it gets two equal states here.
     let view = call.view();
     let starts = Some(verified.starts).filter(|starts| *starts > view.state.now);
-    call.head.preview.get_or_init(|| Box::new(Preview { before: view.clone(), after: view.clone(), starts }));
+    let unchanged = || Preview { before: view.clone(), after: view.clone(), starts, changes_licenses: false };
+    call.head.preview.get_or_init(|| Box::new(unchanged()));
     Ok(Response::ok(&schema::License { installed: None, ..license(&verified, &view.state) }))
 }
 

@@ -3,6 +3,7 @@
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::forecast::{Basis, Item, Quota, Trend, forecast};
+use quartermaster_core::projection::license_name::name_and_id;
 use quartermaster_types::quantity::{human, used_of};
 
 use crate::native::handlers::{Call, Result};
@@ -59,12 +60,12 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
                  will run out in {time_left}."
             ),
         ),
-        Basis::License(id) => {
-            (ForecastKind::License, format!("License {name} ({}) expires in {time_left}.", hex(&id[..4])))
+        Basis::License(license) => {
+            (ForecastKind::License, format!("License {} expires in {time_left}.", name_and_id(license)))
         }
     };
 
-    let license = if let Basis::License(id) = basis { Some(hex(id)) } else { None };
+    let license = if let Basis::License(license) = basis { Some(hex(&license.id)) } else { None };
     schema::ForecastItem { kind, name: name.to_owned(), license, runs_out_at: at.into(), text }
 }
 

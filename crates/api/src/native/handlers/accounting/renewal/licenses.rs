@@ -16,8 +16,9 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
 use quartermaster_core::projection::allowance::Allowance;
 use quartermaster_core::projection::expiry::{Coverage, Loss};
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features};
-use quartermaster_core::projection::verdict;
+use quartermaster_core::projection::{licensed_use, verdict};
 
 use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};
@@ -86,8 +87,7 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     let coverage = Coverage::new(state);
     let levels = LazyCell::new(|| usage::levels(state));
-    let level =
-        |name: &str| if name == "shards" { usage::shards(&levels) } else { levels.get(name).copied().unwrap_or(0) };
+    let level = |name: &str| licensed_use::level(&levels, name);
 
     let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
     let listed = due.filter_map(|license| {
@@ -99,6 +99,7 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         (license.ends(state) > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: hex(&license.id),
             label: license.label.to_string(),
+            display_name: Some(display_name(license)).filter(|name| license.label != *name),
             sources: Vec::new(),
             expires: license.expires.into(),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),
@@ -110,7 +111,7 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
 
 /// Describes a loss of one of the cluster's licenses. `level` returns the current value of a quantity that slaves
 /// report, such as shards.
-fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) -> ExpiryLoss {
+fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> Option<u64>) -> ExpiryLoss {
     let Loss { allowance, before, after } = loss;
     let [kind, name] = allowance.labels();
     let mut loss = new_loss(kind, name, allowance.to_string(), before, after);
@@ -125,7 +126,7 @@ fn own_loss(past: &PastDemand<'_>, loss: Loss<'_>, level: &dyn Fn(&str) -> u64) 
         Allowance::Seats(_) => set_peak_and_days_above(&mut loss, &past.peaks(name, |day| day.peak_held)),
         Allowance::Workers(_) => set_peak_and_days_above(&mut loss, &past.peaks(name, |day| day.peak_workers)),
         Allowance::Accounts => loss.current = Some(past.state.accounts.seats_taken),
-        Allowance::Level(name) => loss.current = Some(level(name)),
+        Allowance::Level(name) => loss.current = level(name),
         _not_measured => {}
     }
     loss
@@ -158,6 +159,7 @@ fn of_sources(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
         (license.expires > state.now || !losses.is_empty()).then(|| ExpiringLicense {
             id: license.id.to_string(),
             label: license.label.to_string(),
+            display_name: None,
             sources: copies.iter().map(|(name, ..)| name.to_string()).collect(),
             expires: license.expires.into(),
             verdict: worst(losses.iter().filter_map(|loss| loss.verdict.as_ref())),

@@ -1,0 +1,57 @@
+//! Attention items for licensed volume that slaves cannot use.
+
+use quartermaster_core::domain::license::stack::POOLABLE_GROUP;
+use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::is_silent;
+use quartermaster_core::domain::usage::placement::{chosen_pool, pool_for_all};
+use quartermaster_core::projection::slaves::needs_pool;
+use quartermaster_presentation::health::{Advice as _, item, with_name};
+use quartermaster_types::quantity::exact;
+
+use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
+
+/// Returns a warning if slaves that no pool lists are counted in a stack without quota, while another stack has some.
+pub(super) fn unlisted_slaves(state: &State) -> Option<AttentionItem> {
+    let pool = pool_for_all(state)?;
+    if state.licensing.stacks.get(&pool.stack)?.quota_bytes > 0 {
+        return None;
+    }
+    let mut stacks = state.licensing.active_stacks.iter().filter_map(|id| state.licensing.stacks.get(id));
+    let other = stacks.find(|stack| stack.quota_bytes > 0)?;
+
+    let mut reporting = state.slaves.values().filter(|slave| needs_pool(slave) && !is_silent(state, slave));
+    if reporting.all(|slave| chosen_pool(state, &slave.id, &slave.requested_pool).is_some()) {
+        return None;
+    }
+
+    let text = format!(
+        "the slaves that no pool lists use stack {}, which has no quota, while stack {} has {}",
+        pool.stack,
+        other.id,
+        exact(other.quota_bytes)
+    );
+    let step = format!("remove `*` from the slaves of pool {}, and give it to a pool of stack {}", pool.name, other.id);
+    let warning = item(Severity::Warn, Topic::Pool, "unlisted_without_quota", text).about(&pool.name);
+    // The deadline ranks this before the exceeded quotas that it causes.
+    Some(warning.next(&step, with_name("pool show", &pool.name, "").trim_end()).due(state.calendar.ends.into()))
+}
+
+/// Changes the advice to buy volume if a license for more is installed, but its group is not active. That is the case
+/// after a site has fallen back to a free license, and has then added a new one.
+pub(super) fn advise_activation(items: &mut [AttentionItem], state: &State) {
+    let quota_of = |group: &str| {
+        let stacks = state.licensing.stacks.values().filter(|stack| stack.group == group);
+        stacks.map(|stack| stack.quota_bytes).fold(0, u64::saturating_add)
+    };
+    let unused = quota_of(POOLABLE_GROUP);
+    if unused <= quota_of(&state.licensing.active_group) {
+        return;
+    }
+
+    let step = format!("activate license group {POOLABLE_GROUP}, whose {} a day are not in use", exact(unused));
+    for item in items {
+        if item.remedy == Some(Remedy::InstallLicense) && matches!(item.topic, Topic::Stack | Topic::Pool) {
+            *item = item.clone().next(&step, &format!("group activate {POOLABLE_GROUP}")).offer(Remedy::Inspect, "");
+        }
+    }
+}

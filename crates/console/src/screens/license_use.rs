@@ -1,0 +1,69 @@
+//! Shows how much of what licenses allow is in use.
+
+use std::cmp::Reverse;
+
+use quartermaster_types::api::{LicensedUse, Page};
+use quartermaster_types::license_name::product;
+
+use crate::api::Result;
+use crate::url::Url;
+use crate::view::{Block, Cell, Section, Table, sentence};
+use crate::visit::Visit;
+
+/// Returns a tile for each vendor, with its fullest limit. The section is omitted if there are only volumes, which the
+/// Today screen already shows.
+pub(super) async fn by_vendor(visit: &Visit) -> Result<Option<Section>> {
+    let mut rows = visit.api.get::<Page<LicensedUse>>(Url::api("license-use")).await?.items;
+    rows.retain(|row| row.vendor.is_some());
+    if rows.iter().all(|row| row.kind == "quota_bytes") {
+        return Ok(None);
+    }
+
+    let tiles = rows.chunk_by(|one, other| one.vendor == other.vendor).filter_map(|rows| {
+        let row = rows.iter().min_by_key(|row| Reverse(fullness(row)))?;
+        let page = visit.page("license").with("name", row.licenses.first()?);
+        Some((product(row.vendor.as_deref()?)?, tile(row).link(page)))
+    });
+    Ok(Some(Section::new("Licenses in use").block(Block::tiles(tiles))))
+}
+
+/// Lists the use of everything that a license adds to.
+pub(super) async fn of_license(visit: &Visit, id: &str) -> Option<Section> {
+    let section = Section::new("In use").half();
+    let rows = match visit.api.get::<Page<LicensedUse>>(Url::api("license-use").with("license", id)).await {
+        Ok(page) if page.items.is_empty() => return None,
+        Ok(page) => page.items,
+        Err(problem) => return Some(section.block(problem)),
+    };
+
+    let rows = rows.iter().map(|row| {
+        let note = match row.used {
+            None => format!("Report it with quartermaster usage report --level {}=COUNT", row.name),
+            Some(_) if row.licenses.len() > 1 => "Of all valid licenses together".to_owned(),
+            Some(_) => String::new(),
+        };
+        vec![cell(row, &row.text).note(note)]
+    });
+    Some(section.block(Block::Table(Table::new(&["Use and limit"], rows))))
+}
+
+fn fullness(row: &LicensedUse) -> Option<u128> {
+    Some(u128::from(row.used?) * 1_000_000 / u128::from(row.limit.unwrap_or(u64::MAX).max(1)))
+}
+
+/// Shows a use in a narrow tile, where the name of its stack or seat type goes below the figures.
+fn tile(row: &LicensedUse) -> Cell {
+    let name = &row.name;
+    let endings = [format!(" today in stack {name}"), format!(" of {name}")];
+    match endings.iter().find_map(|ending| Some((row.text.strip_suffix(ending)?, ending))) {
+        Some((figures, ending)) => cell(row, figures).note(ending.trim()),
+        None => cell(row, &row.text),
+    }
+}
+
+fn cell(row: &LicensedUse, text: &str) -> Cell {
+    match row.used.zip(row.limit) {
+        Some((used, limit)) => Cell::licensed(text, used, limit),
+        None => Cell::text(sentence(text).trim_end_matches('.')),
+    }
+}

@@ -1,0 +1,238 @@
+//! What a change of licenses takes away, and where it will not work as its buyer expects.
+//!
+//! Everything is found by comparing the states before and after the change, so it does not matter which command makes
+//! it. A change that only adds something has no consequences in this sense.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use quartermaster_types::quantity::exact;
+
+use super::allowance::Allowance;
+use super::changes::{self, Change, Value};
+use super::expiry::{LOCKOUT, Loss};
+use super::license_name::{display_name, name_and_id};
+use super::licensed_use::{self, Grantors, LicensedUse, valid_licenses};
+use crate::domain::account::license::locks_out;
+use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of};
+use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};
+use crate::domain::name::{Name, Set};
+use crate::domain::pool::{self, Pool};
+use crate::domain::state::State;
+use crate::domain::usage::placement::pool_for_all;
+
+/// Maximum number of features that a text names.
+const MAX_NAMED_FEATURES: usize = 5;
+
+/// An effect of a change that its author should know about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Consequence<'a> {
+    /// The accounts that need a license can no longer sign in.
+    Lockout,
+    /// A license that has not expired is removed.
+    Removed(&'a License),
+    /// A license that has not expired loses the trust in its key.
+    Untrusted(&'a License),
+    /// Elasticsearch gets a license type with fewer features.
+    Edition { before: &'a License, after: &'a License },
+    /// A limit drops. `used` is `None` if nobody reports the use.
+    Limit { loss: Loss<'a>, used: Option<u64> },
+    /// These features are no longer licensed.
+    Features(Vec<&'a str>),
+    /// The slaves that no pool lists are counted in this pool of another stack, or in none.
+    Unlisted(Option<&'a Pool>),
+    /// A new license adds to this group, which is not the active one.
+    InactiveGroup(&'a str),
+    /// This stack becomes restricted to certain sourcetypes, which does not send their usage to it.
+    RestrictedStack(&'a str),
+    /// The licenses of this stack begin to differ in their sourcetypes, but their quotas are not kept apart.
+    MixedStack(&'a str),
+    /// The quota of a stack drops below the sum of its pools' sizes.
+    Overallocated { stack: &'a str, quota: u64, allocated: u64 },
+    /// The effective quota of a pool drops.
+    Pool { name: &'a str, before: u64, after: u64 },
+}
+
+/// Returns the consequences of going from one state to another, the most serious kinds first.
+#[must_use]
+pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    let changes: Vec<Change<'a>> = changes::between(before, after).collect();
+
+    let mut all = Vec::new();
+    if locks_out(after, after.now) && !locks_out(before, before.now) {
+        all.push(Consequence::Lockout);
+    }
+    all.extend(changes.iter().filter_map(|change| lost_license(before, change)));
+    all.extend(lower_edition(before, after));
+    all.extend(lowered_limits(before, after));
+    all.extend(ended_features(&changes));
+    all.extend(unlisted_slaves(before, after));
+    all.extend(inactive_groups(before, after));
+    all.extend(restrictions(before, after));
+
+    let allocated = pool::sized_sums(after);
+    for change in changes.iter().filter(|change| change.field == "quota_bytes") {
+        let [old, new] = [change.before, change.after].map(|value| match value {
+            Some(Value::Number(bytes)) => bytes,
+            _absent => 0,
+        });
+        let allocated = allocated.get(change.name).copied().unwrap_or(0);
+        if new < old && change.kind == "pool" {
+            all.push(Consequence::Pool { name: change.name, before: old, after: new });
+        } else if new < old && new < allocated {
+            all.push(Consequence::Overallocated { stack: change.name, quota: new, allocated });
+        }
+    }
+    all
+}
+
+fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequence<'a>> {
+    let license = before.licensing.licenses.get(change.license?)?;
+    let had_value = matches!(license.status(before, before.now), LicenseStatus::Valid | LicenseStatus::NotYetValid);
+    if !had_value || is_fallback(license) {
+        return None;
+    }
+
+    match change.after {
+        None => Some(Consequence::Removed(license)),
+        Some(Value::LicenseStatus(LicenseStatus::Untrusted)) => Some(Consequence::Untrusted(license)),
+        Some(_) => None,
+    }
+}
+
+fn lower_edition<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
+    let (old, old_rank) = edition(before)?;
+    let (new, new_rank) = edition(after)?;
+    (new_rank < old_rank).then_some(Consequence::Edition { before: old, after: new })
+}
+
+/// Returns the limits that drop, first those that fall below their use.
+fn lowered_limits<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    let [old, new]: [BTreeMap<Allowance<'a>, LicensedUse<'a>>; 2] =
+        [before, after].map(|state| licensed_use::all(state).map(|row| (row.allowance, row)).collect());
+    let grantors = Grantors::new(before);
+
+    // Without a license, there is no volume and no seat, and a product cannot run. The other limits only apply while a
+    // license states them.
+    let lacks_product = |license: &&License| product_of(license).and_then(|product| in_force(after, product)).is_none();
+    let limit_of = |row: Option<&LicensedUse<'a>>, allowance| match (row, allowance) {
+        (Some(row), _) => row.limit.unwrap_or(u64::MAX),
+        (None, Allowance::Quota(_) | Allowance::Seats(_) | Allowance::Workers(_)) => 0,
+        (None, Allowance::Level(_)) if grantors.of(allowance).iter().any(lacks_product) => 0,
+        (None, _) => u64::MAX,
+    };
+
+    let mut losses = Vec::new();
+    for allowance in old.keys().chain(new.keys()).copied().collect::<BTreeSet<_>>() {
+        let old_row = old.get(&allowance);
+        let new_row = new.get(&allowance);
+        let loss = Loss { allowance, before: limit_of(old_row, allowance), after: limit_of(new_row, allowance) };
+        let used = new_row.or(old_row).and_then(|row| row.used);
+
+        // A first license introduces limits, which take nothing away if they cover the use.
+        if loss.after < loss.before && (old_row.is_some() || used > Some(loss.after)) {
+            losses.push((loss, used));
+        }
+    }
+    losses.sort_by_key(|(loss, used)| *used <= Some(loss.after));
+    losses.into_iter().map(|(loss, used)| Consequence::Limit { loss, used }).collect()
+}
+
+fn ended_features<'a>(changes: &[Change<'a>]) -> Option<Consequence<'a>> {
+    let ended = changes.iter().filter(|change| change.kind == "feature" && change.after == Some(Value::Flag(false)));
+    let names: Vec<&str> = ended.map(|change| change.name).filter(|name| *name != RESET_FEATURE).collect();
+    (!names.is_empty()).then_some(Consequence::Features(names))
+}
+
+fn unlisted_slaves<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
+    let old = pool_for_all(before)?;
+    let new = pool_for_all(after);
+    new.is_none_or(|new| new.stack != old.stack).then_some(Consequence::Unlisted(new))
+}
+
+fn inactive_groups<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = Consequence<'a>> {
+    let was_valid: BTreeSet<_> = valid_licenses(before).map(|license| license.id).collect();
+    let added = valid_licenses(after).filter(|new| new.format != Format::Builtin && !was_valid.contains(&new.id));
+    let groups: BTreeSet<&str> = added.flat_map(License::meters).map(|meter| &*meter.group).collect();
+    groups.into_iter().filter(|group| after.licensing.active_group != *group).map(Consequence::InactiveGroup)
+}
+
+/// Returns the stacks whose restriction to certain sourcetypes is new. A renewal with the same list has none.
+fn restrictions<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    let [old, new] = [before, after].map(|state| {
+        let mut lists: BTreeMap<&str, BTreeSet<&Set<Name>>> = BTreeMap::new();
+        for meter in valid_licenses(state).flat_map(License::meters).filter(|meter| meter.quota_bytes > 0) {
+            lists.entry(&meter.stack).or_default().insert(&meter.sourcetypes);
+        }
+        lists
+    });
+
+    let mut all = Vec::new();
+    for (stack, lists) in new.iter().filter(|(stack, lists)| old.get(*stack) != Some(lists)) {
+        if lists.len() > 1 {
+            all.push(Consequence::MixedStack(stack));
+        } else if lists.iter().any(|list| !list.is_empty()) {
+            all.push(Consequence::RestrictedStack(stack));
+        }
+    }
+    all
+}
+
+/// The texts are in the present tense, so that they also fit a dry run.
+impl fmt::Display for Consequence<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Consequence::Lockout => write!(f, "an installed license has a hard expiry, so {LOCKOUT}"),
+            Consequence::Removed(license) if product_of(license).is_some() => write!(
+                f,
+                "this change removes license {}, because a cluster has only one license for that product",
+                name_and_id(license)
+            ),
+            Consequence::Removed(license) => write!(f, "this change removes license {}", name_and_id(license)),
+            Consequence::Untrusted(license) => write!(f, "license {} becomes invalid", name_and_id(license)),
+            Consequence::Edition { before, after } => {
+                write!(f, "the edition drops from {} to {}, which has fewer features", display_name(before), after.kind)
+            }
+            Consequence::Limit { loss, used } => {
+                let is_past = false;
+                f.write_str(&loss.text(is_past))?;
+                match *used {
+                    Some(used) if used > loss.after => write!(f, ", below the {} in use", loss.allowance.amount(used)),
+                    Some(_) => Ok(()),
+                    None => f.write_str(", and their use is unknown"),
+                }
+            }
+            Consequence::Features(names) => {
+                let (named, rest) = names.split_at(names.len().min(MAX_NAMED_FEATURES));
+                write!(f, "these features end: {}", named.join(", "))?;
+                if rest.is_empty() { Ok(()) } else { write!(f, " and {} more", rest.len()) }
+            }
+            Consequence::Unlisted(Some(Pool { name, stack, .. })) => {
+                write!(f, "the slaves that no pool lists move to stack {stack}, into pool {name}")
+            }
+            Consequence::Unlisted(None) => f.write_str(
+                "the slaves that no pool lists no longer count against any quota; to count them, give a pool the slave `*`",
+            ),
+            Consequence::InactiveGroup(group) => write!(
+                f,
+                "the quota is not used while another license group is active; run: quartermaster group activate {group}"
+            ),
+            Consequence::RestrictedStack(stack) => write!(
+                f,
+                "stack {stack} is only for certain sourcetypes, but usage is charged by slave and not by sourcetype; \
+                 put the slaves that send only those sourcetypes into its pools"
+            ),
+            Consequence::MixedStack(stack) => write!(
+                f,
+                "the licenses of stack {stack} are for different sourcetypes, but a sourcetype that one of them allows \
+                 can use the quota of all; to keep them apart, give each its own stack"
+            ),
+            Consequence::Overallocated { stack, quota, allocated } => {
+                write!(f, "stack {stack} has {}, but {} is allocated to its pools", exact(*quota), exact(*allocated))
+            }
+            Consequence::Pool { name, before, after } => {
+                write!(f, "the effective quota of pool {name} drops from {} to {}", exact(*before), exact(*after))
+            }
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! The warnings of writes that change licenses.
+
+use quartermaster_core::domain::license::Format::{Elastic, Immuta, Native, Redis, Splunk};
+use serde_json::json;
+
+use super::{LATER, Site, TOMORROW, claims, warnings, with};
+use crate::api::estate::{DAY, REST, lines};
+use crate::api::fixture::PASSWORD;
+
+#[tokio::test]
+async fn a_second_license_of_a_product_names_the_one_that_it_removes() {
+    let site = Site::new().await;
+    let first = site.install(Redis, claims(Redis, 24, LATER)).await;
+    site.report_levels(json!({"ram_shards": 23})).await;
+    let found = site.install(Redis, claims(Redis, 4, LATER)).await.warnings;
+    assert!(found[0].contains(&format!("removes license Redis Enterprise for Acme ({})", &first.id[..8])), "{found:?}");
+    assert_eq!(found[1..], ["shards drop from 24 to 4, below the 23 in use"]);
+
+    let platinum = site.install(Elastic, claims(Elastic, 12, LATER)).await;
+    let gold = site.replace(&platinum, Elastic, with(claims(Elastic, 12, LATER), "type", "gold")).await;
+    assert_eq!(gold.warnings, ["the edition drops from Elasticsearch platinum to gold, which has fewer features"]);
+    assert_eq!(site.replace(&gold, Elastic, claims(Elastic, 12, LATER)).await.warnings, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_smaller_volume_names_its_pools() {
+    let site = Site::new().await;
+    let first = site.install(Native, json!({"quota": "100GB"})).await;
+    site.estate.pool("web", 60 << 30, "web-1").await;
+    assert_eq!(
+        site.replace(&first, Native, json!({"quota": "50GB"})).await.warnings,
+        [
+            "the quota of stack enterprise drops from 100 GB to 50 GB",
+            "stack enterprise has 50 GB, but 60 GB is allocated to its pools",
+            &format!("the effective quota of pool {REST} drops from 40 GB to 0 B"),
+            "the effective quota of pool web drops from 60 GB to 50 GB",
+        ]
+    );
+}
+
+#[tokio::test]
+async fn warnings_are_bounded_and_reveal_no_pool_to_a_mere_installer() {
+    let site = Site::new().await;
+    let license = site.install(Native, json!({"quota": "100GB"})).await;
+    for number in 0..40 {
+        site.estate.pool(&format!("pool-{number}"), 1 << 30, &format!("slave-{number}")).await;
+    }
+    site.estate.ask(200, "PUT roles/installer", json!({"rights": ["install_licenses"]})).await;
+    site.estate.ask(201, "POST users", json!({"name": "buyer", "password": PASSWORD, "roles": ["installer"]})).await;
+
+    let request = format!("POST /api/v1/dry-run/licenses/{}/replace", license.id);
+    let document = site.sign(Native, &json!({"quota": 1}));
+    let found = warnings(&site.send("admin", &request, &document).await.0);
+    assert_eq!(found[6..], ["this change has 37 more such effects"]);
+
+    let (response, _) = site.send("buyer", &request, &document).await;
+    assert_eq!((response.status.as_u16(), warnings(&response).len()), (200, 0));
+}
+
+#[tokio::test]
+async fn a_stack_that_takes_the_unlisted_slaves_is_named_then_and_after_its_expiry() {
+    let site = Site::new().await;
+    site.install(Native, json!({"quota": "100GB"})).await;
+    assert_eq!(site.install(Native, json!({"quota": "1GB", "stack": "metrics"})).await.warnings, [""; 0]);
+    assert_eq!(
+        site.install(Native, json!({"quota": "1GB", "stack": "audit", "expires": TOMORROW})).await.warnings,
+        ["the slaves that no pool lists move to stack audit, into pool auto_generated_pool_audit"]
+    );
+
+    let items = async || site.attention("unlisted_without_quota", "text").await;
+    site.estate.run_until(3 * DAY);
+    site.estate.pool("web", 1_000, "listed").await;
+    site.estate.report("listed", 1).await;
+    assert_eq!(items().await, [""; 0], "no slave is unlisted");
+
+    site.estate.report("unlisted", 1).await;
+    assert_eq!(
+        items().await,
+        ["the slaves that no pool lists use stack audit, which has no quota, while stack enterprise has 100 GB"]
+    );
+    site.estate.ask(200, "PATCH pools/auto_generated_pool_audit", json!({"slaves": []})).await;
+    assert_eq!(items().await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_new_restriction_to_sourcetypes_is_explained_once() {
+    let site = Site::new().await;
+    site.install(Native, json!({"quota": "1GB"})).await;
+    let firewall = json!({"quota": "500GB", "sourcetypes": ["firewall"]});
+
+    for (claims, expected) in [
+        (with(firewall.clone(), "type", "fixed-sourcetype"), "usage is charged by slave and not by sourcetype"),
+        (firewall, "can use the quota of all"),
+    ] {
+        let found = site.install(Splunk, claims.clone()).await.warnings;
+        assert!(matches!(&found[..], [text] if text.contains(expected)), "{found:?}");
+        assert_eq!(site.install(Splunk, claims).await.warnings, [""; 0]);
+    }
+}
+
+#[tokio::test]
+async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
+    let site = Site::new().await;
+    site.install(Native, claims(Native, 100, TOMORROW)).await;
+    site.install(Immuta, claims(Immuta, 50, TOMORROW)).await;
+
+    let renewal = with(claims(Immuta, 40, LATER), "createdAt", "2026-11-24");
+    let (_, body) = site.send("admin", "POST /api/v1/dry-run/licenses?changes", &site.sign(Immuta, &renewal)).await;
+    assert_eq!(
+        lines(&body["changes"], &["name", "display_name", "before", "after"]),
+        [
+            "40 seats Immuta 40 seats null not_yet_valid",
+            "40 seats Immuta 40 seats not_yet_valid valid",
+            "50 seats Immuta 50 seats valid expired",
+            "accounts null 50 40",
+        ]
+    );
+    assert_eq!(site.install(Immuta, renewal).await.warnings, ["from 2026-11-24 00:00, accounts drop from 50 to 40"]);
+    assert_eq!(site.install(Native, with(claims(Native, 100, LATER), "starts", "2026-11-24")).await.warnings, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_license_after_a_fallback_to_free_says_how_to_use_it() {
+    let site = Site::new().await;
+    let old = site.install(Splunk, claims(Splunk, 1 << 40, LATER)).await;
+    site.estate.pool("web", 1_000, "web-1").await;
+    site.estate.ask(200, "POST groups/Free/activate", json!({})).await;
+    site.estate.ask(204, &format!("DELETE licenses/{}", old.id), json!({})).await;
+    site.estate.report("unlisted", 1 << 30).await;
+    assert_eq!(site.attention("stack_over_quota", "remedy").await, ["install_license"]);
+
+    let found = site.install(Splunk, claims(Splunk, 1 << 40, LATER)).await.warnings;
+    assert!(matches!(&found[..], [text] if text.ends_with("quartermaster group activate Enterprise")), "{found:?}");
+    assert_eq!(site.attention("stack_over_quota", "command").await, ["quartermaster group activate Enterprise"]);
+
+    let found = warnings(&site.send("admin", "POST /api/v1/groups/Enterprise/activate", "").await.0);
+    assert!(found.iter().any(|text| text.ends_with("give a pool the slave `*`")), "{found:?}");
+}
+
+#[tokio::test]
+async fn elasticsearch_says_why_a_future_license_is_invalid() {
+    let site = Site::new().await;
+    let document = site.sign(Elastic, &with(claims(Elastic, 12, LATER), "start_date", "2027-01-01"));
+    let (response, body) = site.send("admin", "PUT /_license", &document).await;
+    assert_eq!(body["license_status"], "invalid");
+    assert!(warnings(&response).concat().contains("2027-01-01"), "{response:?}");
+}
+
+#[tokio::test]
+async fn the_old_path_starts_a_trial_and_a_basic_license() {
+    let site = Site::new().await;
+    for kind in ["trial", "basic"] {
+        let (_, body) = site.send("admin", &format!("POST /_xpack/license/start_{kind}?acknowledge=true"), "").await;
+        assert_eq!(body[format!("{kind}_was_started")], true);
+        assert_eq!(site.send("admin", "GET /_license", "").await.1["license"]["type"], kind);
+    }
+}
