@@ -1,6 +1,7 @@
 """What the demo shows once it runs: a screen of things to try, or with --once, a failover through all five APIs."""
 
 import shlex
+from contextlib import closing
 from typing import Any
 
 from demo_nodes import README_PORTS, kill_leader
@@ -21,6 +22,9 @@ class Tour:
 
     def check_failover(self) -> None:
         """Writes through each API on the leader, kills it, and reads the results from the other nodes."""
+        vendors = ["splunk", "elastic", "redis", "immuta", "nuix"]
+        expect_equal(list(self.licenses_in_use()), vendors, "the vendors whose licenses are in use")
+
         first, *others = self.nodes
         local.say(f"writing through each vendor's API on {first['name']}")
         before = self.read_all(first)
@@ -47,6 +51,17 @@ class Tour:
         local.wait_ready(first, local.start(first))
         local.wait_alike(self.cluster)
 
+    def licenses_in_use(self) -> dict[str, str]:
+        """Returns the use of each vendor's first limit."""
+        with closing(self.sample.builder.api(self.nodes[0])) as api:
+            rows = api.get("license-use")["items"]
+
+        texts: dict[str, str] = {}
+        for row in rows:
+            if row["vendor"] and row["used"]:
+                texts.setdefault(row["vendor"], row["text"])
+        return texts
+
     def read_all(self, node: dict[str, Any]) -> list[str]:
         return [example.read(node["api"], self.admin) for example in self.examples]
 
@@ -66,6 +81,9 @@ class Tour:
             "Three nodes are running. The slaves live-01 to live-06 are real agents, and the rest is sample data.",
             *(f"  {node['name']}  {node['api']}   metrics {node['metrics']}/metrics" for node in self.nodes),
             *self.port_notice(),
+            "",
+            "Licenses in use:",
+            *(f"  {vendor:8} {text}" for vendor, text in self.licenses_in_use().items()),
             "",
             "A write through each vendor's API, for any node:",
         ]

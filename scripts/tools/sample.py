@@ -36,6 +36,8 @@ NOISE_GB_AN_HOUR = 21
 SEAT_TYPE, SEATS = "simulator", 4
 NUIX_TYPE = "enterprise-workstation"
 """The license type that the examples in Nuix's documentation ask for."""
+LEVELS = {"databases-01": {"ram_shards": 23}, "security-01": {"nodes": 9}}
+"""The slaves that also report the use of Redis Enterprise and of Elasticsearch."""
 OWNER = "Sample Company"
 
 
@@ -127,7 +129,7 @@ class Fleet:
         slave.sequence, slave.reported, slave.bytes = slave.sequence + 1, now, slave.bytes + sum(counted.values())
         where = {"host": slave.host, "index": slave.pool}
         lines = [{"bytes": size, "sourcetype": kind, "source": f"/var/log/{kind}.log", **where} for kind, size in counted.items()]
-        return {"slave": slave.guid, "sequence": slave.sequence, "rows": lines}
+        return {"slave": slave.guid, "sequence": slave.sequence, "rows": lines, "levels": LEVELS.get(slave.host, {})}
 
 
 class Sample:
