@@ -157,6 +157,8 @@ impl Host {
             scanned_ms = self.machine.now_ms() - SCAN_SECONDS * 1_000;
             self.process = Some(process);
         }
+        // Around midnight, only the exact time of the last scan shows on which day a later gap must begin.
+        let scanned_ms = scanned_ms.max(self.machine.scanned_ms.get());
         for log in &mut self.logs {
             log.note_look(Look { started_ms, scanned_ms, ended_ms: self.machine.now_ms(), was_running });
         }

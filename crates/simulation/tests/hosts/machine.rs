@@ -1,6 +1,6 @@
 //! A host's clocks. Its files are real, but have simulated times, because no program can set a file's creation time.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
 use std::io::Write as _;
@@ -18,6 +18,8 @@ use crate::shipper::Shipper;
 pub(crate) struct SimulatedMachine {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) shipper: RefCell<Shipper>,
+    /// The last time at which the times of a file were read, as they are in each scan.
+    pub(crate) scanned_ms: Cell<u64>,
     random: RefCell<Rng>,
     times_by_inode: RefCell<BTreeMap<u64, FileTimes>>,
     /// The directories whose files the agent may not open.
@@ -29,6 +31,7 @@ impl SimulatedMachine {
         SimulatedMachine {
             cluster: cluster.clone(),
             shipper: Shipper::new(cluster.now_ms()).into(),
+            scanned_ms: Cell::new(0),
             random: random.into(),
             times_by_inode: RefCell::default(),
             private: RefCell::default(),
@@ -97,6 +100,7 @@ impl Machine for SimulatedMachine {
 
     /// A directory in which nothing was created has no times, and appears to be older than any scan.
     fn file_times(&self, metadata: &Metadata) -> FileTimes {
+        self.scanned_ms.set(self.now_ms());
         let times = self.times_by_inode.borrow().get(&metadata.ino()).copied();
         times.or(metadata.is_dir().then(FileTimes::default)).expect("the simulation has created the file")
     }
