@@ -52,8 +52,8 @@ const MAX_INCOMPLETE_MS: u64 = 3_600_000;
 /// An archive's place in the sequence of its log's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Role {
-    /// It counts only where it continues counted content. It is older than the file that was the live log at the previous
-    /// scan, or nothing else shows that it has new bytes of a watched log.
+    /// It counts only where it continues counted content. It is older than the file that was the live log at the
+    /// previous scan, or nothing else shows that it has new bytes of a watched log.
     Earlier,
     /// It appears to be the compressed form of that file, which was counted up to this mark.
     Successor(Mark),
@@ -462,18 +462,19 @@ impl Tailer {
     }
 }
 
-/// Returns the most that has been counted of an archive's rest, if it begins with one counted file and a script may have
+/// Returns the most that has been counted of an archive's rest, if it begins with a counted file and a script may have
 /// joined others to that. For example, three hourly logs of 1,000 bytes were counted and have just disappeared. An
 /// archive of 3,500 bytes begins with the first, so 2,000 of its remaining 2,500 bytes are taken to be the other two.
 fn joined_bytes(scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work) -> u64 {
     let matches = work.relatives.iter().filter(|(_, mark)| mark.offset == work.unpacker.counted.offset);
     let matches = matches.filter_map(|(id, _)| Some((id, scan.file(*id)?)));
     let Some((id, first)) = matches.min_by_key(|(_, file)| file.gone_ms.unwrap_or(u64::MAX)) else { return 0 };
-    if work.stamp.has_inherited_time() || matches!(archive.role, Role::Successor(_)) {
+    let is_gzipped_rotation = work.stamp.has_inherited_time() && first.path() != first.origin();
+    if is_gzipped_rotation || matches!(archive.role, Role::Successor(_)) {
         return 0;
     }
 
-    // An archive that begins with an existing or a long-gone file is a collection of old logs, unless it has only grown.
+    // An archive that begins with an existing or long-gone file is a collection of old logs, unless it has only grown.
     let gone_ms = first.gone_ms.unwrap_or(scan.now_ms);
     if scan.present.contains(id) || gone_ms < archive.since_ms && first.path() != work.path {
         return u64::MAX;
@@ -487,6 +488,7 @@ fn joined_bytes(scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work) ->
         return 0;
     }
 
+    // Otherwise, it may include each neighbor of that file that has disappeared with it, and fits into the rest.
     let may_be_included = |(id, other): &(&FileId, &FileEntry)| {
         let still_exists =
             scan.present.contains(*id) && scan.file(**id).is_some_and(|now| now.mark.head == other.mark.head);

@@ -33,7 +33,7 @@ use crate::scan::contents::MIN_COMPARED_BYTES;
 use crate::scan::families::{Family, Logs, Member};
 use crate::scan::history::{CLOCK_MARGIN_MS, MAX_UNNOTICED_MS};
 use crate::scan::lookup::is_repetitive;
-use crate::scan::names::{Naming, Series, dated_log_path, unpacked_path};
+use crate::scan::names::{Naming, Series, dated_log_path, has_archive_name, unpacked_path};
 use crate::scan::periods::archive_periods;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new};
@@ -207,6 +207,10 @@ impl Tailer {
 
     /// Returns true if a family's name differs from that of a watched log only by a date or a rotation suffix.
     fn is_named_after_log(&self, family: &Family, logs: &Logs<'_>, since_ms: u64, was_away: bool) -> bool {
+        if family.live.is_some() {
+            return !has_archive_name(&family.log);
+        }
+
         // Some programs put their archives into a distant directory. But those may also be another host's, so the
         // agent must have had a chance to miss a rotation.
         let was_interrupted = was_away || self.observations.round == 1;
@@ -218,8 +222,8 @@ impl Tailer {
             })
         };
 
-        let mut watched = logs.named_like(&family.log).iter().filter(|log| self.watches[family.watch].covers(log));
-        watched.any(|log| log.parent() == family.log.parent() || may_have_missed(log))
+        let mut namesakes = logs.named_like(&family.log).iter().filter(|log| self.watches[family.watch].covers(log));
+        namesakes.any(|log| log.parent() == family.log.parent() || may_have_missed(log))
     }
 
     /// Looks for the previous log at its own path, then among the members by its inode, and finally by its head.
@@ -458,8 +462,8 @@ impl<'a> Rotation<'a> {
     /// usually leaves several newer ones.
     fn is_converted(&self, first: &Member) -> bool {
         let series = Series::of(&first.path);
-        let archives = self.family.members.iter().filter(|member| member.is_archive && member.id != first.id);
-        let mut others = archives.filter(|member| Series::of(&member.path) == series);
+        let archives = self.family.members.iter().filter(|member| member.is_archive || member.is_unpacked());
+        let mut others = archives.filter(|member| member.id != first.id && Series::of(&member.path) == series);
         let has_content = self.previous.is_some_and(|previous| !previous.tracked.is_empty());
         let is_next = others.next().is_none_or(|oldest| oldest.stamp.modified_ms() <= self.since_ms);
         first.is_archive && has_time_of_copying(first) && has_content && is_next && !self.was_unreadable
@@ -469,7 +473,7 @@ impl<'a> Rotation<'a> {
     fn first_file_after_deletion(&self, unseen: &[usize]) -> Option<&'a Member> {
         let previous = self.previous?.tracked;
         let Family { live, members, .. } = self.family;
-        // The successor of `app-2026-11-25.log` is not in the family of `app-2026-11-25.log.1`, but in that of `app.log`.
+        // The successor of `app-2026-11-25.log` is in the family of `app.log`, unlike `app-2026-11-25.log.1`.
         let own_archive = watched::open(&previous.path().with_added_extension("gz"));
         let head = own_archive.and_then(|file| unpacked_head(&file));
         if self.fate != Fate::Unknown || head.is_ok_and(|head| previous.mark.has_head(&head)) {

@@ -285,7 +285,7 @@ impl Tailer {
     }
 
     /// Detects a program that has written to `app.log.1` since before the watch, because it continues its log there or
-    /// has not reopened it. Returns the path `app.log` if that file is missing, idle, or empty and no older than this one.
+    /// has not reopened it. Returns `app.log` if that file is missing, idle, or empty and no older than this one.
     fn abandoned_log(&self, tracked: &FileEntry, stamp: &Stamp) -> Option<PathBuf> {
         let path = tracked.path();
         if self.watch_of(tracked.origin()).is_some() || self.watch_of(path).is_some() {

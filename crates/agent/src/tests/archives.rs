@@ -150,6 +150,23 @@ fn the_archive_of_a_log_that_is_still_open_is_not_unpacked() {
 }
 
 #[test]
+fn a_dump_that_version_0_7_has_queued_does_not_count() {
+    let mut fixture = stopped("", &WatchSettings::default());
+    fixture.shell("seq 9000 | gzip >../packed; head -c 20 ../packed >db-20261125.sql.gz");
+    fixture.restart();
+    fixture.finish();
+
+    let path = fixture.state_dir().join("archives");
+    let mut queue: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    queue[0]["role"] = "Unknown".into();
+    fs::write(path, queue.to_string()).unwrap();
+
+    fixture.shell("tail -c +21 ../packed >>db-20261125.sql.gz");
+    fixture.restart();
+    assert_eq!(fixture.finish(), 3_500);
+}
+
+#[test]
 fn an_archive_beyond_the_limit_is_a_gap() {
     let mut fixture = stopped("*.log", &WatchSettings::default());
     fixture.append("app.log", &lines(900));

@@ -71,6 +71,17 @@ fn a_log_that_is_rotated_out_of_existence_leaves_a_gap() {
 }
 
 #[test]
+fn the_only_archive_beside_an_unpacked_one_is_not_taken_for_the_deleted_log() {
+    let mut site = counted(Style { rotation: Rotation::CopyTruncate, kept: 0, archives: 2, ..Style::PLAIN });
+    write_daily(&mut site, 3);
+    site.pass(1_000);
+    site.hosts[0].logs[0].unpack_file(1);
+    site.settle();
+    assert_eq!(site.missing_data("web-1"), ["gap"]);
+    assert_eq!(daily(&site).iter().sum::<u64>(), 2_100);
+}
+
+#[test]
 fn an_unpacked_archive_does_not_close_the_gate() {
     let mut site = site(NEWEST_RULES, Setup { has_gate: true, ..host("web-1", Style { kept: 0, ..Style::PLAIN }) });
     site.hosts[0].write(2 * QUOTA);
