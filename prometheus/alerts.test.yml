@@ -32,7 +32,7 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations:
               summary: License Main 2027 expires in 30 days
-              description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it."
+              description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it. Remove this license if its renewal has already started."
               runbook_url: docs/reference/alerts.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
   - name: expiry ladder, the last hour
@@ -49,13 +49,13 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpired }
+            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpired }
   - name: sources
     interval: 1m
     external_labels: { manual: "https://n1/ui/manual" }
@@ -452,6 +452,48 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: enterprise-workstation, reason: no_seats }
             exp_annotations: { summary: 15 checkouts of enterprise-workstation seats were denied (no_seats) in the last 15 minutes, runbook_url: docs/reference/alerts.md#seatcheckoutsdenied }
+  - name: every node counts the same denials
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_seat_denials_total{job="quartermaster",cluster="c1",instance="n1",product="review",reason="unserved"}', values: '0+1x40' }
+      - { series: 'quartermaster_seat_denials_total{job="quartermaster",cluster="c1",instance="n2",product="review",reason="unserved"}', values: '0+1x40' }
+      - { series: 'quartermaster_seat_denials_total{job="quartermaster",cluster="c1",instance="n1",product="review",reason="rules"}', values: '0+1x40' }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: SeatCheckoutsDenied
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: review, reason: unserved }
+            exp_annotations: { summary: 15 checkouts of review seats were denied (unserved) in the last 15 minutes, runbook_url: docs/reference/alerts.md#seatcheckoutsdenied }
+  - name: a type with few seats needs a queue
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="full"}', values: '1x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="full"}', values: '1x40' }
+      - { series: 'quartermaster_seats_waiting{job="quartermaster",cluster="c1",instance="n1",product="full"}', values: '0x40' }
+      - { series: 'quartermaster_seats_limit{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '1x40' }
+      - { series: 'quartermaster_seats_in_use{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '1x40' }
+      - { series: 'quartermaster_seats_waiting{job="quartermaster",cluster="c1",instance="n1",product="queued"}', values: '1x40' }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: SeatsNearlyGone
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, product: queued }
+            exp_annotations: { summary: 100% of the queued seats are unavailable, runbook_url: docs/reference/alerts.md#seatsnearlygone }
+  - name: silent slaves are named although one node is older
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x40' }
+      - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '41x40' }
+      - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n2",state="silent"}', values: '41x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1"}', values: '1x40' }
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: SlavesSilent
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1 }
+            exp_annotations: { summary: Slave web-1 has stopped reporting, description: "Silent slaves in all pools: 41.", runbook_url: docs/reference/alerts.md#slavessilent }
   - name: slaves that are silent or in no pool
     interval: 1m
     input_series:
@@ -467,7 +509,7 @@ tests:
         alertname: SlavesSilent
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: 2 slaves have stopped reporting, runbook_url: docs/reference/alerts.md#slavessilent }
+            exp_annotations: { summary: 2 slaves have stopped reporting, description: "Silent slaves in all pools: 2.", runbook_url: docs/reference/alerts.md#slavessilent }
       - eval_time: 30m
         alertname: SlavesOrphaned
         exp_alerts:
@@ -1096,6 +1138,7 @@ tests:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x60 0x10' }
       - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",reason="unreadable"}', values: '1x40 stale' }
       - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-1",reason="gap"}', values: '_x20 1x50' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="shop",slave="shop-2",reason="silent"}', values: '1x70' }
     alert_rule_test:
       - { eval_time: 25m, alertname: UsageDataMissing, exp_alerts: [] }
       - eval_time: 35m

@@ -68,11 +68,14 @@ groups:
           description: &losses >-
             {{ range printf "max by (kind, name) (quartermaster_license_loss{job=%q,cluster=%q,namespace=%q,service=%q,license=%q})" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
             {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} not covered.
-            {{ end }}Install a renewal that covers it.
+            {{ end }}Install a renewal that covers it. Remove this license if its renewal has already started.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#licenseexpiressoon'
           runbook_text: |
             A license expires within 30 days, and its expiry will reduce a quota, limit or feature. Install a
             [renewal](licenses.md#renew) that starts when the license expires.
+
+            A renewal that has already started counts in addition to the old license, so it looks like extra capacity. In that
+            case, remove the old license with `license remove`, which ends the alert.
 
             The alert resolves as soon as a renewal fully replaces the license. If the reduction is intended, silence the alert.
             To decide how much to renew, see the [renewal view](statements.md#renewal-view).
@@ -97,8 +100,8 @@ groups:
           description: *losses
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#licenseexpired'
           runbook_text: |
-            A license has expired and has not been replaced, so pools may start to get warnings. Install a renewal. If the reduction
-            is intended, remove the expired license with `license remove`.
+            A license has expired and has not been replaced, so pools may start to get warnings. Install a renewal. If the renewal
+            is already installed, or the reduction is intended, remove the expired license with `license remove`.
       - alert: LimitExceeded
         expr: max by (job, cluster, namespace, service, kind, name) (quartermaster_limit_excess and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0
         for: 5m
@@ -240,9 +243,11 @@ groups:
 
                 quartermaster agent forget node1
       # Idle reservations are intended, so a type that has some and no queue is judged by its seats in use. So are
-      # the types of nodes before 0.6.
+      # the types of nodes before 0.6. A type with only a few seats is often full, so it also needs a queue.
       - alert: SeatsNearlyGone
-        expr: (quartermaster:seats_unavailable:ratio >= 0.9 unless max by (job, cluster, namespace, service, product) (quartermaster_seats_kept > 0 and quartermaster_seats_waiting == 0 and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)) or quartermaster:seats_in_use:ratio >= 0.9
+        expr: >-
+          ((quartermaster:seats_unavailable:ratio >= 0.9 unless max by (job, cluster, namespace, service, product) (quartermaster_seats_kept > 0 and quartermaster_seats_waiting == 0 and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)) or quartermaster:seats_in_use:ratio >= 0.9)
+          unless max by (job, cluster, namespace, service, product) ((quartermaster_seats_limit < 10 unless quartermaster_seats_waiting > 0) and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -250,8 +255,10 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#seatsnearlygone'
           runbook_text: |
             At most 10% of the seats of one type are [available](seats.md#rules) to a new job, according to
-            `quartermaster_seats_available`. If a type has idle reservations and no queue, only the seats in use count. Release any
-            seats that are no longer needed, and check whether the workers have run out. A shorter
+            `quartermaster_seats_available`. If a type has idle reservations and no queue, only the seats in use count. A type
+            with fewer than 10 seats raises this alert only while jobs are waiting.
+
+            Release any seats that are no longer needed, and check whether the workers have run out. A shorter
             [lease](seats.md#rules) frees the seats of crashed clients sooner.
 
                 quartermaster seat sessions --type review
@@ -260,21 +267,26 @@ groups:
 
             For a type that is [bound to another license server](../guides/flexnet.md), this alert also counts the seats that others use, have
             reserved or are waiting for at that server. `source holders TYPE` lists them.
+      # Every node counts the denials of the whole cluster. Nodes before 0.8 only count the checkouts that they handle.
       - alert: SeatCheckoutsDenied
-        expr: sum by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0
+        expr: >-
+          max by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_denials_total{reason!="rules"}[15m])) > 0
+          or sum by (job, cluster, namespace, service, product, reason) (increase(quartermaster_seat_checkouts_total{result="denied",reason=~"no_seats|no_workers|expired"}[15m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | printf \"%.0f\" }} checkouts of {{ $labels.product }} seats were denied ({{ $labels.reason }}) in the last 15 minutes"
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#seatcheckoutsdenied'
           runbook_text: |
-            Checkouts were denied in the last 15 minutes. Clients can [wait in a queue](../guides/seats.md) instead of failing.
+            Checkouts got no seat in the last 15 minutes; `seat history` has the daily totals. Clients can
+            [wait in a queue](../guides/seats.md) instead of failing.
 
             | `reason` | cause |
             |---|---|
             | `no_seats` | no seat was free; see [SeatsNearlyGone](#seatsnearlygone). For a bound type, the reading may also have been [stale](#seatreadingstale) |
             | `no_workers` | too few of the licensed workers were free |
             | `expired` | the license for this seat type has expired |
+            | `unserved` | a client left the queue without a seat, because its wait timed out or it was canceled |
       # Without a majority, no agent can report, so all readings would appear stale.
       - alert: SeatReadingStale
         expr: min by (job, cluster, namespace, service, product, source, feature) (quartermaster_seats_reading_stale and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 1
@@ -294,17 +306,25 @@ groups:
 
             While the reading is stale, two metrics are absent: `quartermaster_seats_outside`, the seats that others hold, and
             `quartermaster_seats_unmatched`, the seats that jobs hold but that the server does not list on their hosts.
-      # Without a majority, no slave can report, so all of them would appear silent.
+      # Without a majority, no slave can report, so all of them would appear silent. The value is the cluster's total.
+      # Nodes before 0.8 export no names, and get one alert for all slaves.
       - alert: SlavesSilent
-        expr: max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) > 0
+        expr: >-
+          max by (job, cluster, namespace, service, pool, slave) (quartermaster_slave_silent and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+          * on (job, cluster, namespace, service) group_left () max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+          or on (job, cluster, namespace, service) max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} slaves have stopped reporting"
+          summary: "{{ with $labels.slave }}Slave {{ . }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
+          description: 'Silent slaves in all pools: {{ $value | printf "%.0f" }}.'
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#slavessilent'
           runbook_text: |
-            Some slaves have not reported for 15 minutes (configurable with `settings set --silent-after`). `slave list` shows which
-            ones. Check those machines and their credentials. A slave named `TEAM@HOST` only falls silent with
+            A slave has not reported for 15 minutes (configurable with `settings set --silent-after`). Check its machine and its
+            credentials. Each pool has alerts for the 20 slaves that fell silent last, and `slave list --state silent` shows all.
+
+            If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
+            A slave named `TEAM@HOST` only falls silent with
             [older agents](versions.md#older-agents-and-clients) or before an upgrade is finalized.
 
             If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today cannot
@@ -313,7 +333,7 @@ groups:
                 quartermaster slave forget 4F2C0A11
                 quartermaster slave forget --silent-for 7d
       - alert: UsageDataMissing
-        expr: max by (job, cluster, namespace, service, pool, slave, reason) (quartermaster_slave_missing_data and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+        expr: max by (job, cluster, namespace, service, pool, slave, reason) (quartermaster_slave_missing_data{reason!="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
         for: 30m
         labels: { severity: warning }
         annotations:
@@ -321,9 +341,9 @@ groups:
           description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
           runbook_text: |
-            The slave has stopped reporting (`silent`), cannot read a log that is being written (`unreadable`), or has lost a part
-            of one (`gap`). On its host, `agent status` names each path. [Missing data](statements.md#missing-data) says when
-            each reason applies, and how to clear it.
+            The slave's agent cannot read a log or a counter (`unreadable`), or has lost a part of one (`gap`). `status` and the
+            statement name the cause. [Missing data](statements.md#missing-data) says how to clear each reason. A slave that has
+            merely stopped reporting raises [SlavesSilent](#slavessilent) instead.
       - alert: SlavesOrphaned
         expr: max by (job, cluster, namespace, service) (quartermaster_slaves{state="orphan"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current) > 0
         for: 15m
@@ -471,8 +491,9 @@ groups:
           description: Run `quartermaster source show` to read it.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#sourceneedsattention'
           runbook_text: |
-            A monitored server reports a licensing error that no other alert covers, such as a Splunk peer that is in no pool, or
-            its time zone differs from the source's `zone` setting. `source show NAME` displays the message.
+            A monitored server reports a licensing error that no other alert covers, such as a Splunk peer that is in no pool or
+            a redundant FlexNet server that is down. Or its time zone differs from the source's `zone` setting.
+            `source show NAME` displays the message.
       - alert: SourceNotRead
         expr: max by (job, cluster, namespace, service, source) (quartermaster_source_up and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 0
         for: 15m
@@ -765,8 +786,9 @@ groups:
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#apierrors'
           runbook_text: |
             More than 5% of an API's responses have a 5xx status. A 503 means that the node cannot reach a majority of the cluster,
-            or is [overloaded](#nodeoverloaded). Except for overload, the node logs each one with its request id. Any 5xx status
-            other than 503 or 504 is a bug; please report it and include the log line.
+            or is [overloaded](#nodeoverloaded). The node does not log each request that fails for lack of a leader or because of
+            overload; search its log for `quorum lost`, `quorum restored` and `overloaded` instead. It logs all other errors
+            with their request ids. Any 5xx status other than 503 or 504 is a bug; please report it and include the log line.
       - alert: NodeOverloaded
         expr: sum without (work) (rate(quartermaster_http_shed_total[2m])) > 0 or sum without (limit) (rate(quartermaster_http_refused_connections_total[2m])) > 0
         for: 5m

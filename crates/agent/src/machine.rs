@@ -23,6 +23,10 @@ pub struct FileTimes {
 /// A simulated machine. Its monotonic clock is Tokio's, which the simulation pauses.
 pub trait Machine {
     fn now_ms(&self) -> u64;
+    /// Returns the time since the last boot. By default, the machine has always been running.
+    fn uptime_ms(&self) -> u64 {
+        self.now_ms()
+    }
     fn file_times(&self, metadata: &Metadata) -> FileTimes;
     /// Returns true if the agent may open a watched file. Real permissions would not stop a test that runs as root.
     fn may_read(&self, path: &Path) -> bool;
@@ -53,7 +57,7 @@ pub(crate) fn now_ms() -> u64 {
 
 /// Returns the time since the machine booted, or `None` on a system without `/proc`.
 pub(crate) fn uptime_ms() -> Option<i64> {
-    simulated(|machine| machine.now_ms().cast_signed()).or_else(|| {
+    simulated(|machine| machine.uptime_ms().cast_signed()).or_else(|| {
         let text = std::fs::read_to_string("/proc/uptime").ok()?;
         Some((text.split(' ').next()?.parse::<f64>().ok()? * 1e3) as i64)
     })

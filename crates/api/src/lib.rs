@@ -7,6 +7,7 @@
 pub mod auth;
 pub mod backup;
 pub mod borrow_proof;
+mod checkout_metrics;
 mod condition;
 mod discovery;
 pub mod elastic;

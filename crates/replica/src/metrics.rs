@@ -158,6 +158,7 @@ names! {
     POOL_GATE = "quartermaster_pool_gate_until_timestamp_seconds";
     AGENT_PROBLEM = "quartermaster_agent_problem";
     MISSING_DATA = "quartermaster_slave_missing_data";
+    SLAVE_SILENT = "quartermaster_slave_silent";
     SLAVES = "quartermaster_slaves";
     SEATS_LIMIT = "quartermaster_seats_limit";
     SEATS_IN_USE = "quartermaster_seats_in_use";
@@ -172,6 +173,7 @@ names! {
     WORKERS_LIMIT = "quartermaster_workers_limit";
     WORKERS_IN_USE = "quartermaster_workers_in_use";
     SEAT_CHECKOUTS = "quartermaster_seat_checkouts_total";
+    SEAT_DENIALS = "quartermaster_seat_denials_total";
     SEAT_RELEASES = "quartermaster_seat_releases_total";
     SESSION_DURATION = "quartermaster_session_duration_seconds";
     DAY_ROLLOVER = "quartermaster_day_rollover_timestamp_seconds";
@@ -340,9 +342,10 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         MISSING_DATA,
-        "1 while a slave lacks data for a recent day: `silent`, `unreadable` or `gap`; absent otherwise.",
+        "1 while a slave lacks data for a recent day (`unreadable` or `gap`), or may lack it (`silent`); absent otherwise.",
         &["pool", "slave", "reason"],
     ),
+    scraped(SLAVE_SILENT, "1 for the slaves of each pool that have fallen silent most recently; absent otherwise.", &["pool", "slave"]),
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
@@ -365,6 +368,8 @@ pub const ALL: &[Metric] = &[
     scraped(WORKERS_IN_USE, "Number of workers in use.", &["product"]),
     recorded(SEAT_CHECKOUTS, Counter, "Seat checkouts handled by this node, by result.")
         .labelled(&["product", "result", "reason"], &[]),
+    recorded(SEAT_DENIALS, Counter, "Checkouts that got no seat anywhere in the cluster since this node started, by reason. Aggregate it with `max`.")
+        .labelled(&["product", "reason"], &[]),
     recorded(SEAT_RELEASES, Counter, "Sessions that ended anywhere in the cluster since this node started, by cause.")
         .labelled(&["product", "cause"], &[]),
     recorded(SESSION_DURATION, Histogram, "Duration of the sessions that were released through this node.")
@@ -391,7 +396,7 @@ pub const ALL: &[Metric] = &[
     recorded(RAFT_SNAPSHOT_INDEX, Gauge, "Index of the last entry in this node's newest snapshot."),
     recorded(RAFT_PURGED_INDEX, Gauge, "Index of the last entry that was purged from this node's log."),
     recorded(RAFT_QUORUM_ACK_AGE, Gauge, "Time since a quorum last acknowledged this leader."),
-    scraped(RAFT_PEER_LAG, "Number of entries by which a peer lags; reported only by the leader.", &["peer"]),
+    scraped(RAFT_PEER_LAG, "Number of entries by which a peer lags; reported only by the leader, once the peer has responded to it.", &["peer"]),
     recorded(RAFT_PROPOSALS, Counter, "Writes proposed through this node, by result.")
         .labelled(&["result"], &[&["applied"], &["failed"], &["forwarded"], &["timed_out"]]),
     recorded(RAFT_PROPOSALS_PENDING, Gauge, "Number of writes waiting to be applied on this node."),

@@ -161,6 +161,10 @@ def response_differences(recorded: questions.Question, response: Response, relea
         new = without_missing_data(new)
     if recorded["path"] == "/api/v1/attention" and response.status == 200:
         new["items"] = [item for item in new["items"] if item["kind"] not in LOCAL_ITEMS]
+        if release in exceptions.UNNAMED_SILENCE:
+            for item in new["items"]:
+                if item["kind"] == "slave_silent":
+                    item["text"] = item["text"].partition(", most recently ")[0]
         if release in exceptions.ATTENTION_ORDER:
             # These releases did not rank the items by urgency.
             old = {**old, "items": sorted(old["items"], key=attention_key)}

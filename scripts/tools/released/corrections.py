@@ -4,7 +4,7 @@ import json
 import re
 from typing import Any, NamedTuple
 
-from released import exceptions
+from released import exceptions, silence
 from released.compare import VARIES
 from released.questions import Question
 from released.versions import Version
@@ -37,14 +37,14 @@ EARLY_DAYS = {
 }
 CSV_COLUMNS = {"p50": 14, "p90": 15, "idle_days": 20}
 
-SILENT_SLAVES = {
+SILENT_SLAVES: dict[Version, tuple[str | None, ...]] = {
     (0, 4): ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
-    (0, 5): ("6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
-    (0, 6): ("6A4D2A0C-0000-4000-8000-0000000000AA", "brief"),
+    (0, 5): ("silent", "6A4D2A0C-0000-4000-8000-000000000002", "6A4D2A0C-0000-4000-8000-0000000000AA", None),
+    (0, 6): ("away", "silent", "6A4D2A0C-0000-4000-8000-0000000000AA", None),
 }
-"""The slaves of each fixture that had stopped reporting days before it was recorded."""
+"""The slaves and agents of each fixture that had been silent for days when it was recorded. `None` summarizes the rest."""
 
-MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ is missing, so (the volume may be too low|demand may have been higher)\.")
+MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ may be missing, because reports have stopped\.")
 
 PROSE_HEADINGS = ("Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags")
 """Parts of released help texts with lines that only look like flags."""
@@ -85,6 +85,8 @@ def corrected(recorded: Question, release: Version) -> Question:
         correct_attention(recorded, release)
     if release in exceptions.EARLY_DAYS:
         correct_idle_days(recorded, release)
+    if release in exceptions.SILENCE_AS_LOSS:
+        silence.correct(recorded)
     if release in exceptions.OLD_AGENTS:
         add_old_agents(recorded)
     if release in exceptions.UNKNOWN_REVISION:

@@ -33,6 +33,8 @@ OLD_AGENTS = Releases((0, 4), (0, 4))
 PEAK_DEMAND = Releases((0, 5), (0, 5))
 ATTENTION_ITEMS = Releases((0, 4), (0, 6))
 EARLY_DAYS = Releases((0, 4), (0, 6))
+SILENCE_AS_LOSS = Releases((0, 7), (0, 7))
+UNNAMED_SILENCE = Releases((0, 4), (0, 7))
 
 # Parts of responses that are not compared.
 WORDING = Releases((0, 1), (0, 6))

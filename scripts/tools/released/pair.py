@@ -16,7 +16,7 @@ from testkit.clock import Clock, parse_clock
 from testkit.node import Node, is_at_least
 from testkit.process import run
 
-from released import exceptions, prelude, rules_9
+from released import exceptions, prelude, rules_9, silence
 from released.compare import differences, without_wording
 from released.corrections import without_missing_data
 from released.user_files import Expect
@@ -149,6 +149,8 @@ def check_statement(expect: Expect, client: Client, release: Version) -> None:
     for file in client.home.glob("*.json"):
         released = json.loads(file.read_text(encoding="utf-8"))
         current = client.call(200, "GET", STATEMENTS[file.name])
+        if release in exceptions.SILENCE_AS_LOSS:
+            released = silence.reworded(released)
         if release in exceptions.MISSING_DATA:
             current = without_missing_data(current)
         if release in exceptions.WORDING:

@@ -46,7 +46,8 @@ async fn the_explanation_of_a_trust_change_shows_the_user() {
 
 #[tokio::test]
 async fn a_search_for_a_transient_slave_finds_its_expiry() {
-    let estate = Estate::new();
+    let estate = Estate::of_first_release();
+    estate.run(Command::UpgradeRules { rules: 11 });
     let transient = Report { epoch: "qm-transient:e".into(), ..report("web@a", 1, 5) };
     estate.run(Command::ReportUsage { reports: vec![transient].into() });
     estate.report("shop@a", 5).await;

@@ -101,8 +101,8 @@ async fn an_agent_that_fails_or_vanishes_is_named_but_one_that_leaves_is_not() {
     estate.at(HOUR);
     check_in(json!({"host": "replaced", "id": "B", "gate_problem": "cannot write"})).await;
     let expected = [
-        "the agent on pod has a problem: it has stopped checking in",
         "the agent on replaced has a problem: cannot write",
+        "the agent on pod has a problem: it has stopped checking in",
         "the agent on server has a problem: it has stopped checking in",
     ];
     assert_eq!(attention(&estate, "agent_problem").await, expected);
@@ -145,9 +145,10 @@ async fn short_lived_slaves_raise_nothing_displace_nobody_and_expire() {
     assert_eq!(lines(&top["rows"], &["name", "used_bytes"]), ["(other) 1006", "web@a 50"], "{top}");
 
     for (days, slaves) in [(6, 10_502), (8, 1)] {
-        estate.at(days * DAY);
-        for _ in 0..22 {
-            estate.ask(204, "POST agents", json!({"host": "a", "id": "A"})).await;
+        estate.run_until(days * DAY);
+        // The sweeps take several batches, but need no agent.
+        for _ in 0..6 {
+            estate.cluster.in_memory.tick();
         }
         assert_eq!(estate.get("slaves?limit=1").await["total"], slaves);
     }

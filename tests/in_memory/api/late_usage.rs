@@ -17,7 +17,7 @@ fn report(sequence: u64, time: &str, bytes: u64) -> Value {
     json!({"slave": "web@a", "epoch": "qm-transient:e", "sequence": sequence, "time": time, "rows": rows})
 }
 
-/// A team has reported 10 bytes on the first day, and nothing for ten days.
+/// A team has reported 10 bytes on the first day, and its agent has then been away for ten days.
 async fn after_holiday() -> Estate {
     after_holiday_under(NEWEST_RULES).await
 }
@@ -27,6 +27,7 @@ async fn after_holiday_under(rules: u32) -> Estate {
     estate.run(Command::UpgradeRules { rules });
     estate.pool("web", 100, "web@*").await;
     estate.ask(200, "POST usage", report(1, START, 10)).await;
+    estate.ask(204, "POST agents", json!({"host": "a", "id": "A"})).await;
     estate.run_until(10 * DAY);
     estate
 }
@@ -99,7 +100,8 @@ async fn an_operator_can_subtract_late_usage_but_not_replace_it() {
 #[tokio::test]
 async fn an_expired_team_is_billed_for_unsent_reports_and_a_doubtful_one_is_noted() {
     let estate = after_holiday().await;
-    estate.ask(204, "POST agents", json!({"host": "a", "id": "A"})).await;
+    estate.ask(204, "DELETE agents/a", json!({})).await;
+    estate.run_until(11 * DAY);
     estate.ask(404, "GET slaves/web@a", json!({})).await;
 
     let headroom = estate.ask(200, "POST headroom", json!({"slaves": []})).await;

@@ -8,15 +8,18 @@ use std::time::Duration;
 use hyper::HeaderMap;
 use hyper::header::CONTENT_LENGTH;
 use quartermaster_api::offload::Offload;
+use quartermaster_core::domain::command::Command;
 use quartermaster_server::http::limits::Limits;
 use quartermaster_server::http::listener::Listener;
 use quartermaster_server::http::{ListenerKind, ServerState};
 use quartermaster_testkit::lint_metrics;
+use quartermaster_testkit::world::report;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::{Instant, timeout};
 
+use super::estate::{DAY, Estate};
 use super::fixture::{Cluster, PASSWORD, basic};
 
 /// The longest that anything in these tests may take.
@@ -343,6 +346,29 @@ async fn a_scrape_passes_promtool() {
         assert!(text.contains(&format!("{line}\n")), "{line} is missing in\n{text}");
     }
     lint_metrics(text);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scrape_names_twenty_silent_slaves_of_each_pool() {
+    let estate = Estate::new();
+    for pool in 0..300 {
+        estate.pool(&format!("p{pool}"), 1, &format!("p{pool}-*")).await;
+        let reports: Vec<_> = (0..100).map(|number| report(&format!("p{pool}-{number}"), 1, 0)).collect();
+        estate.run(Command::ReportUsage { reports: reports.into() });
+    }
+    estate.at(DAY);
+    estate.report("p7-newest", 0).await;
+    estate.run_until(3 * DAY);
+
+    let state = ServerState::new(estate.cluster.context, None, Limits::default());
+    let address: SocketAddr = "127.0.0.1:0".parse().expect("is an address");
+    let listener =
+        Listener::start(state.clone(), ListenerKind::Metrics, address, None, &Handle::current()).await.expect("binds");
+    let text = Server { state, listener }.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await;
+    for metric in ["quartermaster_slave_silent{", "quartermaster_slave_missing_data{"] {
+        assert_eq!(text.matches(metric).count(), 300 * 20);
+        assert!(text.contains(&format!("{metric}pool=\"p7\",slave=\"p7-newest\"")));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

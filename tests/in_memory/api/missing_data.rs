@@ -2,6 +2,7 @@
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::state::RULES_10;
+use quartermaster_testkit::world::report;
 use serde_json::{Value, json};
 
 use super::adjustments::adjust;
@@ -126,10 +127,46 @@ async fn a_silent_slave_is_listed_until_it_returns_or_is_forgotten() {
         ["web-1 web silent 2026-11-22 2026-11-25", "web-2 web silent 2026-11-22 2026-11-25"]
     );
     assert_eq!(attention(&estate).await.len(), 2);
+    assert_eq!(
+        verdict(&estate).await,
+        "enough The busiest day needed 20 B. Data of slaves web-1, web-2 may be missing, because reports have stopped."
+    );
 
     estate.report("web-1", 0).await;
     estate.ask(204, "DELETE slaves/web-2", json!({})).await;
     assert!(listed(&estate).await.is_empty() && attention(&estate).await.is_empty());
+}
+
+#[tokio::test]
+async fn a_list_that_is_cut_keeps_the_losses_and_the_newest_silence() {
+    let estate = Estate::new();
+    estate.pool("web", 1_000, "web-*").await;
+    estate.reporter("web", Some("web-*")).await;
+    let retired: Vec<_> = (0..150).map(|number| report(&format!("web-{number}"), 1, 1)).collect();
+    estate.run(Command::ReportUsage { reports: retired.into() });
+    estate.run_until(DAY);
+    estate.report("web-newest", 1).await;
+    estate.run_until(10 * DAY);
+    send(&estate, notice("web-with-gap", "gap")).await;
+
+    for list in [listed(&estate).await, attention(&estate).await] {
+        assert!(list[0].contains("web-with-gap") && list[1].contains("web-newest"), "{list:?}");
+    }
+    for text in [verdict(&estate).await, csv(&estate, &format!("statement?{PERIOD}")).await.concat()] {
+        assert!(text.contains("web-with-gap") && text.contains("web-newest"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_silent_agent_without_slaves_is_listed_under_its_host() {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web-*").await;
+    estate.ask(204, "POST agents", json!({"host": "web-1", "id": "A"})).await;
+    estate.run_until(10 * DAY);
+    assert_eq!(listed(&estate).await, ["web-1 web silent 2026-11-22 2026-11-25"]);
+
+    estate.ask(204, "DELETE agents/web-1", json!({})).await;
+    assert!(listed(&estate).await.is_empty());
 }
 
 #[tokio::test]

@@ -88,7 +88,7 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             .with_meter(move |meter| match scrape {
                 Ok(scrape) => meter.count_scrape(&config, &scrape, began, now_ms()),
                 Err(reason) => {
-                    meter.scrape_failed(&config, now_ms(), uptime_ms())?;
+                    meter.scrape_failed(&config, &reason, now_ms(), uptime_ms())?;
                     Ok(Some(format!("cannot scrape: {reason}")))
                 }
             })

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use quartermaster_client::{Client, ClientError};
+use quartermaster_client::{Client, ClientError, Reports};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_types::api::{HostMatch, SlaveIdentity};
@@ -111,6 +111,25 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         self.with_meter(move |meter| meter.seal(now_ms(), flush_all)).await?;
         if let Err(error) = self.send_all().await {
             tracing::debug!(%error, "cannot send an empty report");
+        }
+        Ok(())
+    }
+
+    /// Sends an empty report for each indexer, for the same reason.
+    pub(super) async fn show_indexers_alive(&self) -> Result<(), AgentError> {
+        self.with_meter(|meter| meter.seal_indexers(now_ms())).await?;
+        if let Err(error) = self.send_all().await {
+            tracing::debug!(%error, "cannot send empty reports");
+        }
+        Ok(())
+    }
+
+    /// Tells the cluster not to expect further reports from the agent's own slave. All files must have been measured.
+    pub(super) async fn retire_slave(&self) -> Result<(), AgentError> {
+        let (report, batch) = with_lock(&self.meter, |meter| (meter.retirement(now_ms()), meter.empty_batch())).await?;
+        let Some(report) = report else { return Ok(()) };
+        if let Err(error) = self.connection.lock().await.report(Reports::Ordinary(&[report]), &batch.left).await {
+            tracing::warn!(%error, "cannot retire the slave; it will be listed as silent");
         }
         Ok(())
     }

@@ -165,6 +165,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             if delivered.is_ok() {
                 Box::pin(self.send_notices()).await?;
             }
+            if self.identity.ephemeral && delivered == Ok(MeasureResult::All) {
+                Box::pin(self.retire_slave()).await?;
+            }
             delivered
         };
         match timeout(STOP_TIMEOUT, last_round).await {
@@ -207,6 +210,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             with_lock(&self.meter, move |meter| meter.is_slave && meter.state().next == first_sequence).await?;
         if delivered.is_ok() && is_idle {
             self.show_sign_of_life().await?;
+        }
+        if delivered.is_ok() && self.measures {
+            Box::pin(self.show_indexers_alive()).await?;
         }
         self.send_notices_once().await?;
         delivered

@@ -83,7 +83,7 @@ pub struct AgentSettings {
     /// Address for /livez, /readyz and /metrics, without TLS or credentials [default: none]
     #[arg(long, value_name = "IP:PORT")]
     pub metrics_listen: Option<SocketAddr>,
-    /// Leave the cluster's list of agents when stopped, as a pod should [default: false]
+    /// Retire the agent and its slave when stopped. Use this only if the logs vanish with the host, as in a pod [default: false]
     #[arg(long)]
     pub ephemeral: bool,
     /// Log filter, such as info or quartermaster=debug [default: info]

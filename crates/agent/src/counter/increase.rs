@@ -55,6 +55,8 @@ pub(crate) struct Increase<'a> {
     pub(crate) continuity: Continuity,
     /// The earliest time at which the bytes can have been shipped, on the agent's clock.
     pub(crate) since_ms: u64,
+    /// If the counter does not continue from its stored values, the time from which it is known to be counted again.
+    pub(crate) resumed_ms: Option<u64>,
     /// `None` if there is nothing to store.
     pub(crate) change: Option<CounterChange>,
     /// The series that have grown, and by how many bytes.
@@ -75,7 +77,7 @@ pub(crate) fn increase<'a>(
         let previous =
             PreviousScrape::Failed { at_ms: now_ms, uptime_ms: scrape.process.and_then(|process| process.uptime_ms) };
         let change = stored.previous.is_none().then_some(CounterChange { previous, series: Vec::new() });
-        return Increase { continuity, since_ms: now_ms, change, bytes: Vec::new() };
+        return Increase { continuity, since_ms: now_ms, resumed_ms: Some(now_ms), change, bytes: Vec::new() };
     }
 
     let mut changed = Vec::new();
@@ -97,7 +99,21 @@ pub(crate) fn increase<'a>(
     let change = (!has_nothing_to_store).then_some(CounterChange { previous, series: changed });
 
     let since_ms = growth_start_ms(stored.previous, scrape.process, continuity, now_ms);
-    Increase { continuity, since_ms, change, bytes }
+    let resumed_ms = match continuity {
+        Continuity::Same if scrape.process.is_some() || continues(stored, scrape) => None,
+        Continuity::Restarted => Some(since_ms),
+        Continuity::Same | Continuity::First | Continuity::Switched => Some(now_ms),
+    };
+    Increase { continuity, since_ms, resumed_ms, change, bytes }
+}
+
+/// Returns false if every series of the previous response has fallen or is gone, which reveals the restart of a process
+/// without a start time.
+fn continues(stored: &CounterState, scrape: &Scrape) -> bool {
+    let mut previous =
+        stored.series.iter().filter(|(_, old)| old.missing_ms.is_none() && old.value.get() > 0.0).peekable();
+    previous.peek().is_none()
+        || previous.any(|(id, old)| scrape.series.get(id).is_some_and(|series| series.value >= old.value.get()))
 }
 
 /// Returns the time of the previous attempt to scrape, or the start of a restarted process if that is later.

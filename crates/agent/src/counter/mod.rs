@@ -7,6 +7,7 @@ pub(crate) mod check;
 pub(crate) mod endpoint;
 pub mod exposition;
 pub(crate) mod increase;
+pub(crate) mod outage;
 pub(crate) mod scrape;
 
 use quartermaster_types::api::Timestamp;

@@ -3,7 +3,7 @@
 //! A *counter* is a configured metric that counts bytes, with conditions on its labels. One label can name the *team*
 //! that the bytes are reported for. The start time of the exporting process is read too, because it reveals a restart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::codec::sha256::sha256;
 
@@ -38,6 +38,8 @@ pub(crate) struct Series {
 pub(crate) struct Scrape {
     pub(crate) process: Option<Process>,
     pub(crate) series: BTreeMap<SeriesId, Series>,
+    /// If the response does not mention the metric at all, the metrics that may have replaced it.
+    pub(crate) similar_metrics: BTreeSet<String>,
 }
 
 /// A process's start time in a response.
@@ -83,7 +85,11 @@ impl Scrape {
         let own = starts.iter().find(|start| start.is_standard || starts.len() == 1);
         let started = own.map(|start| start.seconds).filter(|seconds| (1.0..MAX_START_SECONDS).contains(seconds));
         let process = started.map(|seconds| Process { started_ms: (seconds * 1e3) as i64, scraped_ms, uptime_ms });
-        Ok(Scrape { process, series })
+
+        // An exporter that drops idle series can also drop the whole metric.
+        let may_be_renamed = series.is_empty() && !settings.resets_when_missing;
+        let similar_metrics = if may_be_renamed { similar_metrics(text, settings) } else { BTreeSet::new() };
+        Ok(Scrape { process, series, similar_metrics })
     }
 
     /// Returns the reason why the series cannot be counted correctly, if there is one.
@@ -125,8 +131,34 @@ impl Series {
 }
 
 fn is_selected(sample: &Sample<'_>, settings: &CounterSettings) -> bool {
-    sample.name == settings.metric
-        && settings.matching.iter().all(|(label, values)| values.accepts(sample.label(label)))
+    sample.name == settings.metric && has_matching_labels(sample, settings)
+}
+
+fn has_matching_labels(sample: &Sample<'_>, settings: &CounterSettings) -> bool {
+    settings.matching.iter().all(|(label, values)| values.accepts(sample.label(label)))
+}
+
+/// Tells a renamed metric from an idle pipeline, which has no series either. Returns the metrics that have counted
+/// something, and that either extend the metric's name or count bytes by team.
+fn similar_metrics(text: &str, settings: &CounterSettings) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for line in exposition::parse(text).flatten() {
+        match line {
+            Line::Type { name, .. } if name == settings.metric => return BTreeSet::new(),
+            Line::Sample(sample) if sample.name == settings.metric => return BTreeSet::new(),
+            Line::Sample(sample) if sample.value > 0.0 && has_matching_labels(&sample, settings) => {
+                let is_similar = match &settings.slave_label {
+                    Some(label) => sample.name.ends_with("bytes_total") && !sample.label(label).is_empty(),
+                    None => sample.name.ends_with(&settings.metric),
+                };
+                if is_similar || sample.name.trim_end_matches("_total") == settings.metric.trim_end_matches("_total") {
+                    names.insert(sample.name.into_owned());
+                }
+            }
+            Line::Sample(_) | Line::Type { .. } => {}
+        }
+    }
+    names
 }
 
 fn id(sample: &Sample<'_>) -> SeriesId {

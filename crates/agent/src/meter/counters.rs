@@ -38,7 +38,7 @@ pub(super) struct LatestScrape {
     began: Instant,
     /// The time of the latest scrape that was counted, or 0 if there was none. It can be later than the time in the
     /// spool, because a scrape without changes is usually not stored.
-    counted_ms: u64,
+    pub(super) counted_ms: u64,
     /// The slaves of the teams in the scrape; empty once a later scrape has failed.
     pub(super) slaves: BTreeSet<String>,
 }
@@ -50,6 +50,7 @@ impl Meter {
         // A counter without teams is reported under the agent's own slave.
         self.is_slave |= counters.iter().any(|counter| !counter.has_teams());
         self.metrics = counters.iter().map(|counter| counter.label.source.clone()).collect();
+        self.end_removed_outages(counters);
 
         let is_removed = |key: &&String| counters.iter().all(|counter| counter.key != **key);
         let removed_keys = self.state().counters.keys().filter(is_removed);
@@ -80,9 +81,14 @@ impl Meter {
             return Ok(None);
         }
 
+        let counted_ms = latest.map_or(0, |latest| latest.counted_ms);
+        let unknown = CounterState::default();
+        let stored = self.state().counters.get(&counter.key).unwrap_or(&unknown);
+        let increase = increase(stored, scrape, counter.settings.resets_when_missing, now_ms);
+        self.note_scrape(counter, scrape, increase.resumed_ms, now_ms);
+
         // Record the scrape and its teams now, even if it cannot be counted. `counted_ms` keeps its old value until the
         // write below has succeeded, because uncounted growth still dates from that time.
-        let counted_ms = latest.map_or(0, |latest| latest.counted_ms);
         let slaves = scrape.series.values().filter_map(|series| counter.slave_of(&series.team)).collect();
         self.scrapes.insert(counter.key.clone(), LatestScrape { began, counted_ms, slaves });
 
@@ -91,9 +97,6 @@ impl Meter {
             return Ok(Some("the spool is full; counting is paused until the cluster accepts reports".to_owned()));
         }
 
-        let unknown = CounterState::default();
-        let stored = self.state().counters.get(&counter.key).unwrap_or(&unknown);
-        let increase = increase(stored, scrape, counter.settings.resets_when_missing, now_ms);
         let mut rows = group_by_slave(counter, &increase.bytes);
         let has_overflow = self.combine_surplus_teams(counter, &mut rows);
 
@@ -132,9 +135,12 @@ impl Meter {
     pub(crate) fn scrape_failed(
         &mut self,
         counter: &CounterConfig,
+        cause: &str,
         now_ms: u64,
         uptime_ms: Option<i64>,
     ) -> Result<(), AgentError> {
+        self.note_failure(counter, cause, now_ms);
+
         // An older cluster cannot be told about the failure, and only notices slaves that fall silent. Clearing
         // `slaves` stops the empty reports that would make this counter's teams look alive.
         if let Some(latest) = self.scrapes.get_mut(&counter.key) {

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
+use quartermaster_client::Report;
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
 use serde::{Deserialize, Serialize};
 
@@ -138,6 +139,26 @@ impl Meter {
             self.update_identity(|identity| identity.former = remaining)
         });
         written.or_else(|error| self.give_up_or_wait(&error))
+    }
+
+    /// Returns the empty report that retires the agent's own slave, unless a report or a notice is pending. It bypasses
+    /// the spool, so the first report after a restart has the usual epoch, and makes the slave permanent again.
+    pub(crate) fn retirement(&mut self, now_ms: u64) -> Option<Report> {
+        let has_notices = !self.unsent_notices(now_ms).is_empty();
+        let state = self.state();
+        let has_never_reported = state.next == 1;
+        let has_usage = self.has_unsaved_scan || !state.is_settled() || state.pending_bytes() > 0;
+        if has_notices || has_never_reported || has_usage {
+            return None;
+        }
+
+        Some(Report {
+            slave: state.slave.clone(),
+            epoch: Some(format!("{EPOCH_PREFIX}{}", state.epoch)),
+            sequence: Some(state.next),
+            pool: self.pool.clone(),
+            ..Report::default()
+        })
     }
 
     fn update_identity(&mut self, change: impl FnOnce(&mut Identity)) -> io::Result<()> {

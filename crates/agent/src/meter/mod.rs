@@ -13,7 +13,9 @@
 pub(crate) mod backlog;
 pub(crate) mod counters;
 mod identity;
+mod indexers;
 mod notices;
+mod outages;
 pub(crate) mod resending;
 pub(crate) mod sending;
 pub(crate) mod teams;
@@ -99,6 +101,8 @@ pub(crate) struct Meter {
     pub(crate) is_slave: bool,
     /// True while measuring is paused because the spool is full.
     full: bool,
+    /// True if the latest scan could not be written to the spool.
+    has_unsaved_scan: bool,
 }
 
 impl Meter {
@@ -125,6 +129,7 @@ impl Meter {
             active_ms: BTreeMap::new(),
             can_check_in: false,
             full: false,
+            has_unsaved_scan: false,
         }
     }
 
@@ -172,11 +177,16 @@ impl Meter {
         let mut steps = scan.steps;
         steps.extend(self.report_usage(&scan.usage, now_ms));
         steps.extend(logs.steps);
+        for lost in &logs.lost {
+            let cause = "it was rotated away before the agent could read it";
+            self.notices.add_gaps(&lost.indexers, &lost.path.to_string_lossy(), &lost.times_ms, cause);
+        }
         self.note_first_scans(&scan.usage, now_ms);
 
         // The new offsets and their rows are written together, so that each byte counts once even after a crash.
         let committed = self.spool.commit(steps);
         self.make_room();
+        self.has_unsaved_scan = committed.is_err();
         match committed {
             Ok(()) => {
                 self.tailer.end_scan(self.spool.state(), scan.is_complete, now_ms);

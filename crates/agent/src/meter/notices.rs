@@ -4,11 +4,11 @@
 //! A notice is saved before it is sent, so that it can be withdrawn after a restart. Sending one twice is harmless, and
 //! all of them are sent again to a cluster that was restored.
 //!
-//! Missing data is either an *unreadable* path, which may still be counted, or a *gap*, whose usage is lost. *Existing
+//! Missing data is either an *unreadable* input, which may still be counted, or a *gap*, whose usage is lost. *Existing
 //! content* is what files already held when the agent's state directory was created. A notice is identified by its
 //! slave, subject and start time. When it no longer applies, it is *withdrawn* by sending it again with that flag.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use quartermaster_client::Report;
@@ -19,6 +19,7 @@ use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp};
 use quartermaster_types::quantity::counted;
 use serde::{Deserialize, Serialize};
 
+use crate::counter::outage::Outage;
 use crate::dating::{DAY_MS, SLOT_MS, Usage, day_start_ms};
 use crate::meter::Meter;
 use crate::scan::missing::{MissingData, MissingKind};
@@ -58,6 +59,8 @@ struct NoticesFile {
     /// The earliest time at which the existing content of watched files can have been written.
     existing_since_ms: Option<u64>,
     entries: Vec<Entry>,
+    /// The current outages, by the key of their counter.
+    outages: BTreeMap<String, Outage>,
 }
 
 #[derive(Debug)]
@@ -107,9 +110,41 @@ impl Notices {
 
     /// Adds a gap for usage that was lost outside of a scan.
     pub(crate) fn add_gap(&mut self, slave: &str, subject: &str, times_ms: RangeInclusive<u64>, cause: &str) {
-        let gap = notice(slave, NoticeKind::Gap, subject, *times_ms.start(), *times_ms.end());
-        self.put(SlaveNotice { detail: shortened(cause), ..gap });
+        self.add_gaps(&BTreeSet::from([slave.to_owned()]), subject, &times_ms, cause);
+    }
+
+    /// Adds the same gap for several slaves.
+    pub(super) fn add_gaps(
+        &mut self,
+        slaves: &BTreeSet<String>,
+        subject: &str,
+        times_ms: &RangeInclusive<u64>,
+        cause: &str,
+    ) {
+        for slave in slaves {
+            let gap = notice(slave, NoticeKind::Gap, subject, *times_ms.start(), *times_ms.end());
+            self.put(SlaveNotice { detail: shortened(cause), ..gap });
+        }
         self.save();
+    }
+
+    pub(super) const fn outages(&mut self) -> &mut BTreeMap<String, Outage> {
+        &mut self.stored.outages
+    }
+
+    /// Returns a notice for each slave of each counter that keeps failing.
+    fn failing_counters(&self) -> Vec<SlaveNotice> {
+        // Counters that differ only in `match` have the same subject, and would overwrite each other's notices.
+        let mut notices = BTreeMap::new();
+        for outage in self.stored.outages.values().filter(|outage| outage.is_reported()) {
+            let Outage { subject, slaves, since_ms, failure: Some((failed_ms, cause)), .. } = outage else { continue };
+            let to_ms = (failed_ms - failed_ms % SLOT_MS).max(*since_ms);
+            for slave in slaves {
+                let failing = notice(slave, NoticeKind::Unreadable, subject, *since_ms, to_ms);
+                notices.insert((slave, subject, since_ms), SlaveNotice { detail: shortened(cause), ..failing });
+            }
+        }
+        notices.into_values().collect()
     }
 
     /// Sets the host name that the cluster should compare with the slave's pool, or withdraws it.
@@ -129,9 +164,9 @@ impl Notices {
         self.save();
     }
 
-    /// Adds or updates the gaps, and replaces the notices about unreadable paths.
+    /// Adds or updates the gaps, and replaces the notices about unreadable paths and counters.
     fn set_missing_data(&mut self, slave: &str, all: &[MissingData]) {
-        let mut unreadable = Vec::new();
+        let mut unreadable = self.failing_counters();
         for mut current in summarize(slave, all) {
             if current.kind == NoticeKind::Unreadable {
                 unreadable.push(current);
@@ -230,7 +265,7 @@ impl Meter {
     pub(crate) fn unsent_notices(&mut self, now_ms: u64) -> Vec<SlaveNotice> {
         let missing_data = self.missing_data();
         let notices = &mut self.notices;
-        if notices.stored.entries.is_empty() && missing_data.is_empty() {
+        if notices.stored.entries.is_empty() && notices.stored.outages.is_empty() && missing_data.is_empty() {
             return Vec::new();
         }
 

@@ -229,9 +229,9 @@ impl Meter {
                     }
                     steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
-                // After the slave's id has changed, the agent's user may lack the permission to report for the old one.
+                // The agent's user may no longer have the permission to report for a former id or an idle indexer.
                 // An empty report has no usage to lose, so it is dropped.
-                Verdict::Wait if report.rows.is_empty() && self.identity.is_former(&report.slave) => {
+                Verdict::Wait if report.rows.is_empty() && owner.is_some() => {
                     steps.push(Step::SetAside { epoch, sequence }.for_slave(owner));
                 }
                 Verdict::SetAside | Verdict::Wait => {

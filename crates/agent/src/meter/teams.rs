@@ -21,11 +21,11 @@ pub(crate) const MAX_TEAMS: usize = 1_000;
 const MAX_IDLE_MS: u64 = 86_400_000;
 
 /// Returns true if one of the agent's other slaves is a team, and not an indexer from a license usage log.
-fn is_team(slave: &str) -> bool {
+pub(super) fn is_team(slave: &str) -> bool {
     slave.contains('@')
 }
 
-fn is_transient(slave: &AgentState) -> bool {
+pub(super) fn is_transient(slave: &AgentState) -> bool {
     slave.epoch.starts_with(EPOCH_PREFIX)
 }
 
@@ -75,8 +75,12 @@ impl Meter {
     }
 
     /// Seals the open reports of the other slaves, except for those that still have reports waiting. With `heartbeat`,
-    /// an idle team gets an empty report if the cluster would otherwise consider it silent.
+    /// an idle team or indexer gets an empty report if the cluster would otherwise consider it silent.
     pub(crate) fn seal_teams(&mut self, now_ms: u64, heartbeat: bool) -> Result<(), AgentError> {
+        if heartbeat {
+            self.seal_indexers(now_ms)?;
+        }
+
         let others = &self.state().others;
         let mut due = BTreeSet::new();
         if heartbeat {

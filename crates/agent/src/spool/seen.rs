@@ -70,6 +70,10 @@ impl LineSummary {
         self.last.at_ms
     }
 
+    pub(crate) fn has_indexer(&self, guid: &str) -> bool {
+        self.indexers.contains(&hash(guid.as_bytes()))
+    }
+
     /// Returns true if the log has contained this line.
     pub(crate) fn has(&self, line: UsageLine<'_>) -> bool {
         let is_within = self.first.at_ms < line.at_ms && line.at_ms < self.last.at_ms;

@@ -151,7 +151,7 @@ fn idle_teams_report_only_to_older_clusters_and_while_their_counter_can_be_scrap
         [(false, false, false, 1), (false, true, true, 1), (false, false, true, 2), (true, false, true, 2)]
     {
         if is_down {
-            fixture.meter().scrape_failed(&counter(), 1, None).unwrap();
+            fixture.meter().scrape_failed(&counter(), "refused", 1, None).unwrap();
         }
         fixture.meter().can_check_in = can_check_in;
         fixture.meter().seal_teams(1, heartbeat).unwrap();
@@ -207,9 +207,9 @@ fn a_process_that_starts_after_the_first_attempt_counts_from_zero() {
     for (start, clock_seconds, expected) in [("975", 30, 2_000), ("960", 30, 0), ("960", 3_600, 0), ("NaN", 30, 0)] {
         let mut fixture = Fixture::new();
         let now_ms = fixture.now_ms;
-        fixture.meter().scrape_failed(&counter(), now_ms, Some(100_000)).unwrap();
+        fixture.meter().scrape_failed(&counter(), "refused", now_ms, Some(100_000)).unwrap();
         fixture.restart();
-        fixture.meter().scrape_failed(&counter(), now_ms + 20_000, Some(120_000)).unwrap();
+        fixture.meter().scrape_failed(&counter(), "refused", now_ms + 20_000, Some(120_000)).unwrap();
 
         fixture.now_ms += clock_seconds * 1_000;
         scrape_at(&mut fixture, &format!("b 2000\nprocess_start_time_seconds {start}\n"), 1_000, 130);
@@ -347,5 +347,20 @@ proptest! {
         }
         totals.retain(|_, bytes| *bytes > 0);
         prop_assert_eq!(by_slave(&mut fixture), totals);
+    }
+}
+
+#[test]
+fn an_idle_counter_does_not_look_renamed() {
+    let settings = counter().settings;
+    let other = "sent_bytes_total{t=\"web\"}";
+    for (text, is_renamed) in [
+        ("process_read_bytes_total 5\nerrors_total{t=\"web\"} 5\n".to_owned(), false),
+        (format!("{other} 0\n"), false),
+        (format!("{other} 5\n# TYPE {} counter\n", settings.metric), false),
+        (format!("{other} 5\n"), true),
+    ] {
+        let scrape = Scrape::parse(&text, &settings, 0, None).unwrap();
+        assert_eq!(!scrape.similar_metrics.is_empty(), is_renamed, "{text}");
     }
 }

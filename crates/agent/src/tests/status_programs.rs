@@ -61,6 +61,15 @@ fn a_feature_counts_once_for_each_vendor_daemon() {
 }
 
 #[test]
+fn a_triad_lacks_redundancy_only_while_a_server_is_down() {
+    let healthy = LMSTAT.replace("lic-c: Cannot connect", "lic-c: license server UP");
+    let single = "License server status: 1@a\na: license server UP (MASTER) v11.19.6\n".repeat(2);
+    for (text, expected) in [(single + &healthy, false), (healthy, false), (LMSTAT.to_owned(), true)] {
+        assert_eq!(flexnet::parse(&text).unwrap().lacks_redundancy, expected);
+    }
+}
+
+#[test]
 fn expiry_dates_are_found_by_their_heading() {
     let expected = r#"{"simulator": {None: Some(5), Some(2099-12-31): Some(35)}, "viewer": {None: None}, "waves": {None: Some(1)}}"#;
     assert_eq!(format!("{:?}", flexnet::parse_expiries(LMSTAT_I).unwrap()), expected);

@@ -27,7 +27,7 @@ use super::schema::{LoginResponse, Media, Members};
 use crate::auth::{AuthError, Caller, token};
 use crate::error::{ApiError, BadRequest};
 use crate::router::Result;
-use crate::{Call, idempotency_key, login, submit};
+use crate::{Call, checkout_metrics, idempotency_key, login, submit};
 
 /// How long a forced logout waits for the session's jobs: Nuix tries three times, five seconds apart.
 const FORCED_LOGOUT_WAIT: Duration = Duration::from_secs(15);
@@ -84,7 +84,7 @@ pub(super) async fn login(call: &mut Call) -> Result {
     let key = idempotency_key(&call.head, format!("seat {seat_type:?} {workers:?}").as_bytes())?;
     let command = Command::Seat(SeatCommand::Checkout {
         request: Checkout {
-            seat_type,
+            seat_type: seat_type.clone(),
             workers,
             overflow_policy,
             hash: Some(hash),
@@ -95,11 +95,16 @@ pub(super) async fn login(call: &mut Call) -> Result {
         short_lease: false,
     });
     let reply = submit(&call.cx, &call.head, &caller.actor, key.as_ref(), &command).await;
+    if let Err(error) = &reply {
+        checkout_metrics::count_failure(&call.cx, &call.head, seat_type.as_ref(), error).await;
+    }
     // The pipeline normally logs forbidden writes. It does not know the user of a public route, so that is done here.
     let reply = reply.inspect_err(|error| call.cx.rejected_writes.record(&call.head, &caller.actor.user, error))?;
 
     let session = granted_session(&reply)
         .ok_or_else(|| Unavailable::NotServing("the seat has not been replicated to this node yet".to_owned()))?;
+    checkout_metrics::count_grant(&call.head, &session.seat_type);
+
     let response = LoginResponse {
         username: session.user.to_string(),
         auth_token: token,

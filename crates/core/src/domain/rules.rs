@@ -233,5 +233,7 @@ predicates! {
         binds_query_arguments,
         /// A checkout that asks for workers and names no type prefers a type that has workers.
         prefers_types_with_workers,
+        /// Transient slaves expire after each day instead of when an agent checks in, and not while their agent is silent.
+        sweeps_slaves_daily,
     }
 }

@@ -1,19 +1,25 @@
 //! Lists the slaves whose usage is incomplete in a period, so that bills, renewal advice, `status` and the metrics all
 //! name the same ones.
 //!
-//! There are two causes. A slave is *silent* if it has stopped reporting, and is no longer listed once it reports
-//! again. Or its agent has sent a [notice], which says that it could not count a log on certain days. Such a day is
-//! listed until it is *settled*, which means that an operator has corrected the usage of the slave's pool for that day.
+//! There are two causes. A *loss* is known from a [notice], in which an agent says that it could not count an input on
+//! certain days. Such a day is listed until it is *settled*, which means that an operator has corrected the usage of the
+//! slave's pool for that day. *Silence* only means that data may be missing, because a slave or its agent may have been
+//! switched off on purpose. It is no longer listed once they report again.
+//!
+//! Every list has the losses first, and then the newest silence, so that retired hosts cannot displace a fault.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::MissingReason;
 
 use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
+use crate::domain::gate::agent::{Agent, AgentKey, silent_hosts};
 use crate::domain::name::SlaveId;
 use crate::domain::pool::PoolUid;
 use crate::domain::slave::Slave;
+use crate::domain::slave::transient::host_of;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::is_silent;
@@ -32,7 +38,8 @@ const MAX_NAMED_SLAVES: usize = 5;
 /// Consecutive days on which a slave lacks data for one reason.
 #[derive(Debug, Clone, Copy)]
 pub struct Shortfall<'a> {
-    pub slave: &'a SlaveId,
+    /// The slave's id, or the host of a silent agent that has no slaves.
+    pub slave: &'a str,
     pub reason: MissingReason,
     pub days: Period,
     /// `None` for a silent slave.
@@ -40,6 +47,12 @@ pub struct Shortfall<'a> {
 }
 
 impl Shortfall<'_> {
+    /// Returns true if an agent has reported that data is missing.
+    #[must_use]
+    pub const fn is_loss(&self) -> bool {
+        self.notice.is_some()
+    }
+
     /// Returns the pool that lacks the usage on the last of the days.
     #[must_use]
     pub fn pool(&self, state: &State) -> Option<PoolUid> {
@@ -47,12 +60,40 @@ impl Shortfall<'_> {
     }
 }
 
-/// Returns what is missing in a period: first the notices, and then the silent slaves, each in the order of the slaves.
+/// Returns what is missing in a period: first the losses in the order of the slaves, and then the newest silence.
 pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfall<'_>> {
     let period = Period { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
     let reported = notices.flat_map(move |stored| notice_shortfalls(stored, period));
-    reported.chain(state.slaves.values().filter_map(move |slave| silence_shortfall(state, slave, period)))
+    let silent = long_silences(state).into_iter();
+    reported.chain(silent.filter_map(move |(since, slave)| silence_shortfall(state, slave, since, period)))
+}
+
+/// Returns what is missing in the [`recent_period`]: first the newest loss, and then the newest silence.
+#[must_use]
+pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
+    let mut shortfalls: Vec<_> = in_period(state, recent_period(state)).collect();
+    shortfalls.sort_by_key(|shortfall| Reverse(shortfall.notice.map(|notice| (shortfall.days.to, notice.key.since))));
+    shortfalls
+}
+
+/// Returns the silent slaves, starting with the one that has reported last.
+#[must_use]
+pub fn silent_slaves(state: &State) -> Vec<&Slave> {
+    let mut silent: Vec<&Slave> =
+        state.slaves.values().map(AsRef::as_ref).filter(|slave| is_silent(state, slave)).collect();
+    silent.sort_by_cached_key(|slave| Reverse(slave.last_report));
+    silent
+}
+
+/// Returns the agents that have problems: first the failing ones, and then the newest silence.
+#[must_use]
+pub fn troubled_agents(state: &State) -> Vec<(&AgentKey, &Agent)> {
+    let all = state.gates.agents.by_key().iter();
+    let mut agents: Vec<_> = all.filter(|(_, agent)| !agent.current_problems(state).is_empty()).collect();
+    // Failing agents are not sorted by time, or each check-in would change their order.
+    agents.sort_by_key(|(_, agent)| agent.is_silent(state).then_some(Reverse(agent.last_seen)));
+    agents
 }
 
 /// Returns the period whose missing data needs attention.
@@ -78,14 +119,41 @@ pub fn overlaps(state: &State, period: Period) -> BTreeMap<(Day, &SlaveId), u64>
 
 /// Lists the first few of these slaves, as in `slaves web-1, web-2`. Returns `None` if there are none.
 pub fn slaves_text<'a>(slaves: impl Iterator<Item = &'a str>) -> Option<String> {
-    let slaves: BTreeSet<&str> = slaves.collect();
-    let names = slaves.iter().take(MAX_NAMED_SLAVES).copied().collect::<Vec<_>>().join(", ");
-    match slaves.len() {
+    let (names, count) = first_names(slaves, MAX_NAMED_SLAVES);
+    match count {
         0 => None,
         1 => Some(format!("slave {names}")),
         2..=MAX_NAMED_SLAVES => Some(format!("slaves {names}")),
         count => Some(format!("slaves {names} and {} more", count - MAX_NAMED_SLAVES)),
     }
+}
+
+/// Joins the first `limit` distinct names in alphabetical order. Also returns the number of all distinct names.
+pub fn first_names<'a>(names: impl Iterator<Item = &'a str>, limit: usize) -> (String, usize) {
+    let mut all = BTreeSet::new();
+    let mut first = Vec::new();
+    for name in names {
+        if all.insert(name) && first.len() < limit {
+            first.push(name);
+        }
+    }
+
+    first.sort_unstable();
+    (first.join(", "), all.len())
+}
+
+/// Names the slaves that have a loss, as [`slaves_text`] does.
+#[must_use]
+pub fn loss_text(shortfalls: &[Shortfall<'_>]) -> Option<String> {
+    slaves_text(shortfalls.iter().filter(|shortfall| shortfall.is_loss()).map(|shortfall| shortfall.slave))
+}
+
+/// Returns the sentence that names the silent slaves, if there are any.
+#[must_use]
+pub fn silence_note(shortfalls: &[Shortfall<'_>]) -> Option<String> {
+    let slaves =
+        slaves_text(shortfalls.iter().filter(|shortfall| !shortfall.is_loss()).map(|shortfall| shortfall.slave))?;
+    Some(format!("Data of {slaves} may be missing, because reports have stopped."))
 }
 
 fn unsettled_days(stored: &StoredNotice, period: Period) -> Vec<Day> {
@@ -106,17 +174,36 @@ fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>
     unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
 }
 
-fn silence_shortfall<'a>(state: &State, slave: &'a Slave, period: Period) -> Option<Shortfall<'a>> {
-    if slave.last_report.plus_ms(MIN_SILENCE_MS) >= state.now || !is_silent(state, slave) {
-        return None;
-    }
+/// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first.
+fn long_silences(state: &State) -> Vec<(Moment, &str)> {
+    let hosts = silent_hosts(state);
+    let mut hosts_without_slaves = hosts.clone();
+    let mut silences = Vec::new();
+    for slave in state.slaves.values() {
+        let host = host_of(&slave.id).unwrap_or(&slave.id);
+        hosts_without_slaves.remove(host);
 
-    let last_day = day_of(state, slave.last_report);
+        // An idle team sends no reports, so it is only silent if its agent is.
+        if is_silent(state, slave) {
+            silences.push((slave.last_report, slave.id.as_str()));
+        } else if let Some(since) = hosts.get(host) {
+            silences.push((slave.last_report.max(*since), slave.id.as_str()));
+        }
+    }
+    silences.extend(hosts_without_slaves.into_iter().map(|(host, since)| (since, host)));
+
+    silences.retain(|(since, _)| since.plus_ms(MIN_SILENCE_MS) < state.now);
+    silences.sort_by_key(|(since, _)| Reverse(*since));
+    silences
+}
+
+fn silence_shortfall<'a>(state: &State, slave: &'a str, since: Moment, period: Period) -> Option<Shortfall<'a>> {
+    let last_day = day_of(state, since);
     let days = Period { from: last_day.max(period.from), to: period.to };
     if last_day < period.from.back(RETIRED_AFTER_DAYS) || days.from > days.to {
         return None;
     }
-    Some(Shortfall { slave: &slave.id, reason: MissingReason::Silent, days, notice: None })
+    Some(Shortfall { slave, reason: MissingReason::Silent, days, notice: None })
 }
 
 /// Returns the day of a past time. Days that the calendar no longer has are assumed to have lasted 24 hours.

@@ -18,7 +18,7 @@ use quartermaster_types::quantity::{at_least, counted, human};
 use super::allowance::Allowance;
 use super::demand::{PastDemand, StackDay};
 use super::expiry::{Coverage, Loss};
-use super::missing_data;
+use super::missing_data::{self, Shortfall};
 use crate::domain::accounting::late_usage;
 use crate::domain::license::License;
 use crate::domain::name::Name;
@@ -118,24 +118,32 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     if let Some(refused) = late_usage::refused(past.state, past.period.from, past.period.to).next() {
         doubts.push(format!("Late usage for {} was refused, so demand may have been higher", refused.day));
     }
-    doubts.extend(missing_data_doubt(past, stack));
+    let shortfalls = shortfalls_of(past, stack);
+    if let Some(slaves) = missing_data::loss_text(&shortfalls) {
+        doubts.push(format!("Data of {slaves} is missing, so demand may have been higher"));
+    }
     if findings.short_days == 0 {
         doubts.extend(fixed_pools_doubt(past, stack, days, quota));
     }
 
     findings.doubt = (!doubts.is_empty()).then(|| doubts.join(". "));
-    findings.verdict(past)
+    let mut verdict = findings.verdict(past);
+
+    // Silence is no doubt, because every fleet has hosts that are retired or switched off.
+    if let Some(note) = missing_data::silence_note(&shortfalls) {
+        verdict.reason += &format!(" {note}");
+    }
+    verdict
 }
 
-/// Names the slaves whose data a stack lacks. A slave that was in no pool may belong to any stack.
-fn missing_data_doubt(past: &PastDemand<'_>, stack: &str) -> Option<String> {
+/// Returns the missing data of a stack. A slave that was in no pool may belong to any stack.
+fn shortfalls_of<'a>(past: &PastDemand<'a>, stack: &str) -> Vec<Shortfall<'a>> {
     let state = past.state;
     let of_stack = past.missing_data.iter().filter(|shortfall| {
         let pool = shortfall.pool(state).and_then(|uid| state.pools.histories.get(&uid));
         pool.is_none_or(|pool| pool.stack == stack)
     });
-    let slaves = missing_data::slaves_text(of_stack.map(|shortfall| shortfall.slave.as_str()))?;
-    Some(format!("Data of {slaves} is missing, so demand may have been higher"))
+    of_stack.copied().collect()
 }
 
 /// Names today's fixed-size pools if they leave the `MAX` pool less than it has used. That does not prove a shortage,

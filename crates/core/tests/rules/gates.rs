@@ -15,13 +15,14 @@ use quartermaster_core::domain::gate::policy::{GatePolicy, PolicyChange};
 use quartermaster_core::domain::gate::{Entry, GateCommand, GateEvent};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, EditPool, Members, Quota};
+use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::projection::demand::PastDemand;
 use quartermaster_core::projection::statement::Period;
 use quartermaster_core::projection::verdict::of_quota;
-use quartermaster_testkit::world::{DAY_MS, World, system};
+use quartermaster_testkit::world::{DAY_MS, World, report, system};
 
 use crate::golden::golden_lines;
 
@@ -177,5 +178,27 @@ fn a_quota_is_not_called_enough_after_a_gate_has_closed() {
         let today = world.ledger.state.calendar.today;
         let past = PastDemand::new(&world.ledger.state, Period { from: today, to: today });
         assert_eq!(of_quota(&past, "enterprise", 100).result.as_str(), expected);
+    }
+}
+
+#[test]
+fn transient_slaves_expire_without_agents_only_under_the_new_rules() {
+    for (rules, remaining) in [(11, 1_200), (NEWEST_RULES, 0)] {
+        let mut world = World::licensed(100);
+        world.run(system(), Command::UpgradeRules { rules });
+        let pod = |number| Report { epoch: "qm-transient:e".into(), ..report(&format!("pod-{number}"), 1, 0) };
+        world.run(world.admin(), Command::ReportUsage { reports: (0..1_200).map(pod).collect::<Vec<_>>().into() });
+        for _ in 0..8 {
+            world.now += DAY_MS;
+            world.pass();
+        }
+
+        assert_eq!(world.ledger.state.slaves.len(), remaining);
+        assert!(next_deadline(&world.ledger.state) > Moment(world.now));
+        let mut replayed = Ledger::new();
+        for stored in &world.journal {
+            replayed.replay(stored.bytes.clone()).unwrap();
+        }
+        assert!(replayed.state == world.ledger.state);
     }
 }

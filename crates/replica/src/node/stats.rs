@@ -155,14 +155,14 @@ pub(crate) fn stats(shared: &Shared, log: &LogHandle) -> Stats {
     stats
 }
 
-/// On the leader, returns the number of entries by which each peer lags.
+/// On the leader, returns the number of entries by which each peer lags. A peer is omitted until it has
+/// acknowledged an entry to this leader, because its position is unknown.
 pub(crate) fn peer_lag(shared: &Shared) -> BTreeMap<u64, u64> {
     let Some(raft) = shared.raft() else { return BTreeMap::new() };
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
 
     let next = metrics.last_log_index.map_or(0, |index| index + 1);
-    let lag = |matched: Option<u64>| next.saturating_sub(matched.map_or(0, |index| index + 1));
     let replication = metrics.replication.iter().flatten().filter(|(node, _)| **node != shared.node);
-    replication.map(|(&node, matched)| (node, lag(matched.map(|log| log.index)))).collect()
+    replication.filter_map(|(&node, matched)| Some((node, next.saturating_sub(matched.as_ref()?.index + 1)))).collect()
 }

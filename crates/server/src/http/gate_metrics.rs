@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_core::domain::gate::enforcement::{GateState, state_of};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::missing_data::troubled_agents;
 use quartermaster_replica::metrics::{self, Exposition, value};
 
 /// Maximum number of hosts per user and kind of problem. With one overall limit, the many agents of a single user, or
@@ -28,7 +29,7 @@ pub(super) fn write(text: &mut Exposition, state: &State) {
 
     let mut problems = BTreeSet::new();
     let mut counts = BTreeMap::new();
-    for (key, agent) in state.gates.agents.by_key() {
+    for (key, agent) in troubled_agents(state) {
         for (problem, _) in agent.current_problems(state) {
             let count = counts.entry((&key.user, problem)).or_insert(0);
             *count += 1;

@@ -34,7 +34,7 @@ use quartermaster_replica::{Consistency, Status, Unavailable, View};
 use quartermaster_types::api::MemberRole;
 
 use super::health::Probe;
-use super::seat_releases::SeatReleases;
+use super::seat_metrics::SeatCounters;
 use super::{ServerState, gate_metrics, missing_data_metrics, source_metrics};
 
 /// The content type of Prometheus' text format.
@@ -89,12 +89,12 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
     text.gauge(metrics::OIDC_PROVIDER_UP, is_up);
 
     if let Ok(view) = &view {
-        let releases = std::sync::Arc::clone(&state.seat_releases);
+        let seat_counters = std::sync::Arc::clone(&state.seat_counters);
         let context = std::sync::Arc::clone(&state.context);
         let view = view.clone();
         // This iterates over the whole state, which would block a request thread for too long.
         let task = tokio::task::spawn_blocking(move || {
-            state_metrics(&mut text, view, &context, &releases);
+            state_metrics(&mut text, view, &context, &seat_counters);
             text
         });
         text = task.await.map_err(|error| Unavailable::NotServing(format!("the scrape failed: {error}")))?;
@@ -105,7 +105,7 @@ async fn render(state: &ServerState, head: &Head) -> Result<String, ApiError> {
 }
 
 /// Writes the metrics that are derived from the replicated state.
-fn state_metrics(text: &mut Exposition, view: View, context: &Context, releases: &SeatReleases) {
+fn state_metrics(text: &mut Exposition, view: View, context: &Context, seat_counters: &SeatCounters) {
     let state = &view.state;
     licenses(text, state);
     source_metrics::write(text, state);
@@ -127,7 +127,7 @@ fn state_metrics(text: &mut Exposition, view: View, context: &Context, releases:
     tokens(text, state);
     quartermaster_api::gauges(text, state);
     slaves(text, state);
-    seats(text, state, releases);
+    seats(text, state, seat_counters);
     self::messages(text, state);
 }
 
@@ -362,7 +362,7 @@ const CHECKOUTS: [(&str, &str); 6] = [
     ("error", "no_quorum"),
 ];
 
-fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
+fn seats(text: &mut Exposition, state: &State, seat_counters: &SeatCounters) {
     let views: Vec<TypeView<'_>> = seats::types(state).take(MAX_SERIES).collect();
     let mut seat_gauge = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.seat_type.name], value(number(view)))));
@@ -383,7 +383,7 @@ fn seats(text: &mut Exposition, state: &State, releases: &SeatReleases) {
                 .increment(0);
         }
     }
-    releases.record(state);
+    seat_counters.record(state);
 }
 
 fn messages(text: &mut Exposition, state: &State) {

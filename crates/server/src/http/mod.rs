@@ -15,7 +15,7 @@ pub mod listener;
 pub mod metrics_endpoint;
 mod missing_data_metrics;
 mod response_body;
-mod seat_releases;
+mod seat_metrics;
 mod source_metrics;
 pub mod tls;
 pub mod waiting;
@@ -30,7 +30,7 @@ use limits::{ConnectionLimiter, Limits};
 use quartermaster_api::Context;
 use quartermaster_console::{Console, Manual};
 use quartermaster_replica::metrics::{self, Recorder};
-use seat_releases::SeatReleases;
+use seat_metrics::SeatCounters;
 
 use crate::config::Network;
 
@@ -58,7 +58,7 @@ pub struct ServerState {
     trusted_proxies: Vec<Network>,
     /// The number of requests in flight. The gauge's handle is cached here, because each request updates it twice.
     in_flight: Gauge,
-    seat_releases: Arc<SeatReleases>,
+    seat_counters: Arc<SeatCounters>,
     stopping: AtomicBool,
 }
 
@@ -89,7 +89,7 @@ impl ServerState {
             connections: ConnectionLimiter::default(),
             trusted_proxies,
             in_flight,
-            seat_releases: Arc::default(),
+            seat_counters: Arc::default(),
             stopping: AtomicBool::new(false),
         })
     }

@@ -11,11 +11,11 @@ use super::Date;
 string_enum! {
     /// The reason why a slave lacks data.
     pub enum MissingReason {
-        /// The slave has not reported for more than a day. Its backlog can still arrive.
+        /// The slave or its agent has not reported for more than a day, so data may be missing. It can still arrive.
         Silent = "silent",
-        /// A watched path is written to, but the agent cannot read it. It is billed once it can be read.
+        /// The agent cannot read a counter, or a watched path that is written to. It is billed once it can be read.
         Unreadable = "unreadable",
-        /// A part of a log can no longer be counted.
+        /// A part of a log or of a counter can no longer be counted.
         Gap = "gap",
     }
 }
@@ -25,7 +25,7 @@ string_enum! {
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 pub struct MissingData {
-    /// The slave's id.
+    /// The slave's id, or the host of a silent agent that has no slaves.
     pub slave: String,
     /// The slave's pool on the last of the days; null if it had none.
     pub pool: Option<String>,
@@ -35,7 +35,7 @@ pub struct MissingData {
     pub from: Date,
     /// The last day.
     pub to: Date,
-    /// The first path that is affected; null for a silent slave.
+    /// The first path or the counter that is affected; null for a silent slave.
     pub path: Option<String>,
     /// The agent's description of the problem and its remedy; null for a silent slave.
     pub detail: Option<String>,
@@ -48,7 +48,7 @@ impl MissingData {
         let path = self.path.as_deref().unwrap_or_default();
         let detail = self.detail.as_deref().unwrap_or_default();
         match self.reason {
-            MissingReason::Silent => "it has stopped reporting".to_owned(),
+            MissingReason::Silent => "it has stopped reporting, so data may be missing".to_owned(),
             MissingReason::Unreadable => format!("cannot read {path}: {detail}"),
             MissingReason::Gap => format!("a part of {path} was not counted: {detail}"),
             MissingReason::Other => detail.to_owned(),

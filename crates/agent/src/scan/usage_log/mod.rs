@@ -11,6 +11,7 @@
 
 mod line;
 mod log_file;
+mod lost;
 mod reading;
 mod sums;
 #[cfg(test)]
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use log_file::LogFile;
+use lost::{Inventory, LostLines};
 use reading::{CountingRules, Reading};
 
 use crate::config::{Existing, Watch};
@@ -41,6 +43,7 @@ pub(crate) struct Outcome {
     pub(crate) steps: Vec<Step>,
     /// True if there is more to read at once.
     pub(crate) more: bool,
+    pub(crate) lost: Vec<LostLines>,
     /// The paths that could not be read, and why.
     pub(super) unreadable: BTreeMap<PathBuf, String>,
     /// Those of them that keep a watch from matching any file.
@@ -53,6 +56,8 @@ pub(crate) struct UsageLogs {
     watches: Vec<Watch>,
     /// The problems of the previous pass, so that each is logged only once.
     problems: BTreeMap<PathBuf, String>,
+    /// True if there are watches, and the previous pass could open a log of each.
+    pub(crate) are_readable: bool,
 }
 
 /// Returns the key that marks a watch as scanned. It differs from the key of a plain watch on the same path.
@@ -67,7 +72,7 @@ fn skips_existing(state: &AgentState, watch: &Watch) -> bool {
 
 impl UsageLogs {
     pub(crate) fn new(watches: Vec<Watch>) -> UsageLogs {
-        UsageLogs { watches, problems: BTreeMap::new() }
+        UsageLogs { watches, ..UsageLogs::default() }
     }
 
     /// Reads new lines until the rows reach about `budget` bytes.
@@ -89,9 +94,17 @@ impl UsageLogs {
 
         let mut reading = Reading::new(state, now_ms, budget);
         let mut present = BTreeSet::new();
+        let mut inventory = Inventory::default();
+        let mut opened_watches = BTreeSet::new();
         for found in self.ordered(files).into_iter().chain(second_walk) {
             let result = LogFile::open(&found.path).and_then(|file| {
+                opened_watches.insert(found.watch);
                 let Some(file) = file else { return Ok(None) };
+                inventory.add(state, &found.path, &file);
+                if reading.is_full() {
+                    return Ok(None);
+                }
+
                 // Any further file with the same first line is a copy.
                 let is_main = present.insert(file.id);
                 reading.read(&file, counting_rules(state, &self.watches[found.watch], is_main, now_ms))
@@ -106,11 +119,11 @@ impl UsageLogs {
                     problems.insert(found.path, error.to_string());
                 }
             }
-            if reading.is_full() {
-                break;
-            }
         }
         self.log_new_problems(problems);
+        self.are_readable = opened_watches.len() == self.watches.len();
+        // Lines that seem to be lost may be in a file that cannot be read yet.
+        let lost = if unreadable.is_empty() { inventory.lost_lines(state) } else { Vec::new() };
 
         let more = reading.is_full();
         let mut steps = reading.finish();
@@ -121,7 +134,7 @@ impl UsageLogs {
             steps.extend(keys.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
             steps.extend(forget_oldest(state, &present));
         }
-        Outcome { steps, more, unreadable, blocking }
+        Outcome { steps, more, lost, unreadable, blocking }
     }
 
     fn log_new_problems(&mut self, problems: BTreeMap<PathBuf, String>) {

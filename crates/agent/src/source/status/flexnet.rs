@@ -62,7 +62,7 @@ impl<'a> RepeatFilter<'a> {
 /// # Errors
 /// Fails if no feature has a count.
 pub fn parse(text: &str) -> Result<Status, StatusError> {
-    let mut status = Status::default();
+    let mut status = Status { lacks_redundancy: lacks_redundancy(text), ..Status::default() };
     let mut repeats = RepeatFilter::default();
     let mut current_feature = None;
 
@@ -99,6 +99,14 @@ pub fn parse(text: &str) -> Result<Status, StatusError> {
         }
     }
     status.finish()
+}
+
+/// Returns true if a section names three servers, but only two of them are up.
+fn lacks_redundancy(text: &str) -> bool {
+    text.split("License server status:").skip(1).any(|section| {
+        let servers = section.lines().next().unwrap_or_default().split(',').count();
+        servers == 3 && section.matches(": license server UP").count() == 2
+    })
 }
 
 /// Adds the counts of a heading, and returns true if the lines below it belong to the feature.

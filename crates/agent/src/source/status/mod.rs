@@ -67,7 +67,7 @@ impl StatusProgram {
     pub(super) async fn read(&self, zone: &TimeZone) -> Result<Findings, ReadError> {
         let mut findings = Findings::default();
         let began = Instant::now();
-        let Status { mut features, outage, unclear, summed } = self.usage().await?;
+        let Status { mut features, outage, unclear, summed, lacks_redundancy } = self.usage().await?;
 
         let patterns = &self.config.features;
         features
@@ -85,6 +85,10 @@ impl StatusProgram {
                 ));
             }
             let text = "a part of the server is down, so some features are not read".to_owned();
+            findings.verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
+        }
+        if lacks_redundancy {
+            let text = "one of three redundant servers is down; another failure will stop all checkouts".to_owned();
             findings.verdict.messages.push(SourceMessage { severity: Severity::Warn, text, needs_attention: true });
         }
 

@@ -20,6 +20,8 @@ pub struct Status {
     pub unclear: Vec<String>,
     /// The features whose seats are the sum of several servers or vendor daemons.
     pub summed: BTreeSet<String>,
+    /// True if only two of three redundant servers are up.
+    pub lacks_redundancy: bool,
 }
 
 /// The reason why a status program's output has no counts.

@@ -35,9 +35,9 @@ const HOST_NAME_DAYS: u32 = 3;
 /// The kinds of notices. New variants go at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NoticeKind {
-    /// The subject is a path that is written to, but cannot be read.
+    /// The subject is a counter, or a path that is written to, and cannot be read.
     Unreadable,
-    /// The subject is a log of which a part can no longer be counted.
+    /// The subject is a log or a counter of which a part can no longer be counted.
     Gap,
     /// An agent with a new state directory has counted old log content, perhaps for the second time. The subject is its
     /// epoch, the name of its series of report numbers.

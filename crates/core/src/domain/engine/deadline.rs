@@ -22,6 +22,8 @@ use crate::domain::{gate, job, license, seat};
 pub const MAX_DEADLINES_PER_BATCH: usize = 1_000;
 /// The budget that a license's deadline consumes. It is high because the license's stack is recomputed.
 const LICENSE_COST: usize = 20;
+/// The budget that a sweep for expired slaves consumes, because it can remove hundreds of them.
+const SWEEP_COST: usize = 250;
 
 /// Returns how much of a batch's budget these events consume. Closing the day is free, because it is never postponed.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other events are not caused by deadlines")]
@@ -35,6 +37,7 @@ pub(in crate::domain) fn cost(events: &[Event]) -> usize {
         // `next` is set if more leases remain to be extended after an outage. The event then uses up the whole budget,
         // so that none of them expires in this batch.
         Event::Seat(SeatEvent::Extended { leases, next }) => next.map_or(leases.len(), |_| MAX_DEADLINES_PER_BATCH),
+        Event::Gate(event) if matches!(**event, gate::GateEvent::Swept { .. }) => SWEEP_COST,
         Event::Job(JobEvent::Ended { .. } | JobEvent::Forgotten { .. })
         | Event::Oidc(_)
         | Event::Gate(_)

@@ -163,6 +163,17 @@ impl Agents {
     }
 }
 
+/// Returns the hosts that have a silent agent, each with the time since which one has been silent.
+#[must_use]
+pub fn silent_hosts(state: &State) -> BTreeMap<&str, Moment> {
+    let mut hosts = BTreeMap::new();
+    for (key, agent) in state.gates.agents.by_key.iter().filter(|(_, agent)| agent.is_silent(state)) {
+        let since = hosts.entry(key.host.as_str()).or_insert(agent.last_seen);
+        *since = agent.last_seen.min(*since);
+    }
+    hosts
+}
+
 fn silence_ms(state: &State) -> u64 {
     state.settings.silent_after_ms.max(MIN_SILENCE_MS)
 }

@@ -21,9 +21,13 @@ use super::event::Event;
 use super::name::{Map, Name, SlaveId};
 use super::pool::PoolUid;
 use super::refusal::Refusal;
+use super::rules::Rules;
 use super::slave::transient;
 use super::state::State;
 use super::time::Moment;
+
+/// The position from which the daily sweeps start. It sorts before every id, but is not empty.
+const SWEEP_START: &str = "\0";
 
 /// Everything about gates and their agents. Empty before rules version 9.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,7 +38,7 @@ pub struct Gates {
     openings: Map<Name, Moment>,
     pub agents: Agents,
     pub today: Enforcement,
-    /// The last slave that was checked for expiry, or empty to start with the first.
+    /// The last slave that was checked for expiry, or empty once the sweeps have reached the end.
     swept_to: SlaveId,
 }
 
@@ -141,17 +145,27 @@ pub(super) fn decide(state: &State, actor: &Actor, command: &GateCommand) -> Res
         GateCommand::Open { pool, until } => policy::open(state, pool, *until),
         GateCommand::CheckIn(check_in) => {
             let mut events = agent::check_in(state, &actor.user, check_in)?;
-
-            // Teams report as transient slaves, which are removed after a week without a report. Each check-in examines
-            // the next few slaves for that. An index by expiry would have to be updated by every usage report.
-            let (expired, to) = transient::sweep(state, &state.gates.swept_to);
-            if !expired.is_empty() || to != state.gates.swept_to {
-                events.push(GateEvent::Swept { expired, to }.into());
+            if !state.rules.sweeps_slaves_daily() {
+                events.extend(sweep(state, state.now));
             }
             Ok(events)
         }
         GateCommand::ForgetAgents { host } => Ok(agent::forget(state, host)),
     }
+}
+
+/// Returns the event of the next sweep for expired [`transient`] slaves, unless it changes nothing.
+fn sweep(state: &State, at: Moment) -> Option<Event> {
+    let (expired, to) = transient::sweep(state, &state.gates.swept_to, at);
+    if expired.is_empty() && to == state.gates.swept_to {
+        return None;
+    }
+    Some(GateEvent::Swept { expired, to }.into())
+}
+
+/// Returns true if the day's sweeps have not reached the last slave yet.
+fn is_sweeping(state: &State) -> bool {
+    state.rules.sweeps_slaves_daily() && !state.gates.swept_to.is_empty()
 }
 
 pub(super) fn evolve(state: &mut State, event: &GateEvent) {
@@ -190,6 +204,12 @@ pub(super) fn pool_deleted(state: &mut State, name: &Name, uid: PoolUid) {
 
 pub(super) fn day_closed(state: &mut State) {
     Arc::make_mut(&mut state.gates).today = Enforcement::default();
+
+    // The sweeps get bulk records of their own. The record that closes a day is kept forever and appears in true-up
+    // reports, so it must not name slaves.
+    if state.rules.sweeps_slaves_daily() && sweep(state, state.calendar.ends).is_some() {
+        Arc::make_mut(&mut state.gates).swept_to = SWEEP_START.into();
+    }
 }
 
 /// Corrects the times that were recorded before cluster time was set back by `ms`.
@@ -201,7 +221,7 @@ pub(super) fn time_back(state: &mut State, ms: u64) {
     gates.openings = gates.openings.iter().map(|(pool, until)| (pool.clone(), latest.min(*until))).collect();
 }
 
-/// Returns the next record that is due at `at`: expired agents, or a change in a pool's state.
+/// Returns the next record that is due at `at`: expired agents, a change in a pool's state, or a sweep.
 pub(super) fn due(state: &State, at: Moment, budget: usize) -> Option<(CommandKind, Vec<Event>)> {
     if budget == 0 || next_deadline(state).is_none_or(|deadline| deadline > at) {
         return None;
@@ -211,9 +231,16 @@ pub(super) fn due(state: &State, at: Moment, budget: usize) -> Option<(CommandKi
     if !expired.is_empty() {
         return Some((CommandKind::PassTime, expired));
     }
+    if is_sweeping(state) && !state.gates.today.has_unrecorded() {
+        return Some((CommandKind::PassTime, vec![sweep(state, at)?]));
+    }
     enforcement::next_change(state)
 }
 
 pub(super) fn next_deadline(state: &State) -> Option<Moment> {
-    if state.gates.today.has_unrecorded() { Some(state.now) } else { state.gates.agents.next_expiry() }
+    if state.gates.today.has_unrecorded() || is_sweeping(state) {
+        Some(state.now)
+    } else {
+        state.gates.agents.next_expiry()
+    }
 }

@@ -180,7 +180,8 @@ fn counter_of(refusal: &Refusal) -> Option<(&Name, Counter)> {
 }
 
 /// Returns the seat type for which a refusal is counted, if any.
-pub(in crate::domain) fn refused_type(refusal: &Refusal) -> Option<&Name> {
+#[must_use]
+pub fn refused_type(refusal: &Refusal) -> Option<&Name> {
     counter_of(refusal).map(|(seat_type, _)| seat_type)
 }
 

@@ -5,15 +5,19 @@
 //! transient with a prefix in that name. That needs no new field in usage reports, which older nodes would reject, and
 //! only an account that may report for the slave can do it.
 //!
-//! Transient slaves are removed after a week without a report. Whenever an agent checks in, a *sweep* examines the next
-//! few slaves in the order of their ids.
+//! Transient slaves are removed after a week without a report. An index by expiry would have to be updated by every
+//! usage report, so a *sweep* examines the next few slaves in the order of their ids instead. The first sweep is made
+//! after a day closes, and others follow until they reach the last slave. Before rules version 12, each check-in of an
+//! agent makes one sweep.
 
 use std::ops::Bound;
 
 use super::Slave;
+use crate::domain::gate::agent::silent_hosts;
 use crate::domain::name::SlaveId;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
+use crate::domain::time::Moment;
 
 /// The prefix of an epoch's name that marks its slave as transient.
 pub const EPOCH_PREFIX: &str = "qm-transient:";
@@ -36,14 +40,29 @@ pub fn is_idle(state: &State, id: &str) -> bool {
     state.slaves.get(id).is_some_and(|slave| is_quiet(slave) && is_transient(state, slave))
 }
 
-/// Examines the slaves that follow `after`. Returns the expired ones, and the value of `after` for the next sweep.
-pub(in crate::domain) fn sweep(state: &State, after: &str) -> (Vec<SlaveId>, SlaveId) {
+/// Returns the host in the id of a team's slave, `TEAM@HOST`.
+#[must_use]
+pub fn host_of(id: &str) -> Option<&str> {
+    id.split_once('@').map(|(_, host)| host)
+}
+
+/// Examines the slaves that follow `after`. Returns those that have expired by `at`, and the value of `after` for the
+/// next sweep.
+pub(in crate::domain) fn sweep(state: &State, after: &str, at: Moment) -> (Vec<SlaveId>, SlaveId) {
     let slaves: Vec<_> = state.slaves.range(Bound::Excluded(after), Bound::Unbounded).take(MAX_SWEPT).collect();
     // At the end of the table, the empty id makes the next sweep start from the beginning.
     let next = slaves.get(MAX_SWEPT - 1).map(|last| last.id.clone()).unwrap_or_default();
 
-    let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < state.now && is_transient(state, slave);
-    (slaves.into_iter().filter(|slave| is_expired(slave)).map(|slave| slave.id.clone()).collect(), next)
+    let is_expired = |slave: &Slave| slave.last_report.plus_ms(KEPT_MS) < at && is_transient(state, slave);
+    let mut expired: Vec<SlaveId> =
+        slaves.into_iter().filter(|slave| is_expired(slave)).map(|slave| slave.id.clone()).collect();
+
+    // The teams of a silent agent are not known to be idle, and their statements must be able to name them.
+    if state.rules.sweeps_slaves_daily() && expired.iter().any(|id| host_of(id).is_some()) {
+        let silent = silent_hosts(state);
+        expired.retain(|id| host_of(id).is_none_or(|host| !silent.contains_key(host)));
+    }
+    (expired, next)
 }
 
 pub(in crate::domain) fn expired(state: &mut State, slaves: &[SlaveId]) {

@@ -13,7 +13,7 @@ use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::domain::usage::is_silent;
+use quartermaster_core::projection;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice as _, item, option};
 use quartermaster_system::zone::Zone;
@@ -154,14 +154,17 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
 }
 
 fn silent_slaves(state: &State) -> Option<AttentionItem> {
-    let recent = state.slaves.values().filter(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
-    let mut silent = recent.filter(|slave| is_silent(state, slave));
-    let first = silent.next()?;
-    let others = silent.count() as u64;
+    let mut silent = projection::missing_data::silent_slaves(state);
+    silent.retain(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
 
-    let (text, name) = match others {
-        0 => (format!("slave {} has stopped reporting", first.label), &*first.id),
-        _ => (format!("{} have stopped reporting", counted(others + 1, "slave")), ""),
+    let (text, name) = match silent[..] {
+        [] => return None,
+        [only] => (format!("slave {} has stopped reporting", only.label), &*only.id),
+        _ => {
+            let newest: Vec<&str> = silent.iter().take(MAX_PER_KIND).map(|slave| slave.label.as_str()).collect();
+            let slaves = counted(silent.len() as u64, "slave");
+            (format!("{slaves} have stopped reporting, most recently {}", newest.join(", ")), "")
+        }
     };
     let step = "check the agents; unreported usage is not counted";
     Some(item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent").about(name))

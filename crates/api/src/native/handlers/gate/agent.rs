@@ -14,6 +14,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::missing_data::troubled_agents;
 use quartermaster_core::projection::sources::one_line;
 use quartermaster_presentation::health::{Advice as _, OLD_AGENTS, item};
 
@@ -106,7 +107,7 @@ fn agent(state: &State, key: &AgentKey, agent: &Agent) -> schema::Agent {
 /// Returns an item for each of the first `limit` problems, and one for the rest.
 pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Agent, "agent_problem", text);
-    let agents = state.gates.agents.by_key().iter();
+    let agents = troubled_agents(state).into_iter();
     let mut problems = agents.flat_map(|(key, agent)| {
         agent.current_problems(state).into_iter().map(move |(_, problem)| (&key.host, problem))
     });

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::metrics::{counter, histogram};
+use ::metrics::histogram;
 use hyper::StatusCode;
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::account::user::Right;
@@ -27,7 +27,7 @@ use quartermaster_core::domain::seat::queue::WaitReason;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::seats::{self, SeatView};
-use quartermaster_replica::{Consistency, metrics};
+use quartermaster_replica::metrics;
 use tokio::time::Instant;
 
 use super::{may_see, requested_type, wait};
@@ -41,7 +41,7 @@ use crate::native::schema::SeatState;
 use crate::native::views::seat::shown_reason;
 use crate::request::Head;
 use crate::response::Response;
-use crate::{borrow_proof, submit};
+use crate::{borrow_proof, checkout_metrics, submit};
 
 /// Minimum time allowed for the claim after a wait, because the request's own deadline may have passed by then.
 const MIN_CLAIM_TIME: Duration = Duration::from_secs(5);
@@ -316,9 +316,7 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     let reply = match submitted {
         Ok(reply) => reply,
         Err(error) => {
-            if let Ok(view) = call.cx.replica.view(Consistency::Stale, call.head.deadline).await {
-                count_denied(&call.head, &view.state, seat_type.as_ref(), &error);
-            }
+            checkout_metrics::count_failure(&call.cx, &call.head, seat_type.as_ref(), &error).await;
             return Err(error);
         }
     };
@@ -327,7 +325,7 @@ pub(in crate::native) async fn checkout(call: &mut Call) -> Result {
     // Wait if the request was queued. If there is still no session afterwards, respond with the queue entry.
     let state = wait::wait(call, reply.view, id, wait).await?.state;
     let Some(session) = state.seats.sessions.get(&id) else { return seat_response(&state, id, None) };
-    count_checkout(&call.head, &session.seat_type, "granted", "ok");
+    checkout_metrics::count_grant(&call.head, &session.seat_type);
 
     let Some((token, hash)) = token else { return seat_response(&state, id, None) };
     let stored_token = session.token.and_then(|id| state.accounts.tokens.get(id));
@@ -436,34 +434,4 @@ async fn end(call: &mut Call, id: u64, command: SeatCommand, body: &[u8]) -> Res
     Ok(done().with_warning(&format!(
         "the proof of this borrowed seat stays valid until {until}, and counts against the borrow limit until then"
     )))
-}
-
-fn count_checkout(head: &Head, seat_type: &str, result: &'static str, reason: &'static str) {
-    if !head.dry_run {
-        counter!(metrics::SEAT_CHECKOUTS, "product" => seat_type.to_owned(), "result" => result, "reason" => reason)
-            .increment(1);
-    }
-}
-
-/// Counts a failed checkout. Only existing seat types get their own series, because clients can send any name.
-fn count_denied(head: &Head, state: &State, seat_type: Option<&Name>, error: &ApiError) {
-    let (result, reason) = match error {
-        ApiError::Refused(
-            Refusal::NoSeatLeft { .. } | Refusal::ConcurrentUsers { .. } | Refusal::ReadingStale { .. },
-        ) => ("denied", "no_seats"),
-        ApiError::Refused(Refusal::NoWorkersLeft { .. }) => ("denied", "no_workers"),
-        ApiError::Refused(Refusal::SeatTypeExpired { .. }) => ("denied", "expired"),
-        ApiError::Refused(Refusal::NoSuchSeatType { .. }) => ("denied", "unknown_product"),
-        ApiError::Refused(_) => ("denied", "rules"),
-        ApiError::Unavailable(_) | ApiError::TooLate { .. } => ("error", "no_quorum"),
-        _other => ("error", "other"),
-    };
-
-    let types = &state.seats.types;
-    let seat_type = match seat_type {
-        Some(seat_type) => types.get(seat_type).map(|kind| &kind.name),
-        // A checkout that names no type is counted under the first type by name.
-        None => types.get_min().map(|(name, _)| name),
-    };
-    count_checkout(head, seat_type.map_or("unknown", |name| name), result, reason);
 }
