@@ -82,6 +82,20 @@ jobs:
           for url in 127.0.0.1:9090/-/ready 127.0.0.1:9093/-/ready 127.0.0.1:3000/api/health; do
             curl --fail --silent --show-error --retry 30 --retry-delay 2 --retry-all-errors "http://$url"
           done
+      - name: Fetch a dashboard, and run a query through Grafana
+        shell: bash
+        run: |
+          grafana() { curl --fail-with-body --silent --show-error "http://127.0.0.1:3000/api/$1" "${@:2}"; }
+          query='{"from": "now-5m", "to": "now", "queries": [
+            {"refId": "A", "datasource": {"uid": "prometheus"}, "instant": true, "expr": "sum(quartermaster_raft_has_leader)"}]}'
+          # Provisioning and the first scrapes take a moment.
+          for _ in {1..30}; do
+            grafana dashboards/uid/quartermaster-licenses | jq --exit-status '.dashboard.panels | length > 0' &&
+              grafana ds/query --json "$query" | jq --exit-status '.results.A.frames[0].data.values[1] == [3]' &&
+              exit 0
+            sleep 4
+          done
+          exit 1
       - if: failure()
         run: docker compose logs --tail 100
 

@@ -170,6 +170,8 @@ def field_config(panel: Panel) -> Json:
     elif panel.kind == "table":
         # Labels stay text, also those that look like numbers.
         defaults["unit"] = "string"
+        # With the default of 150 pixels, the last column, which has the value, would be out of view on a laptop.
+        defaults["custom"] = {"minWidth": 50}
         value = {"unit": panel.unit, "displayName": next(iter(panel.query)), "custom.cellOptions": {"type": "color-text"}}
         properties = [{"id": name, "value": setting} for name, setting in value.items()]
         overrides.append({"matcher": {"id": "byType", "options": "number"}, "properties": properties})

@@ -100,8 +100,17 @@ def expiry_test(panel: Json) -> Json:
     }
 
 
+def licensed_use_tests(panel: Json) -> Iterator[Json]:
+    """Yields tests that an absent use is shown as unknown, and an absent limit as infinite."""
+    query = boards.filled(panel["targets"][0]["expr"])
+    for values, used, limit in (({"licensed_limit": "24"}, "unknown", "24"), ({"licensed_in_use": "23"}, "23", "Inf")):
+        check = {"expr": f"count by (used) (({query}) == {limit})", "exp_samples": [{"labels": f'{{used="{used}"}}', "value": 1}]}
+        yield {"name": panel["title"], "interval": "1m", "input_series": leader_series(values, 1), "promql_expr_test": [check]}
+
+
 def mistakes(panels: list[Json]) -> list[str]:
     (daily_peak,) = (panel for panel in panels if panel["title"] == "Daily peak")
     tests = [daily_peak_test(daily_peak, offset) for offset in BROWSER_OFFSETS_MINUTES]
     tests += [expiry_test(panel) for panel in panels if is_about_expiry(panel)]
+    tests += [test for panel in panels if panel["title"] == "Licensed use" for test in licensed_use_tests(panel)]
     return [mistake for panel in panels for mistake in unit_mistakes(panel)] + promtool({"tests": tests})

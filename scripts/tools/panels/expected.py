@@ -15,11 +15,13 @@ from panels.scenario import AVAILABLE
 MAX_TIME_DIFFERENCE_SECONDS = 30
 """The API and Prometheus are not asked at the same moment."""
 DAY_SECONDS = 86_400
+DOWN = 2
+"""The value that the panel "Leader" shows as "down"."""
 
 NOT_IN_THE_API = {
     *("Firing alerts", "Current usage rate", "Change from last week", "Usage reports by outcome", "Refused reports"),
     *("How long seats are held", "Denials per five minutes, by reason", "Ended sessions by reason"),
-    *("Leader changes per day", "Time since the last quorum", "Committed, not applied", "Write latency", "Writes by outcome"),
+    *("Leader changes per day", "Committed, not applied", "Write latency", "Writes by outcome"),
     *("Clock skew", "Log sync p99", "Apply p99", "Disk full in", "Databases", "Age of the newest checkpoint", "Memory", "CPU"),
     *("Certificates expire in", "Free disk space", "Requests", "Error rate", "Response time p99", "Authentication failures"),
 }
@@ -31,6 +33,7 @@ ROW_LABELS = {
     "Warnings left before a violation": "{{pool}}",
     "Licenses expire in": "{{label}}",
     "Monitored licenses expire in": "{{label}}",
+    "Licensed use": "{{licensed}}: {{used}}",
     "Versions": "{{version}}",
 }
 """The labels that identify a row of each table. Other panels have a legend."""
@@ -108,8 +111,11 @@ def seat_panels(node: Member) -> dict[str, Series]:
     with_workers = {name: one for name, one in types.items() if one["workers"] and "binding" not in one}
     unavailable = {name: 1 - one["available"] / one["count"] for name, one in known.items()}
     counts = {"used": "in use", "available": "available", "waiting": "queued", "count": "limit"}
+    licensed = {f"native seats {name}: {one['used']}": one["count"] for name, one in types.items() if "binding" not in one}
+    licensed |= {f"native workers {name}: {one['used_workers']}": one["workers"] for name, one in with_workers.items()}
 
     return {
+        "Licensed use": licensed,
         "Unavailable seats": dict.fromkeys(types, math.nan) | unavailable,
         "Time with no available seats": {name: float(one["available"] == 0) for name, one in known.items()},
         "In use, queued and licensed": fields(types, counts),
@@ -137,7 +143,8 @@ def all_panels(node: Member) -> dict[str, Series]:
     return panels | {
         "Accepting writes": {"writes": float(has_leader)},
         "Node failures tolerated": {"nodes": max(len(running) - len(status["members"]) // 2 - 1, 0)},
-        "Leader": {member.name: float(member.id == status["leader"]) for member in running.values()},
+        "Leader": {one.name: float(one.id == status["leader"]) if one.id in running else DOWN for one in node.cluster.members},
+        "Time since the last quorum": {one.name: 0 if has_leader else Between(1, math.inf) for one in running.values()},
         "Versions": Counter(member.get("version") for member in status["members"] if member["id"] in running),
         "Age of the last backup": {"age": seconds_from_now(status["backups"]["last_good"]["ended"])},
     }
