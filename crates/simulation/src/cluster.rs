@@ -43,7 +43,7 @@ pub struct Message {
 /// A cluster in UTC that trusts the issuer of [`world::license`].
 pub struct Cluster {
     pub replica: Arc<InMemory>,
-    context: Arc<Context>,
+    pub context: Arc<Context>,
     admin_token: String,
     now_ms: AtomicU64,
     is_up: AtomicBool,
@@ -146,10 +146,18 @@ impl Cluster {
 
     /// Sends a request of the administrator, such as `GET pools?limit=1`, and panics unless it succeeds.
     pub async fn ask(&self, line: &str, body: Value) -> Value {
+        self.ask_with_reason(line, body, None).await
+    }
+
+    /// Like [`Cluster::ask`], with a reason for the journal.
+    pub async fn ask_with_reason(&self, line: &str, body: Value, reason: Option<&str>) -> Value {
         let (method, target) = line.split_once(' ').expect("a method and a path");
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let mut headers = HeaderMap::new();
         headers.insert("authorization", format!("Bearer {}", self.admin_token).parse().expect("a header"));
+        if let Some(reason) = reason {
+            headers.insert("quartermaster-reason", reason.parse().expect("a header"));
+        }
         let message = Message {
             method: method.parse().expect("a method"),
             path: format!("/api/v1/{path}"),
