@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_client::types::{Key, Page, Seat, Slave, TokenKind};
+use quartermaster_client::types::{Key, License, Page, Seat, Slave, TokenKind};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::slave::spelling::{canonical, is_uuid};
 
@@ -75,22 +75,20 @@ pub(super) async fn slave(client: &Client, name: String) -> Result<String, Failu
     Ok(slaves(client, vec![name]).await?.concat())
 }
 
-/// Returns the ID of the installed license with this label or ID prefix, or else with this display name.
+/// Returns the ID of the only license with this label or ID prefix, or else with this display name.
 pub(super) async fn license(client: &Client, name: String) -> Result<String, Failure> {
     let digits = name.to_lowercase();
     if digits.len() == LICENSE_DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return Ok(digits);
     }
 
-    let (mut matching, others): (Vec<_>, Vec<_>) = client
-        .licenses()
-        .await?
-        .into_iter()
-        .partition(|license| license.id.starts_with(&digits) || license.label == name);
-    if matching.is_empty() {
-        matching.extend(others.into_iter().filter(|license| license.display_name() == name));
-    }
-    unique_id("license", &name, matching.into_iter().map(|license| license.id).collect())
+    let licenses = client.licenses().await?;
+    let ids = |is_match: &dyn Fn(&License) -> bool| {
+        Vec::from_iter(licenses.iter().filter(|license| is_match(license)).map(|license| license.id.clone()))
+    };
+    let labelled = ids(&|license| license.id.starts_with(&digits) || license.label == name);
+    let named = ids(&|license| license.id.starts_with(&digits) || license.display_name() == name);
+    unique_id("license", &name, if labelled.len() == 1 || named.is_empty() { labelled } else { named })
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {

@@ -161,9 +161,11 @@ impl Overview {
 
     fn text(&self, is_healthy: bool, attention: &[AttentionItem], lists_all: bool) -> String {
         let mut lines = summary(&self.cluster, is_healthy);
-        for Stack { id, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
+        for Stack { id, active, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
             let percent = used_bytes / (quota_bytes / 100).max(1);
-            lines.push(("Stack", format!("{id}: {} today ({percent} %)", used_of(*used_bytes, *quota_bytes))));
+            let share = if *quota_bytes > 0 { format!(" ({percent} %)") } else { String::new() };
+            let group = if *active { "" } else { ", in a group that is not active" };
+            lines.push(("Stack", format!("{id}: {} today{share}{group}", used_of(*used_bytes, *quota_bytes))));
         }
         if let Some(rows) = &self.license_use {
             lines.extend(use_lines(&rows.items, lists_all));

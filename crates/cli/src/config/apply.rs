@@ -90,7 +90,11 @@ impl Apply {
         let client = context.client.connect()?;
         warnings::slave_names(&client, &inputs::slave_names(&wanted).cloned().collect::<Vec<_>>()).await;
         crate::account::oidc::warn_about(&client, oidc::rules(&wanted), oidc::links(&wanted)).await;
-        let plan = self.plan(&client, wanted).await.map_err(|error| match error {
+
+        // Planning tries out new licenses. If they are then installed, the node's warnings would appear twice.
+        let only_plans = self.check || context.client.is_dry_run();
+        let planning = if only_plans { client.clone() } else { client.clone().with_warnings(|_| {}) };
+        let plan = self.plan(&planning, wanted).await.map_err(|error| match error {
             PlanError::File(fault) => locate(fault).hint("nothing was changed"),
             PlanError::Cluster(failure) => failure,
         })?;

@@ -12,6 +12,7 @@ use headroom::HeadroomArgs;
 use history::{Changes, History};
 use quartermaster_client::types::UsageHours;
 use quartermaster_client::{Report, ReportResult, Request, Row};
+use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::quantity;
 use serde::Serialize;
@@ -35,6 +36,8 @@ Examples:
   quartermaster usage hours
   quartermaster usage changes --by sourcetype";
 
+/// The levels that a license can limit.
+const LICENSED_LEVELS: [&str; 5] = ["shards", "ram_shards", "flash_shards", "nodes", "resource_units"];
 /// Maximum number of reports per request.
 const MAX_REPORTS_PER_REQUEST: usize = 1_000;
 /// Maximum number of results that are formatted at once. Each table row takes two kilobytes until it is printed.
@@ -167,6 +170,9 @@ impl ReportArgs {
     fn report(self) -> Result<Report, Failure> {
         let mut levels = BTreeMap::new();
         for (name, count) in self.level {
+            if !LICENSED_LEVELS.contains(&&*name) && feature_of(&name).is_none() {
+                warnings::warn(&format!("no license limits `{name}`; expected one of {}", LICENSED_LEVELS.join(", ")));
+            }
             if levels.insert(name.clone(), count).is_some() {
                 return Err(Failure::usage(format!("level {name} is specified more than once")));
             }

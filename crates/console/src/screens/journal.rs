@@ -58,7 +58,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     // starts at the journal's end, for which `u64::MAX` stands.
     let before = list.param(visit, "after").parse().unwrap_or(u64::MAX);
     let url = list.filtered(visit, Url::api("journal").with("brief", true).with("describe", true));
-    let results = match search(visit, &url, before).await {
+    let is_search = ["search", "object"].into_iter().any(|name| !list.param(visit, name).is_empty());
+    let results = match search(visit, &url, before, is_search).await {
         Ok(results) => results,
         Err(problem) => return Ok(page.problem(problem).section(Section::new("").blocks(list.form(visit)))),
     };
@@ -76,25 +77,31 @@ struct SearchResult {
     rows: Vec<Vec<Cell>>,
     /// The earliest record that was searched; 1 at the start of the journal.
     position: u64,
-    /// True if the first request neither filled the page nor reached the start.
+    /// True if a request neither filled the page nor reached the start.
     is_long: bool,
 }
 
 /// Searches until the page is full, the journal ends, or the time is up. One request scans only a limited number of
 /// records, and on a busy cluster none of them may match.
-async fn search(visit: &Visit, url: &Url, before: u64) -> Result<SearchResult> {
+async fn search(visit: &Visit, url: &Url, before: u64, is_search: bool) -> Result<SearchResult> {
     let started = Instant::now();
     let mut results = SearchResult { rows: Vec::new(), position: before, is_long: false };
     loop {
-        let request = url.clone().with("before", results.position).with("limit", ROWS - results.rows.len());
-        let page: JournalPage = visit.api.get(request).await?;
+        let limit = ROWS - results.rows.len();
+        let mut page: JournalPage =
+            visit.api.get(url.clone().with("before", results.position).with("limit", limit)).await?;
+        let has_stopped_early = page.records.len() < limit;
+        // The cluster's own extensions of leases are hidden like heartbeats, unless the user searches for something.
+        if visit.param("bulk") != "true" && !is_search {
+            page.records.retain(|record| !extends_seats(record));
+        }
         results.rows.extend(rows(visit, &page));
         results.position = page.previous.unwrap_or(1);
         if results.rows.len() >= ROWS || results.position <= 1 {
             return Ok(results);
         }
 
-        results.is_long = true;
+        results.is_long |= has_stopped_early;
         let time_limit = if results.rows.is_empty() { MAX_SEARCH_TIME } else { MAX_FILL_TIME };
         if started.elapsed() >= time_limit {
             return Ok(results);
@@ -118,12 +125,7 @@ async fn extent(visit: &Visit, position: u64) -> String {
 
 /// Returns a row for each record of a page of the journal, newest first.
 pub(super) fn rows(visit: &Visit, page: &JournalPage) -> Vec<Vec<Cell>> {
-    let mut records: Vec<&JournalRecord> = page.records.iter().rev().collect();
-    if visit.param("bulk") != "true" {
-        // Every outage takes several such records, and they all read the same.
-        records.dedup_by(|older, newer| extends_seats(older) && extends_seats(newer));
-    }
-    records.into_iter().map(|record| row(visit, page, record)).collect()
+    page.records.iter().rev().map(|record| row(visit, page, record)).collect()
 }
 
 fn extends_seats(record: &JournalRecord) -> bool {

@@ -21,7 +21,10 @@ pub(super) async fn by_vendor(visit: &Visit) -> Result<Option<Section>> {
 
     let tiles = rows.chunk_by(|one, other| one.vendor == other.vendor).filter_map(|rows| {
         let row = rows.iter().min_by_key(|row| Reverse(fullness(row)))?;
-        let page = visit.page("license").with("name", row.licenses.first()?);
+        let page = match &row.licenses[..] {
+            [id] => visit.page("license").with("name", id),
+            _ => visit.page("licenses"),
+        };
         Some((product(row.vendor.as_deref()?)?, tile(row).link(page)))
     });
     Ok(Some(Section::new("Licenses in use").block(Block::tiles(tiles))))

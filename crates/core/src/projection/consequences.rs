@@ -1,7 +1,7 @@
 //! What a change of licenses takes away, and where it will not work as its buyer expects.
 //!
 //! Everything is found by comparing the states before and after the change, so it does not matter which command makes
-//! it. A change that only adds something has no consequences in this sense.
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,8 +12,8 @@ use super::allowance::Allowance;
 use super::changes::{self, Change, Value};
 use super::expiry::{LOCKOUT, Loss};
 use super::license_name::{display_name, name_and_id};
-use super::licensed_use::{self, Grantors, LicensedUse, valid_licenses};
-use crate::domain::account::license::locks_out;
+use super::licensed_use::{self, Grantors, LicensedUse, main_allowances, valid_licenses};
+use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of};
 use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};
 use crate::domain::name::{Name, Set};
@@ -31,16 +31,24 @@ pub enum Consequence<'a> {
     Lockout,
     /// A license that has not expired is removed.
     Removed(&'a License),
+    /// Such a license is removed, and its terms do not allow adding it again.
+    RemovedForGood(&'a License),
     /// A license that has not expired loses the trust in its key.
     Untrusted(&'a License),
+    /// This new license expires before one that it replaces.
+    EarlierExpiry(&'a License),
     /// Elasticsearch gets a license type with fewer features.
     Edition { before: &'a License, after: &'a License },
     /// A limit drops. `used` is `None` if nobody reports the use.
     Limit { loss: Loss<'a>, used: Option<u64> },
+    /// A limit rises, but stays below its use.
+    StillExceeded(LicensedUse<'a>),
+    /// The number of accounts that are tolerated beyond the licensed ones drops.
+    SoftAccounts { before: u64, after: u64 },
     /// These features are no longer licensed.
     Features(Vec<&'a str>),
-    /// The slaves that no pool lists are counted in this pool of another stack, or in none.
-    Unlisted(Option<&'a Pool>),
+    /// The slaves that no pool lists are counted in this pool of another stack, with this quota, or in none.
+    Unlisted(Option<(&'a Pool, u64)>),
     /// A new license adds to this group, which is not the active one.
     InactiveGroup(&'a str),
     /// This stack becomes restricted to certain sourcetypes, which does not send their usage to it.
@@ -63,8 +71,10 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> 
         all.push(Consequence::Lockout);
     }
     all.extend(changes.iter().filter_map(|change| lost_license(before, change)));
+    all.extend(earlier_expiry(before, after));
     all.extend(lower_edition(before, after));
     all.extend(lowered_limits(before, after));
+    all.extend(fewer_soft_accounts(before, after));
     all.extend(ended_features(&changes));
     all.extend(unlisted_slaves(before, after));
     all.extend(inactive_groups(before, after));
@@ -94,10 +104,22 @@ fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequenc
     }
 
     match change.after {
+        None if license.account_grant().is_some_and(|grant| grant.hard_delete) => {
+            Some(Consequence::RemovedForGood(license))
+        }
         None => Some(Consequence::Removed(license)),
         Some(Value::LicenseStatus(LicenseStatus::Untrusted)) => Some(Consequence::Untrusted(license)),
         Some(_) => None,
     }
+}
+
+fn earlier_expiry<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
+    let new = valid_licenses(after).find(|new| !before.licensing.licenses.contains_key(&new.id))?;
+    let mut replaced = valid_licenses(before).filter(|old| !after.licensing.licenses.contains_key(&old.id));
+    let lasted_longer = |old: &License| {
+        !is_fallback(old) && old.expires > new.expires && !main_allowances(old).is_disjoint(&main_allowances(new))
+    };
+    replaced.any(lasted_longer).then_some(Consequence::EarlierExpiry(new))
 }
 
 fn lower_edition<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
@@ -106,7 +128,7 @@ fn lower_edition<'a>(before: &'a State, after: &'a State) -> Option<Consequence<
     (new_rank < old_rank).then_some(Consequence::Edition { before: old, after: new })
 }
 
-/// Returns the limits that drop, first those that fall below their use.
+/// Returns the limits that drop, first those that fall below their use, and then those that rise too little.
 fn lowered_limits<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
     let [old, new]: [BTreeMap<Allowance<'a>, LicensedUse<'a>>; 2] =
         [before, after].map(|state| licensed_use::all(state).map(|row| (row.allowance, row)).collect());
@@ -122,20 +144,39 @@ fn lowered_limits<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a
         (None, _) => u64::MAX,
     };
 
+    // Switching to a group with more volume, as from a trial, is no loss, although its stacks have other names.
+    let [old_volume, new_volume] = [&old, &new].map(|rows| {
+        let quotas = rows.values().filter(|row| matches!(row.allowance, Allowance::Quota(_)));
+        quotas.filter_map(|row| row.limit).fold(0, u64::saturating_add)
+    });
+    let has_larger_group = before.licensing.active_group != after.licensing.active_group && new_volume >= old_volume;
+    let mut allowances: BTreeSet<_> = old.keys().chain(new.keys()).copied().collect();
+    allowances.retain(|allowance| !(has_larger_group && matches!(allowance, Allowance::Quota(_))));
+
     let mut losses = Vec::new();
-    for allowance in old.keys().chain(new.keys()).copied().collect::<BTreeSet<_>>() {
+    let mut too_small = Vec::new();
+    for allowance in allowances {
         let old_row = old.get(&allowance);
         let new_row = new.get(&allowance);
         let loss = Loss { allowance, before: limit_of(old_row, allowance), after: limit_of(new_row, allowance) };
         let used = new_row.or(old_row).and_then(|row| row.used);
+        let is_exceeded = used > Some(loss.after);
 
         // A first license introduces limits, which take nothing away if they cover the use.
-        if loss.after < loss.before && (old_row.is_some() || used > Some(loss.after)) {
+        if loss.after < loss.before && (old_row.is_some() || is_exceeded) {
             losses.push((loss, used));
+        } else if loss.after > loss.before && is_exceeded {
+            too_small.extend(new_row.copied().map(Consequence::StillExceeded));
         }
     }
     losses.sort_by_key(|(loss, used)| *used <= Some(loss.after));
-    losses.into_iter().map(|(loss, used)| Consequence::Limit { loss, used }).collect()
+    losses.into_iter().map(|(loss, used)| Consequence::Limit { loss, used }).chain(too_small).collect()
+}
+
+fn fewer_soft_accounts<'a>(before: &State, after: &State) -> Option<Consequence<'a>> {
+    let (old, new) = accounts::seats(before).zip(accounts::seats(after))?;
+    let [before, after] = [old, new].map(|seats| seats.total - seats.hard);
+    (after < before && new.total < old.total).then_some(Consequence::SoftAccounts { before, after })
 }
 
 fn ended_features<'a>(changes: &[Change<'a>]) -> Option<Consequence<'a>> {
@@ -147,7 +188,8 @@ fn ended_features<'a>(changes: &[Change<'a>]) -> Option<Consequence<'a>> {
 fn unlisted_slaves<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
     let old = pool_for_all(before)?;
     let new = pool_for_all(after);
-    new.is_none_or(|new| new.stack != old.stack).then_some(Consequence::Unlisted(new))
+    let with_quota = |pool| (pool, pool::effective_quota(after, pool, &pool::sized_sums(after)));
+    new.is_none_or(|new| new.stack != old.stack).then(|| Consequence::Unlisted(new.map(with_quota)))
 }
 
 fn inactive_groups<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = Consequence<'a>> {
@@ -189,6 +231,12 @@ impl fmt::Display for Consequence<'_> {
                 name_and_id(license)
             ),
             Consequence::Removed(license) => write!(f, "this change removes license {}", name_and_id(license)),
+            Consequence::RemovedForGood(license) => {
+                write!(f, "license {} can never be added again, because it has hardDelete", name_and_id(license))
+            }
+            Consequence::EarlierExpiry(license) => {
+                write!(f, "the new license expires at {}, which is earlier than the one that it replaces", license.expires)
+            }
             Consequence::Untrusted(license) => write!(f, "license {} becomes invalid", name_and_id(license)),
             Consequence::Edition { before, after } => {
                 write!(f, "the edition drops from {} to {}, which has fewer features", display_name(before), after.kind)
@@ -202,13 +250,15 @@ impl fmt::Display for Consequence<'_> {
                     None => f.write_str(", and their use is unknown"),
                 }
             }
+            Consequence::StillExceeded(row) => write!(f, "the use still exceeds the limit: {}", row.text()),
+            Consequence::SoftAccounts { before, after } => write!(f, "softSeats drop from {before} to {after}"),
             Consequence::Features(names) => {
                 let (named, rest) = names.split_at(names.len().min(MAX_NAMED_FEATURES));
                 write!(f, "these features end: {}", named.join(", "))?;
                 if rest.is_empty() { Ok(()) } else { write!(f, " and {} more", rest.len()) }
             }
-            Consequence::Unlisted(Some(Pool { name, stack, .. })) => {
-                write!(f, "the slaves that no pool lists move to stack {stack}, into pool {name}")
+            Consequence::Unlisted(Some((Pool { name, stack, .. }, quota))) => {
+                write!(f, "the slaves that no pool lists move to stack {stack}, into pool {name} with {}", exact(*quota))
             }
             Consequence::Unlisted(None) => f.write_str(
                 "the slaves that no pool lists no longer count against any quota; to count them, give a pool the slave `*`",

@@ -36,7 +36,8 @@ async fn all_views_agree_at_each_step_of_each_format() {
         check("downgrade", Some(3), 3).await;
 
         let warnings = site.replace(&smaller, format, claims(format, 2, TOMORROW)).await.warnings;
-        assert!(warnings[0].replace(" bytes", "").ends_with("from 3 to 2, below the 3 in use"), "{warnings:?}");
+        assert!(warnings[0].starts_with("the new license expires at 2026-11-23"), "{warnings:?}");
+        assert!(warnings[1].replace(" bytes", "").ends_with("from 3 to 2, below the 3 in use"), "{warnings:?}");
         check("excess", Some(3), 2).await;
 
         // Only accounts last that long. Levels lapse, leases end, and bytes count for a day.

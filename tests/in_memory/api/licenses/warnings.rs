@@ -54,7 +54,7 @@ async fn warnings_are_bounded_and_reveal_no_pool_to_a_mere_installer() {
     assert_eq!(found[6..], ["this change has 37 more such effects"]);
 
     let (response, _) = site.send("buyer", &request, &document).await;
-    assert_eq!((response.status.as_u16(), warnings(&response).len()), (200, 0));
+    assert_eq!(warnings(&response), ["this change affects limits or pools; the details need the `view` permission"]);
 }
 
 #[tokio::test]
@@ -64,7 +64,7 @@ async fn a_stack_that_takes_the_unlisted_slaves_is_named_then_and_after_its_expi
     assert_eq!(site.install(Native, json!({"quota": "1GB", "stack": "metrics"})).await.warnings, [""; 0]);
     assert_eq!(
         site.install(Native, json!({"quota": "1GB", "stack": "audit", "expires": TOMORROW})).await.warnings,
-        ["the slaves that no pool lists move to stack audit, into pool auto_generated_pool_audit"]
+        ["the slaves that no pool lists move to stack audit, into pool auto_generated_pool_audit with 1 GB"]
     );
 
     let items = async || site.attention("unlisted_without_quota", "text").await;
@@ -120,6 +120,40 @@ async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn the_second_part_of_a_renewal_and_a_later_addition_take_nothing_away() {
+    let site = Site::new().await;
+    let seats = json!([{"type": "review", "count": 5}]);
+    site.install(Native, json!({"quota": "100GB", "seats": seats, "expires": TOMORROW})).await;
+
+    let volume = site.install(Native, json!({"quota": "100GB", "starts": "2026-11-24", "expires": "2027-01-31"})).await;
+    assert_eq!(volume.warnings, ["from 2026-11-24 00:00, seats of review drop from 5 to 0"]);
+    assert_eq!(site.install(Native, json!({"seats": seats, "starts": "2026-11-24"})).await.warnings, [""; 0]);
+
+    let later = site.install(Native, json!({"quota": "10GB", "starts": "2027-06-01"})).await;
+    assert_eq!(later.warnings, [""; 0]);
+    let (response, _) = site.send("admin", &format!("DELETE /api/v1/licenses/{}", later.id), "").await;
+    assert_eq!(
+        warnings(&response)[0],
+        "from 2027-06-01 00:00, the quota of stack enterprise drops from 10 GB to 0 bytes"
+    );
+}
+
+#[tokio::test]
+async fn a_renewal_that_is_too_small_and_the_special_terms_of_accounts_are_named() {
+    let site = Site::new().await;
+    site.install(Redis, claims(Redis, 48, TOMORROW)).await;
+    site.estate.run_until(3 * DAY);
+    site.report_levels(json!({"shards": 23})).await;
+    let found = site.install(Redis, claims(Redis, 4, LATER)).await.warnings;
+    assert_eq!(found, ["the use still exceeds the limit: 23 of 4 shards"]);
+
+    let old = site.install(Immuta, json!({"seats": 10, "softSeats": 5, "hardDelete": true})).await;
+    let found = site.replace(&old, Immuta, json!({"seats": 10})).await.warnings;
+    assert!(found[0].contains("can never be added again"), "{found:?}");
+    assert_eq!(found[1..], ["softSeats drop from 5 to 0"]);
+}
+
+#[tokio::test]
 async fn a_license_after_a_fallback_to_free_says_how_to_use_it() {
     let site = Site::new().await;
     let old = site.install(Splunk, claims(Splunk, 1 << 40, LATER)).await;
@@ -134,7 +168,7 @@ async fn a_license_after_a_fallback_to_free_says_how_to_use_it() {
     assert_eq!(site.attention("stack_over_quota", "command").await, ["quartermaster group activate Enterprise"]);
 
     let found = warnings(&site.send("admin", "POST /api/v1/groups/Enterprise/activate", "").await.0);
-    assert!(found.iter().any(|text| text.ends_with("give a pool the slave `*`")), "{found:?}");
+    assert!(matches!(&found[..], [text] if text.ends_with("give a pool the slave `*`")), "{found:?}");
 }
 
 #[tokio::test]

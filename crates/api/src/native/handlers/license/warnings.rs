@@ -34,8 +34,13 @@ pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
 
     let mut room = MAX_WARNING_BYTES;
     let mut omitted = 0;
+    let mut is_incomplete = false;
     for (prefix, mut all) in periods {
-        all.retain(|consequence| is_shown(call, consequence));
+        all.retain(|consequence| !is_requested(call, consequence));
+        if !call.caller().may(Right::View) {
+            is_incomplete |= !all.iter().all(is_about_license);
+            all.retain(is_about_license);
+        }
         for kind in all.chunk_by(|one, other| discriminant(one) == discriminant(other)) {
             omitted += kind.len();
             for text in kind.iter().take(MAX_PER_KIND).map(|consequence| format!("{prefix}{consequence}")) {
@@ -50,17 +55,20 @@ pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
     if omitted > 0 {
         response = response.with_warning(&format!("this change has {}", counted(omitted as u64, "more such effect")));
     }
+    if is_incomplete {
+        response = response.with_warning("this change affects limits or pools; the details need the `view` permission");
+    }
     response
 }
 
-fn is_shown(call: &Call, consequence: &Consequence<'_>) -> bool {
-    match consequence {
-        // It is no surprise that a license goes away if the request names it.
-        Consequence::Removed(license) => {
-            !call.path_params.iter().flat_map(|ids| ids.split(',')).any(|id| from_hex(id) == Some(license.id))
-        }
-        Consequence::Lockout | Consequence::Untrusted(_) | Consequence::Edition { .. } => true,
-        // The others reveal quotas, pools or usage.
-        _ => call.caller().may(Right::View),
-    }
+/// Returns true for the removal of a license that the request names, which is no surprise.
+fn is_requested(call: &Call, consequence: &Consequence<'_>) -> bool {
+    let Consequence::Removed(license) = consequence else { return false };
+    call.path_params.iter().flat_map(|ids| ids.split(',')).any(|id| from_hex(id) == Some(license.id))
+}
+
+/// Returns true for the consequences that reveal no quota, pool or usage.
+const fn is_about_license(consequence: &Consequence<'_>) -> bool {
+    use Consequence::{EarlierExpiry, Edition, Lockout, Removed, RemovedForGood, Untrusted};
+    matches!(consequence, Lockout | Removed(_) | RemovedForGood(_) | Untrusted(_) | EarlierExpiry(_) | Edition { .. })
 }
