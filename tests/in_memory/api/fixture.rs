@@ -19,7 +19,6 @@ use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
 use quartermaster_replica::Replica;
 use quartermaster_replica::in_memory::InMemory;
-use quartermaster_server::http::{ServerState, limits, metrics_endpoint};
 use tokio::time::Instant;
 
 /// The administrator's password.
@@ -126,15 +125,6 @@ impl Cluster {
             }
         };
         (response, String::from_utf8(bytes).expect("is text"))
-    }
-
-    /// Returns the node's metrics.
-    pub(crate) async fn scrape(&self) -> String {
-        let server = ServerState::new(self.context.clone(), None, limits::Limits::default());
-        let raw = Raw { method: Method::GET, path: "/metrics".into(), query: String::new(), headers: HeaderMap::new() };
-        let (head, _) = Head::of(raw, Ipv4Addr::LOCALHOST.into(), Instant::now() + PATIENCE);
-        let Content::Whole(text) = metrics_endpoint::serve(&server, &head).await.body else { panic!("a stream") };
-        String::from_utf8_lossy(&text).into_owned()
     }
 
     /// Sends a request as this user.

@@ -36,6 +36,7 @@ mod renewals;
 mod replay;
 mod resent;
 mod routes;
+mod scrape;
 mod search;
 mod seat_availability;
 mod seat_bindings;
