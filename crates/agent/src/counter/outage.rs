@@ -33,6 +33,8 @@ pub(crate) struct Outage {
     /// The time and the cause of the latest failure. There is none if only the agent was away.
     pub(crate) failure: Option<(u64, String)>,
     pub(crate) watched_ms: u64,
+    /// The number of times that the agent has returned after a pause, and found the counter still failing.
+    pub(crate) pauses: u32,
 }
 
 impl Outage {
@@ -43,6 +45,7 @@ impl Outage {
                 return;
             }
             self.watched_ms = self.watched_ms.saturating_add(step_ms.min(MAX_STEP_MS));
+            self.pauses = self.pauses.saturating_add((step_ms > MAX_STEP_MS).into());
         }
         self.failure = Some((now_ms, cause.to_owned()));
     }
@@ -60,7 +63,9 @@ impl Outage {
         let host_stayed_up = uptime_ms >= Some(now_ms.saturating_sub(self.since_ms).cast_signed());
         // A shipper that has only just started was probably stopped together with the agent.
         let ran_without_agent = now_ms.saturating_sub(resumed_ms) >= MIN_GAP_MS;
-        let is_lost = self.watched_ms >= MIN_GAP_MS || (host_stayed_up && (self.is_reported() || ran_without_agent));
+        // One pause can lie between a shutdown and a boot. More mean that a timer has failed in run after run.
+        let kept_failing = self.watched_ms >= MIN_GAP_MS || self.pauses > 1;
+        let is_lost = kept_failing || (host_stayed_up && (self.is_reported() || ran_without_agent));
         is_lost.then_some(self.since_ms..=resumed_ms)
     }
 }
@@ -68,6 +73,16 @@ impl Outage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_reboot_does_not_hide_what_a_daily_timer_has_lost() {
+        const DAY_MS: u64 = 24 * 3_600_000;
+        let mut outage = Outage::default();
+        for day in 1..=3 {
+            outage.add_failure("connection refused", day * DAY_MS);
+            assert_eq!(outage.gap(4 * DAY_MS, 4 * DAY_MS, Some(60_000)).is_some(), day == 3, "day {day}");
+        }
+    }
 
     #[test]
     fn a_restart_is_a_gap_only_with_evidence() {

@@ -18,7 +18,7 @@ const MAX_IDLE_MS: u64 = 7 * DAY_MS;
 impl Meter {
     /// Seals an empty report for each indexer that has none waiting.
     pub(crate) fn seal_indexers(&mut self, now_ms: u64) -> Result<(), AgentError> {
-        if !self.usage_logs.are_readable {
+        if !self.usage_logs.are_live {
             return Ok(());
         }
 

@@ -31,6 +31,9 @@ use crate::scan::walk::{FoundFile, Walk, walk};
 use crate::spool::origin::Origin;
 use crate::spool::state::{AgentState, LogId, Step};
 
+/// A master writes a summary at midnight even if it is idle, so a log that is unchanged for longer is no sign of life.
+const MAX_UNCHANGED_MS: u64 = 26 * 3_600_000;
+
 /// Lines up to this age can always be assigned to their own day, because the cluster accepts reports for three days
 /// back.
 const RECENT_MS: u64 = 3 * 24 * 3_600_000;
@@ -56,8 +59,8 @@ pub(crate) struct UsageLogs {
     watches: Vec<Watch>,
     /// The problems of the previous pass, so that each is logged only once.
     problems: BTreeMap<PathBuf, String>,
-    /// True if there are watches, and the previous pass could open a log of each.
-    pub(crate) are_readable: bool,
+    /// True if there are watches, and the previous pass could open a recently written log of each.
+    pub(crate) are_live: bool,
 }
 
 /// Returns the key that marks a watch as scanned. It differs from the key of a plain watch on the same path.
@@ -95,10 +98,12 @@ impl UsageLogs {
         let mut reading = Reading::new(state, now_ms, budget);
         let mut present = BTreeSet::new();
         let mut inventory = Inventory::default();
-        let mut opened_watches = BTreeSet::new();
+        let mut live_watches = BTreeSet::new();
         for found in self.ordered(files).into_iter().chain(second_walk) {
             let result = LogFile::open(&found.path).and_then(|file| {
-                opened_watches.insert(found.watch);
+                if found.stamp.modified_ms().saturating_add(MAX_UNCHANGED_MS) >= now_ms {
+                    live_watches.insert(found.watch);
+                }
                 let Some(file) = file else { return Ok(None) };
                 inventory.add(state, &found.path, &file);
                 if reading.is_full() {
@@ -121,7 +126,7 @@ impl UsageLogs {
             }
         }
         self.log_new_problems(problems);
-        self.are_readable = opened_watches.len() == self.watches.len();
+        self.are_live = live_watches.len() == self.watches.len();
         // Lines that seem to be lost may be in a file that cannot be read yet.
         let lost = if unreadable.is_empty() { inventory.lost_lines(state) } else { Vec::new() };
 

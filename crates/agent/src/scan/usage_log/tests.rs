@@ -287,3 +287,20 @@ fn a_log_of_fifty_indexers_equals_its_sums() {
     assert_eq!(fixture.finish(), master.total());
     eprintln!("{minutes} minutes of usage: {:?}", begin.elapsed());
 }
+
+#[test]
+fn a_log_that_is_no_longer_written_keeps_no_indexer_alive() {
+    let mut fixture = fixture(Existing::Count);
+    let mut master = Master::new(1, 1, fixture.now_ms - 10 * MINUTE);
+    fixture.append(LOG, master.minutes(5).as_bytes());
+    fixture.finish();
+
+    for (hours, empty_reports) in [(25, 1), (27, 0)] {
+        let now_ms = crate::machine::now_ms() + hours * 60 * MINUTE;
+        fixture.now_ms = now_ms;
+        fixture.finish();
+        fixture.meter().seal_indexers(now_ms).unwrap();
+        let sealed: usize = fixture.state().others.values().map(|indexer| indexer.sealed.len()).sum();
+        assert_eq!(sealed, empty_reports, "after {hours} hours");
+    }
+}

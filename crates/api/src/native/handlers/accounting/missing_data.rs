@@ -93,6 +93,10 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
             "start its agent, or forget the slave if it is retired",
             &with_name("slave forget", &entry.slave, ""),
         ),
+        MissingReason::Unreadable if entry.path.as_ref().is_some_and(|path| path.starts_with("counter ")) => item.next(
+            "repair the counter or its settings; unless it continues from its old values, this becomes a gap",
+            statement,
+        ),
         MissingReason::Unreadable => item.next("let the agent read it; its usage is then billed", statement),
         MissingReason::Gap | MissingReason::Other => {
             item.next("settle each of these days with `usage adjust`, which can add an estimate", statement)
