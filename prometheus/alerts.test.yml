@@ -42,6 +42,7 @@ tests:
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",license="lic-a",stack="enterprise"}', values: '3600x90' }
       - { series: 'quartermaster_license_expiry_timestamp_seconds{job="quartermaster",cluster="c1",instance="n1",license="renewed",stack="enterprise"}', values: '3600x90' }
       - { series: 'quartermaster_license_covered{job="quartermaster",cluster="c1",instance="n1",license="renewed"}', values: '1x90' }
+      - { series: 'quartermaster_license_name_info{job="quartermaster",cluster="c1",instance="n1",license="lic-a",name="Splunk Logs"}', values: '1x45' }
     alert_rule_test:
       - { eval_time: 30m, alertname: LicenseExpiresSoon }
       - { eval_time: 30m, alertname: LicenseExpired }
@@ -49,7 +50,7 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a expires in 30m 0s, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License Splunk Logs expires in 30m 0s, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired

@@ -63,7 +63,8 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: &expires >-
-            License {{ with printf "quartermaster_license_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q,label!=\"\"}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}
+            License {{ with printf "quartermaster_license_name_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "name" }}{{ else -}}
+            {{ with printf "quartermaster_license_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q,label!=\"\"}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}{{ end }}
             expires in {{ if lt $value 172800.0 }}{{ $value | humanizeDuration }}{{ else }}{{ printf "round(vector(%f / 86400))" $value | query | first | value }} days{{ end }}
           description: &losses >-
             {{ range printf "max by (kind, name) (quartermaster_license_loss{job=%q,cluster=%q,namespace=%q,service=%q,license=%q})" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
@@ -95,7 +96,8 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: >-
-            License {{ with printf "quartermaster_license_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q,label!=\"\"}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}
+            License {{ with printf "quartermaster_license_name_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "name" }}{{ else -}}
+            {{ with printf "quartermaster_license_info{job=%q,cluster=%q,namespace=%q,service=%q,license=%q,label!=\"\"}" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query }}{{ first . | label "label" }}{{ else }}{{ $labels.license }}{{ end }}{{ end }}
             has expired
           description: *losses
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#licenseexpired'
