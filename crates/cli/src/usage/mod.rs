@@ -199,9 +199,11 @@ impl ReportArgs {
 }
 
 fn parse_level(text: &str) -> Result<(String, u64), &'static str> {
-    match text.rsplit_once('=').map(|(name, count)| (name.trim(), count.trim().parse())) {
-        Some((name, Ok(count))) if !name.is_empty() => Ok((name.to_owned(), count)),
-        _ => Err("expected a name and a whole number, such as ram_shards=23"),
+    match text.rsplit_once('=').map(|(name, count)| (name.trim(), count.trim())) {
+        Some((name, count)) if !name.is_empty() && count.bytes().all(|digit| digit.is_ascii_digit()) => {
+            Ok((name.to_owned(), count.parse().map_err(|_invalid| "the count is missing or too large")?))
+        }
+        _ => Err("expected a name and a whole number without a sign, such as ram_shards=23"),
     }
 }
 
