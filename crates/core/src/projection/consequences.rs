@@ -144,7 +144,7 @@ fn lowered_limits<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a
         (None, _) => u64::MAX,
     };
 
-    // Switching to a group with more volume, as from a trial, is no loss, although its stacks have other names.
+    // Activating a group with at least as much volume loses no quota, even though the stacks have different names.
     let [old_volume, new_volume] = [&old, &new].map(|rows| {
         let quotas = rows.values().filter(|row| matches!(row.allowance, Allowance::Quota(_)));
         quotas.filter_map(|row| row.limit).fold(0, u64::saturating_add)
