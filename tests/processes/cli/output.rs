@@ -165,7 +165,9 @@ fn status_and_the_pool_list_show_the_worst_pools_first() {
     }
 
     let text = cluster.run("status").succeeds().stdout();
-    assert_eq!(field(&text, "Urgent"), "pool d is over its quota: 962 B of 100 B today");
+    // The disk of the machine that runs this test may be an even more urgent problem.
+    let first = text.lines().find(|line| line.contains("over its quota")).unwrap();
+    assert_eq!(field(first, "Urgent"), "pool d is over its quota: 962 B of 100 B today");
     assert_eq!(field(&text, "More"), "1 item not shown: see quartermaster status --all");
     cluster.run("status --all").succeeds().prints_to_stdout("more pools over their quota: 1");
 

@@ -56,7 +56,8 @@ pub(crate) fn restart_and_write(cluster: &mut Cluster) {
 /// Waits until `status` is healthy and has these words so many times.
 fn wait_for_status(cluster: &Cluster, words: &str, times: usize) {
     wait_for(words, || {
-        let output = cluster.run("status");
+        // If the machine's disk is nearly full, the warnings about that take three rows of the short list.
+        let output = cluster.run("status --all");
         let fits = output.is_success() && output.stdout().matches(words).count() == times;
         if fits { Ok(()) } else { Err(format!("{output:?}")) }
     });
