@@ -30,7 +30,9 @@ use crate::scan::growth::NewBytes;
 use crate::scan::listings::{Depth, Listings};
 use crate::scan::lookup::is_repetitive;
 use crate::scan::missing::{MissingData, MissingKind, UnreadablePath};
-use crate::scan::names::{base_name, has_archive_name, has_rotated_name, possible_log_paths, unpacked_path};
+use crate::scan::names::{
+    base_name, dated_log_path, has_archive_name, has_rotated_name, possible_log_paths, unpacked_path,
+};
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::Tailer;
 use crate::spool::disk::Disk;
@@ -483,7 +485,8 @@ fn joined_bytes(scan: &ScanResult<'_>, archive: &PendingArchive, work: &Work) ->
     // It is an ordinary rotation if it is named after that very file.
     let name = base_name(archive.source());
     let is_same_log = base_name(first.origin()) == name;
-    let was_live = !has_rotated_name(first.path()) && archive.created_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
+    let has_plain_name = !has_rotated_name(first.path()) && dated_log_path(first.path()).is_none();
+    let was_live = has_plain_name && archive.created_ms.is_none_or(|at_ms| at_ms >= archive.since_ms);
     if is_same_log && was_live || first.path() == unpacked_path(&work.path) {
         return 0;
     }

@@ -18,7 +18,9 @@ use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
-use crate::scan::names::{Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name};
+use crate::scan::names::{
+    Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name, with_date_masked,
+};
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{Directory, FoundFile, Walk};
 use crate::spool::state::{AgentState, FileEntry};
@@ -232,9 +234,13 @@ impl Tailer {
     /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
     fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
         let is_in_subdirectory = place.searched != place.home;
+        let plain_name = unpacked_name(name).unwrap_or(name);
+        let plain_watch = || self.watch_index(&place.home.join(plain_name));
+        let masked = with_date_masked(plain_name).filter(|_| plain_watch().is_some());
+
         // This is the first candidate that a watch would select, but that neither exists nor is in the agent's state.
         let mut fallback = None;
-        for (log_name, naming) in possible_logs(name) {
+        for (log_name, naming) in masked.map(|log| (log, Naming::Usual)).into_iter().chain(possible_logs(name)) {
             // A `Loose` name, such as `app-1.log.gz` for `app.log`, is too weak a match to override the fallback.
             if naming == Naming::Loose && fallback.is_some() {
                 break;
@@ -250,8 +256,7 @@ impl Tailer {
             let log = link.unwrap_or(&target).clone();
             // A program that puts the date into its file's name never writes to the undated path, so the watch may
             // select only the dated name.
-            let plain_path = place.home.join(unpacked_name(name).unwrap_or(name));
-            let dated_watch = || if naming == Naming::Usual { self.watch_index(&plain_path) } else { None };
+            let dated_watch = || if naming == Naming::Usual { plain_watch() } else { None };
             let Some(watch) = self.watch_index(&log).or_else(dated_watch) else { continue };
             // Splunk's license usage logs are parsed elsewhere instead of being measured, so they have no family.
             if self.is_read_elsewhere(&log) || self.watches[watch].excludes(&log) {

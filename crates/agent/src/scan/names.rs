@@ -5,6 +5,8 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::path::{Path, PathBuf};
 
+use jiff::civil::Date;
+
 use crate::config::COMPRESSED_NAMES;
 
 /// Maximum number of words of a name that are looked at.
@@ -13,6 +15,10 @@ const MAX_WORDS: usize = 12;
 const MIN_DATE_DIGITS: usize = 6;
 /// Maximum number of digits in the number of a worker, which may be its process id.
 const MAX_WORKER_DIGITS: usize = 7;
+/// The ways of writing a date that are recognized anywhere in a name, with their lengths.
+const DATE_FORMATS: [(&str, usize); 4] = [("%Y%m%d", 8), ("%Y-%m-%d", 10), ("%Y_%m_%d", 10), ("%y%m%d", 6)];
+/// A number that reads as a date in another year is more likely the id of a job or a host.
+const LOG_YEARS: std::ops::Range<i16> = 2020..2100;
 
 /// Returns the names that the original of a copy with this name may have, as `app.log` for `app.log.1`, `app.log~`,
 /// `.app.log.Xa81bc`, `app-20261125.log` and `Copy of app.log`; and the name itself.
@@ -153,7 +159,27 @@ pub(super) fn base_name(path: &Path) -> OsString {
     while let Some(shorter) = names_before_rotation(&name).into_iter().min_by_key(|log| log.len()) {
         name = shorter;
     }
-    name
+    with_date_masked(&name).unwrap_or(name)
+}
+
+/// Replaces a date that is not a rotation suffix, with any time or number after it. This gives `u_exDATE.log` for
+/// `u_ex261231.log`. Such logs have no undated name, so this one stands for all of them.
+pub(super) fn with_date_masked(name: &OsStr) -> Option<OsString> {
+    let bytes = name.as_bytes();
+    let starts_number = |at: usize| bytes[at].is_ascii_digit() && (at == 0 || !bytes[at - 1].is_ascii_digit());
+    let start = (0..bytes.len()).find(|at| starts_number(*at) && starts_with_date(&bytes[*at..]))?;
+
+    let mut runs = bytes[start..].split(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte));
+    let end = start + runs.next()?.iter().rposition(u8::is_ascii_digit)? + 1;
+    let masked = OsString::from_vec([&bytes[..start], b"DATE", &bytes[end..]].concat());
+    names_before_rotation(name).is_empty().then_some(masked)
+}
+
+fn starts_with_date(text: &[u8]) -> bool {
+    DATE_FORMATS.iter().any(|(format, length)| {
+        let date = text.get(..*length).and_then(|text| Date::strptime(format, text).ok());
+        date.is_some_and(|date| LOG_YEARS.contains(&date.year()))
+    })
 }
 
 /// Returns the path that a file has when it is not compressed.
@@ -187,7 +213,8 @@ fn without_counter(name: &[u8]) -> Option<OsString> {
 /// Returns the paths of the logs that a file may have been rotated from, in its directory or the one above.
 pub(super) fn possible_log_paths(path: &Path) -> Vec<PathBuf> {
     let plain = unpacked_path(path);
-    let names = names_before_rotation(plain.file_name().unwrap_or_default());
+    let mut names = names_before_rotation(plain.file_name().unwrap_or_default());
+    names.extend(plain.file_name().and_then(with_date_masked));
     let directories = path.ancestors().skip(1).take(2);
     directories.flat_map(|directory| names.iter().map(|name| directory.join(name))).collect()
 }
@@ -200,7 +227,9 @@ pub(super) fn has_rotated_name(path: &Path) -> bool {
 /// Returns `app.log` for `app-2026-11-25.log`, which may be the file that a program currently writes to.
 pub(super) fn dated_log_path(path: &Path) -> Option<PathBuf> {
     let name = path.file_name()?;
-    let log = names_before_rotation(name).into_iter().min_by_key(|log| log.len())?;
+    let Some(log) = names_before_rotation(name).into_iter().min_by_key(|log| log.len()) else {
+        return with_date_masked(name).map(|log| path.with_file_name(log));
+    };
     let has_inner_date = !name.as_bytes().starts_with(log.as_bytes()) && Naming::of(name, &log) == Naming::Usual;
     has_inner_date.then(|| path.with_file_name(log))
 }
@@ -225,6 +254,21 @@ mod tests {
         ] {
             let found = possible_logs(name.as_ref()).into_iter().find(|(log, _)| log == "app.log");
             assert_eq!(found.map(|(_, naming)| naming), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_date_is_masked_but_an_id_or_an_address_is_not() {
+        for (name, masked) in [
+            ("20261231.log", "DATE.log"),
+            ("u_ex26123123_x.log", "u_exDATE_x.log"),
+            ("2026_12_31.request.log", "DATE.request.log"),
+            ("web2-2026-12-31T10-access.log", "web2-DATE-access.log"),
+        ] {
+            assert_eq!(with_date_masked(name.as_ref()), Some(masked.into()));
+        }
+        for name in ["job100101.log", "job261331.log", "9261231.log", "10.26.12.31-a.log", "app-20261231.log", ""] {
+            assert_eq!(with_date_masked(name.as_ref()), None, "{name}");
         }
     }
 

@@ -59,6 +59,14 @@ impl<'a> Layout<'a> {
         self.0.lines().filter_map(move |line| Some(line.strip_prefix("  ")?.strip_prefix(key)?.trim()))
     }
 
+    /// Returns the text of each cell.
+    fn play(self) -> [String; 6] {
+        std::thread::scope(|scope| {
+            let threads = Schedule::ALL.map(|schedule| scope.spawn(move || Cell::play(self, schedule)));
+            threads.map(|thread| thread.join().expect("a result"))
+        })
+    }
+
     /// Returns true if a release was exact in a column in which the current agent is not, or reports a gap.
     fn is_worse_than_a_release(self, cells: &[String]) -> bool {
         let releases = self.values("0.").map(|row| row.split_whitespace().skip(1));
@@ -177,10 +185,7 @@ fn no_layout_is_counted_worse_than_by_a_release() {
     let mut failures = Vec::new();
     for paragraph in paragraphs.iter_mut().filter(|text| !text.starts_with('#') && text.contains(&filter)) {
         let layout = Layout(paragraph.split("\n  now ").next().unwrap());
-        let cells = std::thread::scope(|scope| {
-            let threads = Schedule::ALL.map(|schedule| scope.spawn(move || Cell::play(layout, schedule)));
-            threads.map(|thread| thread.join().unwrap())
-        });
+        let cells = layout.play();
         let row = cells.each_ref().map(|cell| format!("{cell:13}")).concat();
         let actual = format!("{}\n  now      {}", layout.0, row.trim_end());
 
@@ -197,4 +202,32 @@ fn no_layout_is_counted_worse_than_by_a_release() {
         fs::write(path, paragraphs.join("\n\n") + "\n").unwrap();
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn the_place_of_the_date_in_a_name_changes_no_result() {
+    let paragraphs = include_str!("table.txt").split("\n\n");
+    let dated: Vec<&str> =
+        paragraphs.filter(|text| text.contains("write app-{day}") || text.contains("db-{day}")).collect();
+    assert!(dated.len() >= 10);
+
+    for paragraph in dated {
+        let expected: Vec<&str> = Layout(paragraph).values("now").flat_map(str::split_whitespace).collect();
+        for prefix in ["", "u_ex"] {
+            let renamed = paragraph.replace("app-", prefix).replace("db-", prefix);
+            assert_eq!(Layout(&renamed).play()[..], expected, "{renamed}");
+        }
+    }
+}
+
+#[test]
+fn logs_whose_ids_look_like_dates_are_counted_exactly() {
+    for night in [
+        "write job261101.log 2; pack job261101.log %.{day}.gz; rm job261101.log",
+        "write job261101.log 2; shift job261101.log.#.gz 14; mv job261101.log %.1; gzip job261101.log.1",
+        "rm *.gz; pack job261101.log %.gz",
+    ] {
+        let text = format!("  watch *.log\n  night {night}\n  always write job261101.log; write job261102.log");
+        assert_eq!(Layout(&text).play(), [EXACT; 6], "{text}");
+    }
 }
