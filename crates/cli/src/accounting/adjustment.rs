@@ -83,7 +83,8 @@ impl Adjust {
         }
 
         let summary = match (replaced.as_deref(), bytes) {
-            (Some([]), 0) => "there was no adjustment to remove".to_owned(),
+            (Some([]), 0) if self.undo => "there was no adjustment to remove".to_owned(),
+            (Some([]), 0) => "the usage stays as it was reported".to_owned(),
             (Some([]), _) => "set the adjustment".to_owned(),
             (Some([old, ..]), 0) => format!("removed the adjustment of {} ({})", old.change(), plain(&old.reason)),
             (Some([old, ..]), _) => format!("replaced the adjustment of {} ({})", old.change(), plain(&old.reason)),
