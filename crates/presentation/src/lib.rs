@@ -8,6 +8,7 @@ pub mod build_info;
 pub mod convert;
 pub mod credentials;
 pub mod csv;
+pub mod explanation;
 pub mod fields;
 pub mod health;
 pub mod refusal_messages;

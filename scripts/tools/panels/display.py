@@ -100,6 +100,19 @@ def expiry_test(panel: Json) -> Json:
     }
 
 
+def license_name_tests(panel: Json) -> Iterator[Json]:
+    """Yields tests that a license is shown with its display name, or with its label if the leader exports none."""
+    query = boards.filled(panel["targets"][0]["expr"])
+    expiry = leader_series({"license_expiry_timestamp_seconds": "1"}, days=1)
+    leader = boards.DEMO | {"instance": "n1"}
+    label = {"series": series("quartermaster_license_info", leader | {"label": "Acme"}), "values": "1"}
+    name = {"series": series("quartermaster_license_name_info", leader | {"name": "Splunk Acme"}), "values": "1"}
+
+    for exported, shown in (([label], "Acme"), ([label, name], "Splunk Acme")):
+        check = {"expr": f"count by (label) ({query})", "exp_samples": [{"labels": f'{{label="{shown}"}}', "value": 1}]}
+        yield {"name": panel["title"], "interval": "1m", "input_series": expiry + exported, "promql_expr_test": [check]}
+
+
 def licensed_use_tests(panel: Json) -> Iterator[Json]:
     """Yields tests that an absent use is shown as unknown, and an absent limit as infinite."""
     query = boards.filled(panel["targets"][0]["expr"])
@@ -113,4 +126,5 @@ def mistakes(panels: list[Json]) -> list[str]:
     tests = [daily_peak_test(daily_peak, offset) for offset in BROWSER_OFFSETS_MINUTES]
     tests += [expiry_test(panel) for panel in panels if is_about_expiry(panel)]
     tests += [test for panel in panels if panel["title"] == "Licensed use" for test in licensed_use_tests(panel)]
+    tests += [test for panel in panels if panel["title"] == "Licenses expire in" for test in license_name_tests(panel)]
     return [mistake for panel in panels for mistake in unit_mistakes(panel)] + promtool({"tests": tests})

@@ -13,6 +13,7 @@ use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text, hex};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
 use quartermaster_presentation::credentials;
@@ -39,7 +40,9 @@ impl NewLicense {
 
     pub(super) fn step(&self) -> Step {
         let name = if self.license.label.is_empty() { &self.file } else { &*self.license.label };
-        Step::new(Action::Create, Kind::Licenses, name, self.request())
+        // Without a label, the file's name says more than the id or the product would.
+        let display_name = (!self.license.label.is_empty()).then(|| display_name(&self.license));
+        Step { display_name, ..Step::new(Action::Create, Kind::Licenses, name, self.request()) }
     }
 }
 

@@ -44,6 +44,9 @@ pub(super) struct Step {
     pub(super) action: Action,
     pub(super) kind: Kind,
     pub(super) name: String,
+    /// What tables and messages show instead of `name`.
+    #[serde(skip)]
+    pub(super) display_name: Option<String>,
     pub(super) changes: Vec<Change>,
     #[serde(skip)]
     pub(super) request: Request,
@@ -85,7 +88,7 @@ impl Step {
     }
 
     pub(super) fn new(action: Action, kind: Kind, name: &str, request: Request) -> Step {
-        Step { action, kind, name: name.to_owned(), changes: Vec::new(), request }
+        Step { action, kind, name: name.to_owned(), display_name: None, changes: Vec::new(), request }
     }
 
     /// Returns a short description, such as `delete pools web`.
@@ -99,7 +102,7 @@ impl Step {
         [
             print::format_cell(self.action, print::Kind::Plain),
             print::format_cell(self.kind, print::Kind::Plain),
-            plain(&self.name),
+            plain(self.display_name.as_ref().unwrap_or(&self.name)),
             changes.join("; "),
         ]
     }

@@ -2,6 +2,7 @@
 
 use quartermaster_client::types::{Explanation, JournalRecord};
 use quartermaster_client::{Client, Request};
+use quartermaster_presentation::explanation::with_display_names;
 use quartermaster_presentation::fields::{name, pointer};
 use quartermaster_presentation::refusal_messages::for_people;
 use serde_json::Value;
@@ -52,7 +53,7 @@ fn text(explanation: &Explanation) -> String {
 
     let mut text = section("Numbers", &explanation.numbers.iter().map(number_line).collect::<String>());
     for (name, rows) in &explanation.then {
-        text += &section(&format!("At that time: {}", heading(name)), &table(rows));
+        text += &section(&format!("At that time: {}", heading(name)), &table(&with_display_names(rows)));
     }
     text += &section("It would have succeeded", &paragraph(&explanation.would_pass_if));
     text + &section("Since then", &paragraph(&explanation.since))

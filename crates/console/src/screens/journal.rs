@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use quartermaster_core::domain::command::CommandKind;
+use quartermaster_presentation::explanation::with_display_names;
 use quartermaster_presentation::refusal_messages::for_people;
 use quartermaster_types::api::{Event, Explanation, JournalPage, JournalRecord, Origin, TokenKind};
 use serde_json::{Value, json};
@@ -259,7 +260,7 @@ fn explanation_sections(visit: &Visit, explanation: &Explanation) -> Vec<Section
     }
 
     for (name, rows) in &explanation.then {
-        let table = Table::of_objects(&visit.clock, rows);
+        let table = Table::of_objects(&visit.clock, &with_display_names(rows));
         sections.push(Section::new(&format!("{} at that time", words(name))).block(table.or("None.")));
     }
     sections

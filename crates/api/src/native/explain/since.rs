@@ -41,7 +41,7 @@ pub(super) struct LaterSearch<'a> {
     /// The seats whose end is reported: the record's own seat, or else those that caused the refusal. This is cleared
     /// when the first of them ends.
     holders: BTreeMap<u64, Arc<Session>>,
-    /// The labels of the licenses that are subjects, or that provide a subject's seats or quota.
+    /// The display names of the licenses that are subjects, or that provide a subject's seats or quota.
     licenses: BTreeMap<LicenseId, Name>,
     /// The pools of the stacks among the subjects.
     pools: BTreeSet<Name>,

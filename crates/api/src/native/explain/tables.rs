@@ -11,6 +11,7 @@ use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::seat::{Session, queue};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::license_name::display_name;
 use quartermaster_core::projection::pools;
 use serde_json::{Value, json};
 
@@ -144,6 +145,7 @@ pub(super) fn license(license: &License, state: &State) -> Value {
     json!({
         "license": hex(&license.id), "label": license.label, "state": standing(license.status(state, state.now)),
         "gives": list(volumes.chain(seats).chain(accounts).chain(levels)), "expires": license.expires.unless_never(),
+        "display_name": display_name(license),
     })
 }
 
