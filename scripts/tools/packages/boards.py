@@ -112,7 +112,8 @@ def expanded(query: str) -> str:
 
 def filled(query: str, cluster: dict[str, str] = DEMO) -> str:
     values = SAMPLES | {f"${label}": cluster.get(label, "") for label in IDENTITY}
-    return re.sub(r"\$\w+", lambda found: values[found[0]], expanded(query))
+    # `$1` belongs to `label_replace`, and is not a variable.
+    return re.sub(r"\$(?!\d)\w+", lambda found: values[found[0]], expanded(query))
 
 
 def queries(panel: Panel) -> dict[str, str]:
