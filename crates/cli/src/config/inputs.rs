@@ -40,8 +40,9 @@ impl NewLicense {
 
     pub(super) fn step(&self) -> Step {
         let name = if self.license.label.is_empty() { &self.file } else { &*self.license.label };
-        // Without a label, the file's name says more than the id or the product would.
-        let display_name = (!self.license.label.is_empty()).then(|| display_name(&self.license));
+        // Without a label or a product, the file's name says more than the id would.
+        let id = hex(&self.license.id);
+        let display_name = Some(display_name(&self.license)).filter(|shown| !id.starts_with(shown));
         Step { display_name, ..Step::new(Action::Create, Kind::Licenses, name, self.request()) }
     }
 }
