@@ -14,12 +14,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
+use jiff::civil::Date;
+
 use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
 use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
 use crate::scan::names::{
-    Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name, with_date_masked,
+    DatedName, Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name,
 };
 use crate::scan::tailer::{Tailer, is_new};
 use crate::scan::walk::{Directory, FoundFile, Walk};
@@ -27,6 +29,8 @@ use crate::spool::state::{AgentState, FileEntry};
 
 /// One of this many scans looks for a growing file such as `app.1.log`, although its directory has not changed.
 const WORKER_SEARCH_EVERY: u64 = 12;
+/// In every time zone, a day ends within this time after it has begun in UTC.
+const MAX_DAY_END_MS: u64 = 36 * 3_600_000;
 
 /// A file whose name suggests that it was rotated from a log.
 #[derive(Debug)]
@@ -200,7 +204,8 @@ impl Tailer {
         let names: BTreeSet<OsString> = entries.map(|entry| entry.file_name()).collect();
 
         for name in &names {
-            let Some(Owner { log, target, watch, naming }) = self.owner(place, logs, name, &names) else { continue };
+            let owner = self.dated_owner(place, logs, name).or_else(|| self.owner(place, logs, name, &names));
+            let Some(Owner { log, target, watch, naming }) = owner else { continue };
             let path = place.searched.join(name);
             let unpacked = unpacked_name(name);
             let plain_path = place.searched.join(unpacked.unwrap_or(name));
@@ -231,16 +236,36 @@ impl Tailer {
         }
     }
 
+    /// Returns the log of a file with a [`DatedName`]. Such a name may be no more than a date, so the log of another day
+    /// must be known in the same directory. A day that ended before the previous scan cannot have been missed. If
+    /// its log is unknown, its archive is therefore a copy, or has been compressed again.
+    fn dated_owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr) -> Option<Owner> {
+        if place.searched != place.home {
+            return None;
+        }
+        let plain_name = unpacked_name(name).unwrap_or(name);
+        let dated = DatedName::parse(plain_name)?;
+        let log = place.home.join(dated.log);
+
+        let start_ms = u64::try_from(dated.date.duration_since(Date::constant(1970, 1, 1)).as_millis()).ok()?;
+        let is_old = start_ms + MAX_DAY_END_MS < self.history.family_read_ms(&log)?;
+        let plain_path = place.home.join(plain_name);
+        let has_neighbor = || logs.named_like(&log).iter().any(|other| other.parent() == Some(place.home));
+        let belongs_to_log = logs.is_known(&plain_path) || !is_old && has_neighbor();
+        if !belongs_to_log {
+            return None;
+        }
+
+        let watch = self.watch_index(&plain_path)?;
+        Some(Owner { target: log.clone(), log, watch, naming: Naming::Usual })
+    }
+
     /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
     fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
         let is_in_subdirectory = place.searched != place.home;
-        let plain_name = unpacked_name(name).unwrap_or(name);
-        let plain_watch = || self.watch_index(&place.home.join(plain_name));
-        let masked = with_date_masked(plain_name).filter(|_| plain_watch().is_some());
-
         // This is the first candidate that a watch would select, but that neither exists nor is in the agent's state.
         let mut fallback = None;
-        for (log_name, naming) in masked.map(|log| (log, Naming::Usual)).into_iter().chain(possible_logs(name)) {
+        for (log_name, naming) in possible_logs(name) {
             // A `Loose` name, such as `app-1.log.gz` for `app.log`, is too weak a match to override the fallback.
             if naming == Naming::Loose && fallback.is_some() {
                 break;
@@ -256,7 +281,8 @@ impl Tailer {
             let log = link.unwrap_or(&target).clone();
             // A program that puts the date into its file's name never writes to the undated path, so the watch may
             // select only the dated name.
-            let dated_watch = || if naming == Naming::Usual { plain_watch() } else { None };
+            let plain_path = place.home.join(unpacked_name(name).unwrap_or(name));
+            let dated_watch = || if naming == Naming::Usual { self.watch_index(&plain_path) } else { None };
             let Some(watch) = self.watch_index(&log).or_else(dated_watch) else { continue };
             // Splunk's license usage logs are parsed elsewhere instead of being measured, so they have no family.
             if self.is_read_elsewhere(&log) || self.watches[watch].excludes(&log) {

@@ -159,27 +159,35 @@ pub(super) fn base_name(path: &Path) -> OsString {
     while let Some(shorter) = names_before_rotation(&name).into_iter().min_by_key(|log| log.len()) {
         name = shorter;
     }
-    with_date_masked(&name).unwrap_or(name)
+    DatedName::parse(&name).map_or(name, |dated| dated.log)
 }
 
-/// Replaces a date that is not a rotation suffix, with any time or number after it. This gives `u_exDATE.log` for
-/// `u_ex261231.log`. Such logs have no undated name, so this one stands for all of them.
-pub(super) fn with_date_masked(name: &OsStr) -> Option<OsString> {
-    let bytes = name.as_bytes();
-    let starts_number = |at: usize| bytes[at].is_ascii_digit() && (at == 0 || !bytes[at - 1].is_ascii_digit());
-    let start = (0..bytes.len()).find(|at| starts_number(*at) && starts_with_date(&bytes[*at..]))?;
-
-    let mut runs = bytes[start..].split(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte));
-    let end = start + runs.next()?.iter().rposition(u8::is_ascii_digit)? + 1;
-    let masked = OsString::from_vec([&bytes[..start], b"DATE", &bytes[end..]].concat());
-    names_before_rotation(name).is_empty().then_some(masked)
+/// A name whose date is not a rotation suffix, such as `u_ex261231.log`.
+pub(super) struct DatedName {
+    pub(super) date: Date,
+    /// The name that stands for the logs of all days, such as `u_exDATE.log`. No file has it.
+    pub(super) log: OsString,
 }
 
-fn starts_with_date(text: &[u8]) -> bool {
-    DATE_FORMATS.iter().any(|(format, length)| {
-        let date = text.get(..*length).and_then(|text| Date::strptime(format, text).ok());
-        date.is_some_and(|date| LOG_YEARS.contains(&date.year()))
-    })
+impl DatedName {
+    pub(super) fn parse(name: &OsStr) -> Option<DatedName> {
+        let bytes = name.as_bytes();
+        let starts_number = |at: &usize| bytes[*at].is_ascii_digit() && (*at == 0 || !bytes[at - 1].is_ascii_digit());
+        let mut starts = (0..bytes.len()).filter(starts_number);
+        let (start, date) = starts.find_map(|at| Some((at, leading_date(&bytes[at..])?)))?;
+
+        // A time or a number after the date is replaced with it.
+        let mut runs = bytes[start..].split(|byte| !byte.is_ascii_digit() && !b".-_T:".contains(byte));
+        let end = start + runs.next()?.iter().rposition(u8::is_ascii_digit)? + 1;
+        let log = OsString::from_vec([&bytes[..start], b"DATE", &bytes[end..]].concat());
+        names_before_rotation(name).is_empty().then_some(DatedName { date, log })
+    }
+}
+
+fn leading_date(text: &[u8]) -> Option<Date> {
+    let mut dates =
+        DATE_FORMATS.iter().filter_map(|(format, length)| Date::strptime(format, text.get(..*length)?).ok());
+    dates.find(|date| LOG_YEARS.contains(&date.year()))
 }
 
 /// Returns the path that a file has when it is not compressed.
@@ -214,7 +222,7 @@ fn without_counter(name: &[u8]) -> Option<OsString> {
 pub(super) fn possible_log_paths(path: &Path) -> Vec<PathBuf> {
     let plain = unpacked_path(path);
     let mut names = names_before_rotation(plain.file_name().unwrap_or_default());
-    names.extend(plain.file_name().and_then(with_date_masked));
+    names.extend(plain.file_name().and_then(DatedName::parse).map(|dated| dated.log));
     let directories = path.ancestors().skip(1).take(2);
     directories.flat_map(|directory| names.iter().map(|name| directory.join(name))).collect()
 }
@@ -228,7 +236,7 @@ pub(super) fn has_rotated_name(path: &Path) -> bool {
 pub(super) fn dated_log_path(path: &Path) -> Option<PathBuf> {
     let name = path.file_name()?;
     let Some(log) = names_before_rotation(name).into_iter().min_by_key(|log| log.len()) else {
-        return with_date_masked(name).map(|log| path.with_file_name(log));
+        return DatedName::parse(name).map(|dated| path.with_file_name(dated.log));
     };
     let has_inner_date = !name.as_bytes().starts_with(log.as_bytes()) && Naming::of(name, &log) == Naming::Usual;
     has_inner_date.then(|| path.with_file_name(log))
@@ -258,17 +266,18 @@ mod tests {
     }
 
     #[test]
-    fn a_date_is_masked_but_an_id_or_an_address_is_not() {
-        for (name, masked) in [
+    fn a_date_is_recognized_but_an_id_or_an_address_is_not() {
+        for (name, log) in [
             ("20261231.log", "DATE.log"),
             ("u_ex26123123_x.log", "u_exDATE_x.log"),
             ("2026_12_31.request.log", "DATE.request.log"),
             ("web2-2026-12-31T10-access.log", "web2-DATE-access.log"),
         ] {
-            assert_eq!(with_date_masked(name.as_ref()), Some(masked.into()));
+            let dated = DatedName::parse(name.as_ref()).unwrap();
+            assert_eq!((dated.date, dated.log), (Date::constant(2026, 12, 31), log.into()));
         }
         for name in ["job100101.log", "job261331.log", "9261231.log", "10.26.12.31-a.log", "app-20261231.log", ""] {
-            assert_eq!(with_date_masked(name.as_ref()), None, "{name}");
+            assert!(DatedName::parse(name.as_ref()).is_none(), "{name}");
         }
     }
 

@@ -33,7 +33,7 @@ use crate::scan::contents::MIN_COMPARED_BYTES;
 use crate::scan::families::{Family, Logs, Member};
 use crate::scan::history::{CLOCK_MARGIN_MS, MAX_UNNOTICED_MS};
 use crate::scan::lookup::is_repetitive;
-use crate::scan::names::{Naming, Series, dated_log_path, has_archive_name, unpacked_path};
+use crate::scan::names::{DatedName, Naming, Series, dated_log_path, has_archive_name, unpacked_path};
 use crate::scan::periods::archive_periods;
 use crate::scan::result::ScanResult;
 use crate::scan::tailer::{Tailer, is_new};
@@ -80,6 +80,8 @@ struct Rotation<'a> {
     is_counted_log: bool,
     /// The archive that holds the previous log in another form.
     converted: Option<FileId>,
+    /// The paths with a [`DatedName`] at which content was counted.
+    counted_days: BTreeSet<&'a Path>,
 }
 
 impl Tailer {
@@ -184,7 +186,9 @@ impl Tailer {
         logs: &Logs<'logs>,
         since_ms: u64,
     ) -> Rotation<'a> {
-        let previous = previous_log(family, &logs.entries(&family.log));
+        let entries = logs.entries(&family.log);
+        let counted_paths = entries.iter().filter(|(_, file)| !file.is_empty()).map(|&(_, file)| file.path());
+        let previous = previous_log(family, &entries);
         let fate = previous.map_or(Fate::Unknown, |previous| self.fate(family, previous, since_ms));
 
         let is_live = |id: FileId| family.live.as_ref().is_some_and(|live| live.id == id);
@@ -201,6 +205,7 @@ impl Tailer {
                 || self.is_named_after_log(family, logs, since_ms, was_away)
                 || continues_any_log(scan, family, since_ms),
             converted: None,
+            counted_days: counted_paths.filter(|path| path.file_name().and_then(DatedName::parse).is_some()).collect(),
             open_stamp: open.and_then(|file| Some(Stamp::from_metadata(&file.metadata().ok()?))),
         }
     }
@@ -293,6 +298,9 @@ impl Tailer {
             let from_ms = if was_log { log_read_ms.max(since_ms) } else { period.from_ms };
             // A program that writes straight to `app-2026-11-25.log` has no `app.log`, so the dated name is reported.
             let is_dated = family.live.is_none() && self.watch_index(&unpacked_path(&member.path)).is_some();
+            // A day's log may have been edited before it was gzipped, which does not make its content new.
+            let is_counted_day = rotation.counted_days.contains(unpacked_path(&member.path).as_path());
+            let role = if is_counted_day && matches!(role, Role::Later | Role::Unknown) { Role::Earlier } else { role };
             self.archives.push(PendingArchive {
                 file: member.id,
                 created_ms: member.stamp.created_ms(),

@@ -231,3 +231,24 @@ fn logs_whose_ids_look_like_dates_are_counted_exactly() {
         assert_eq!(Layout(&text).play(), [EXACT; 6], "{text}");
     }
 }
+
+#[test]
+fn other_archives_beside_dated_logs_are_neither_usage_nor_a_gap() {
+    for arrival in ["pack ../x 20250101.log.gz", "zip ../x 20250101.log.zip", "pack ../x other/{day}.log.gz"] {
+        let night = format!("gzip {{day-1}}.log; empty ../x; other ../x distinct; {arrival}");
+        for watch in [".", "*.log"] {
+            let text = format!("  watch {watch}\n  night {night}\n  always write {{day}}.log");
+            assert_eq!(Layout(&text).play(), [EXACT; 6], "{text}");
+        }
+    }
+}
+
+#[test]
+fn dated_logs_that_are_edited_and_gzipped_count_once() {
+    let text = "  watch *.log
+  night edit {day-1}01.log x.tmp; mv x.tmp {day-1}01.log; edit {day-1}23.log x.tmp; mv x.tmp {day-1}23.log; gzip *.log
+  always write {day}{hour}.log";
+    for schedule in [Schedule::Running, Schedule::EachStep, Schedule::Evening] {
+        assert_eq!(Cell::play(Layout(text), schedule), EXACT, "{schedule:?}");
+    }
+}
