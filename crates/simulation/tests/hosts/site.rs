@@ -205,6 +205,9 @@ impl Site {
         for host in &self.hosts {
             self.runtime.block_on(async { host.path.deliver_late_requests() });
         }
+
+        // Slaves expire at the end of a day, so a new one can be gone before any agent runs again.
+        self.known_slaves.extend(self.cluster.state().slaves.values().map(|slave| slave.id.to_string()));
         while self.cluster.now_ms() < end_ms {
             self.cluster.advance_to(end_ms.min(self.cluster.now_ms() + DAY_MS));
         }
