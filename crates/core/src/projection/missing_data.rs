@@ -177,16 +177,21 @@ fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>
 /// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first.
 fn long_silences(state: &State) -> Vec<(Moment, &str)> {
     let hosts = silent_hosts(state);
+    let stopped = stopped_hosts(state);
     let mut hosts_without_slaves = hosts.clone();
+    hosts_without_slaves.retain(|host, _| stopped.contains(host));
     let mut silences = Vec::new();
     for slave in state.slaves.values() {
         let host = host_of(&slave.id).unwrap_or(&slave.id);
         hosts_without_slaves.remove(host);
 
-        // An idle team sends no reports, so it is only silent if its agent is.
+        // An idle team sends no reports, so it is only silent if its agent is. It is listed even if its host seems to
+        // have been renamed, because a new clone of a dead host looks the same.
         if is_silent(state, slave) {
             silences.push((slave.last_report, slave.id.as_str()));
-        } else if let Some(since) = hosts.get(host) {
+        } else if let Some(since) = hosts.get(host)
+            && (host_of(&slave.id).is_some() || stopped.contains(host))
+        {
             silences.push((slave.last_report.max(*since), slave.id.as_str()));
         }
     }
@@ -195,6 +200,20 @@ fn long_silences(state: &State) -> Vec<(Moment, &str)> {
     silences.retain(|(since, _)| since.plus_ms(MIN_SILENCE_MS) < state.now);
     silences.sort_by_key(|(since, _)| Reverse(*since));
     silences
+}
+
+/// Returns the hosts that have a silent agent, unless that agent has since appeared under a new host name.
+fn stopped_hosts(state: &State) -> BTreeSet<&str> {
+    let agents = state.gates.agents.by_key();
+    let mut appeared = BTreeMap::new();
+    for (key, agent) in agents {
+        let latest = appeared.entry((&key.user, &key.id)).or_insert(agent.first_seen);
+        *latest = agent.first_seen.max(*latest);
+    }
+
+    let is_renamed = |key: &AgentKey, agent: &Agent| appeared[&(&key.user, &key.id)] > agent.last_seen;
+    let stopped = agents.iter().filter(|(key, agent)| agent.is_silent(state) && !is_renamed(key, agent));
+    stopped.map(|(key, _)| key.host.as_str()).collect()
 }
 
 fn silence_shortfall<'a>(state: &State, slave: &'a str, since: Moment, period: Period) -> Option<Shortfall<'a>> {

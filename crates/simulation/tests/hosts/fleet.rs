@@ -310,6 +310,23 @@ fn a_lost_state_directory_is_on_the_statement_once_the_upgrade_is_finalized() {
 }
 
 #[test]
+fn a_renamed_host_with_a_gate_lacks_data_only_once_its_agent_stops() {
+    let mut fleet = Fleet::new(NEWEST_RULES, 0);
+    fleet.install("web-1", true);
+    for name in ["web-2", "web-3"] {
+        fleet.rename(0, name);
+        fleet.write(0, 100);
+        fleet.run(0);
+    }
+    fleet.site.pass(2 * DAY_MS);
+    fleet.check();
+
+    fleet.site.pass(2 * DAY_MS);
+    let missing = fleet.statement()["missing_data"].to_string();
+    assert_eq!(["web-1", "web-2"].map(|name| missing.contains(name)), [true, false], "{missing}");
+}
+
+#[test]
 fn a_rebuilt_host_with_new_logs_has_no_overlap() {
     let mut fleet = Fleet::new(NEWEST_RULES, 0);
     fleet.install("web-1", false);
