@@ -182,16 +182,14 @@ fn long_silences(state: &State) -> Vec<(Moment, &str)> {
     hosts_without_slaves.retain(|host, _| stopped.contains(host));
     let mut silences = Vec::new();
     for slave in state.slaves.values() {
-        let host = host_of(&slave.id).unwrap_or(&slave.id);
-        hosts_without_slaves.remove(host);
+        let team_host = host_of(&slave.id);
+        hosts_without_slaves.remove(team_host.unwrap_or(&slave.id));
 
         // An idle team sends no reports, so it is only silent if its agent is. It is listed even if its host seems to
         // have been renamed, because a new clone of a dead host looks the same.
         if is_silent(state, slave) {
             silences.push((slave.last_report, slave.id.as_str()));
-        } else if let Some(since) = hosts.get(host)
-            && (host_of(&slave.id).is_some() || stopped.contains(host))
-        {
+        } else if let Some(since) = team_host.and_then(|host| hosts.get(host)) {
             silences.push((slave.last_report.max(*since), slave.id.as_str()));
         }
     }

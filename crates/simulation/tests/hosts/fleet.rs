@@ -327,6 +327,17 @@ fn a_renamed_host_with_a_gate_lacks_data_only_once_its_agent_stops() {
 }
 
 #[test]
+fn the_former_slave_of_a_host_with_a_gate_lacks_no_data() {
+    let mut fleet = Fleet::new(NEWEST_RULES, 0);
+    fleet.install("web-1", true);
+    fleet.rename(0, "shop-1");
+    fleet.write(0, 100);
+    fleet.configure_slave(0);
+    fleet.site.pass(2 * DAY_MS);
+    fleet.check();
+}
+
+#[test]
 fn a_rebuilt_host_with_new_logs_has_no_overlap() {
     let mut fleet = Fleet::new(NEWEST_RULES, 0);
     fleet.install("web-1", false);
