@@ -3,7 +3,8 @@
 Usage: seat_jobs.py BINARY [NAME…]
 
 A case is named `SYSTEM: SHAPE: EVENT`, and a NAME selects the cases that contain it. The systems called `portable` have
-neither /proc nor subreapers, like macOS; see seat_jobs.c.
+neither /proc nor subreapers, like macOS; see seat_jobs.c. The events called `reads` count a job's read calls beside
+a crowd of unrelated processes. They run after the others, because the crowd would slow down the portable systems.
 """
 
 import contextlib
@@ -31,6 +32,7 @@ LEASE_MS = 6000
 CONCURRENT_CASES = 24
 TYPES_PER_LICENSE = 32
 NO_SEAT = 75
+UNRELATED_PROCESSES = 400
 
 PROGRAMS = {
     # Runs until the test lets it finish.
@@ -224,6 +226,53 @@ class Job:
             expect_equal(self.read_number("status"), status, "exit code")
 
 
+def expect_few_reads(job: Job, keep_state: Callable[[], object] = lambda: None) -> None:
+    """Checks that no scan reads the unrelated processes. Each scan makes the witness echo a byte, which marks its end."""
+    supervisor = job.processes["supervisor"].pid
+    children = Path(f"/proc/{supervisor}/task/{supervisor}/children").read_text().split()
+    witness = next(int(child) for child in children if Path(f"/proc/{child}/comm").read_text() == "cat\n")
+
+    def count(pid: int, field: str) -> int:
+        return int(dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())[field])
+
+    def wait_for_scans(scans: int) -> None:
+        def has_scanned() -> bool:
+            keep_state()
+            return count(witness, "wchar") >= before + scans
+
+        before = count(witness, "wchar")
+        wait_until("the supervisor scans the job", has_scanned, TIMEOUT_SECONDS, interval=0.2)
+
+    # A change of state may need the list of all processes once.
+    wait_for_scans(2)
+    reads, scans = count(supervisor, "syscr"), count(witness, "wchar")
+    wait_for_scans(2)
+    reads, scans = count(supervisor, "syscr") - reads, count(witness, "wchar") - scans
+    expect(reads < scans * UNRELATED_PROCESSES / 2, f"{scans} scans read no unrelated process, but made {reads} reads")
+
+
+def read_after_ctrl_z(job: Job) -> None:
+    press_ctrl_z(job)
+    expect_few_reads(job)
+
+
+def read_after_sigstop(job: Job) -> None:
+    os.killpg(job.processes["wrapper"].pid, SIGSTOP)
+    job.wait_for_renewals()
+    expect_few_reads(job)
+
+
+def read_while_stopping(job: Job) -> None:
+    job.let_main_finish()
+    job.wait_for_message("outlived the program")
+    expect_few_reads(job)
+
+
+def read_while_paused(job: Job) -> None:
+    rival = pause(job)
+    expect_few_reads(job, lambda: job.call("POST", f"sessions/{rival}/beat", {}))
+
+
 def exit_by_itself(job: Job) -> None:
     job.wait_for_renewals()
     expect_equal(job.differences("running"), {}, "processes that do not run")
@@ -260,8 +309,8 @@ def end_bound_lease(job: Job) -> None:
     expect_equal(job.read_number("status"), 0, "exit code")
 
 
-def suspend(job: Job) -> None:
-    """Freezes the supervisor past its lease, as a closed lid does, while a rival takes the seat."""
+def pause(job: Job) -> int:
+    """Freezes the supervisor past its lease, as a closed lid does, while a rival takes the seat. Returns the rival's id."""
     job.processes["supervisor"].signal(SIGSTOP)
     job.wait_until_seat_is_free()
     rival = job.call("POST", "sessions", {"type": job.seat_type})["seat"]
@@ -272,7 +321,11 @@ def suspend(job: Job) -> None:
         return not (wrong := job.differences("stopped")) or Pending(wrong)
 
     wait_until("the job is paused", is_paused, TIMEOUT_SECONDS, interval=0.3)
-    job.call("DELETE", f"sessions/{rival}")
+    return int(rival)
+
+
+def suspend(job: Job) -> None:
+    job.call("DELETE", f"sessions/{pause(job)}")
     job.wait_until_members_are("running")
     expect_equal([seat["state"] for seat in job.seats()], ["held"], "the job's seats")
 
@@ -361,6 +414,14 @@ VARIANTS = (
     Event("TERM to the group", terminate_group),
     Event("TERM to the wrapper", terminate_wrapper),
 )
+NO_TERMINAL = System("linux without a terminal", is_portable=False, has_terminal=False)
+READ_CASES = (
+    Case(LINUX, DAEMON, Event("reads while running", expect_few_reads)),
+    Case(LINUX, SESSION, Event("reads after Ctrl-Z", read_after_ctrl_z)),
+    Case(NO_TERMINAL, SESSION, Event("reads after SIGSTOP", read_after_sigstop)),
+    Case(LINUX, SESSION, Event("reads while paused", read_while_paused)),
+    Case(LINUX, SCRIPT, Event("reads while stopping", read_while_stopping, lease_ms=10 * LEASE_MS)),
+)
 
 
 def all_cases() -> Iterator[Case]:
@@ -372,6 +433,10 @@ def all_cases() -> Iterator[Case]:
     # Only a subreaper inherits the job from a dead supervisor.
     yield from (Case(LINUX, shape, Event("killed supervisor", kill_supervisor)) for shape in (SESSION, DAEMON))
     yield Case(LINUX, LAUNCHER, Event("TERM to the wrapper", terminate_wrapper))
+
+    # Both files depend on options of the kernel.
+    if Path("/proc/thread-self/children").exists() and Path("/proc/self/io").exists():
+        yield from READ_CASES
 
 
 def install_programs(folder: Path, binary: Path) -> None:
@@ -416,6 +481,25 @@ def check(cluster: Cluster[Member], case: Case, seat_type: str) -> str | None:
     return None
 
 
+def check_all(cluster: Cluster[Member], cases: dict[str, Case]) -> list[str]:
+    with ThreadPoolExecutor(max_workers=CONCURRENT_CASES) as pool:
+        return [text for text in pool.map(lambda name: check(cluster, cases[name], name), cases) if text]
+
+
+@contextlib.contextmanager
+def unrelated_processes() -> Iterator[None]:
+    # They all end when the pipe is closed, even if this program is killed.
+    reader, writer = os.pipe()
+    crowd = [subprocess.Popen(["cat"], stdin=reader) for _ in range(UNRELATED_PROCESSES)]
+    os.close(reader)
+    try:
+        yield
+    finally:
+        os.close(writer)
+        for process in crowd:
+            process.wait()
+
+
 def main(binary: Path, names: list[str]) -> None:
     reset_signals()
     selected = [case for case in all_cases() if not names or any(name in str(case) for name in names)]
@@ -424,8 +508,9 @@ def main(binary: Path, names: list[str]) -> None:
     with temp_dir() as folder, start_cluster(folder, 1, binary=binary) as cluster:
         install_programs(folder, binary)
         install_seat_types(cluster, cases)
-        with ThreadPoolExecutor(max_workers=CONCURRENT_CASES) as pool:
-            failures = [text for text in pool.map(lambda name: check(cluster, cases[name], name), cases) if text]
+        failures = check_all(cluster, {name: case for name, case in cases.items() if case not in READ_CASES})
+        with unrelated_processes():
+            failures += check_all(cluster, {name: case for name, case in cases.items() if case in READ_CASES})
 
     print(*failures, f"{len(cases) - len(failures)} of {len(cases)} cases pass", sep="\n")
     expect(cases and not failures, "there are cases, and all of them pass")

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use quartermaster_testkit::{Command, wait_for};
+use quartermaster_testkit::{Command, Signal, wait_for, wait_for_text};
 use serde_json::json;
 
 use crate::harness::Cluster;
@@ -109,6 +109,33 @@ fn every_run_of_a_requeued_job_is_protected_by_nohup() {
     });
     job.wait().exits(3);
     assert_eq!(fs::read_to_string(cluster.path("runs")).unwrap(), "alive\nalive\n");
+}
+
+#[test]
+fn an_ignored_signal_reaches_the_handler_of_every_run_and_cancels_no_wait() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    read(&cluster, 0);
+    fs::write(cluster.path("job-token"), &cluster.token).unwrap();
+
+    // A shell cannot trap a signal that it has inherited as ignored, so `env` resets it, as a solver would.
+    let solver = "trap 'echo handled >>runs; exit 3' INT; printenv odd-name >>runs; while :; do sleep 0.1; done";
+    let command = Command::new("env").args("--ignore-signal=INT odd-name=ready").arg(BINARY);
+    let command =
+        command.args("seat run sim --wait 1h --requeue-on 3 --max-requeues 1 -- env --default-signal bash -c");
+    let mut job = cluster.with_token("job-token", command.arg(solver)).log_to(cluster.path("errors")).spawn();
+    let text_of = |file: &str| fs::read_to_string(cluster.path(file)).unwrap_or_default();
+
+    wait_for_text("ready", || text_of("runs"));
+    job.signal(Signal::INT);
+    wait_for_text("waiting in the queue", || text_of("errors"));
+    job.signal(Signal::INT);
+
+    read(&cluster, 0);
+    wait_for_text("handled\nready", || text_of("runs"));
+    job.signal(Signal::INT);
+    job.wait().exits(3);
+    assert_eq!(text_of("runs"), "ready\nhandled\nready\nhandled\n");
 }
 
 #[test]

@@ -2,20 +2,33 @@
 
 use std::future::poll_fn;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::task::Poll;
 
-use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::consts::{SIGALRM, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Failure;
 
 /// Signals that cancel the wait for a seat.
 pub(super) const TERMINATING: [i32; 5] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGALRM];
+/// Signals that `seat run` forwards to its program.
+pub(super) const FORWARDED: [i32; 8] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGALRM, SIGUSR1, SIGUSR2, SIGWINCH];
 
-/// Returns those of `signals` that this process does not ignore.
-///
-/// Installing a handler would undo `nohup` or `trap ''`, also for child processes.
+/// Those of [`FORWARDED`] that this process has inherited as ignored, as under `nohup` or `trap ''`. Installing a handler
+/// undoes that, also for later child processes, so this must first be read before any is installed.
+pub(super) static IGNORED: LazyLock<Vec<i32>> = LazyLock::new(|| {
+    let deliverable = deliverable(&FORWARDED);
+    FORWARDED.into_iter().filter(|signal| !deliverable.contains(signal)).collect()
+});
+
+/// Returns those of `signals` that are not in [`IGNORED`].
 pub(super) fn not_ignored(signals: &[i32]) -> Vec<i32> {
+    signals.iter().copied().filter(|signal| !IGNORED.contains(signal)).collect()
+}
+
+/// Returns those of `signals` that this process does not ignore now.
+fn deliverable(signals: &[i32]) -> Vec<i32> {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     match mask {

@@ -6,7 +6,7 @@
 //! The supervisor sleeps until a signal arrives, the seats change, or a scan of the processes is due. After each scan, it
 //! sends the signals that the job's state calls for.
 //!
-//! A *scan* lists the system's processes to find the job's *members*. A job is *paused* with SIGSTOP while a seat is
+//! A *scan* lists the supervisor's descendants to find the job's *members*. A job is *paused* with SIGSTOP while a seat is
 //! being replaced. To *stop* a job means to end it, with SIGTERM and then SIGKILL, whereas `is_stopped` on a process
 //! has the Unix meaning of suspended. Members that outlive the program may *linger* for a while before they are
 //! stopped. *Daemons*, which have their own session and have lost their parent, are not members.
@@ -24,10 +24,10 @@ use super::job_control::{JobControl, Remedy};
 use super::members::{Members, Phase};
 use super::messages::say;
 use super::processes::{self, POLL_INTERVAL, ProcessTable};
-use super::relay::{Event, FORWARDED, ReceivedSignal, Relay};
+use super::relay::{Event, ReceivedSignal, Relay};
 use super::{FAILED, Linger, Outcome, platform};
 use crate::seat::job_seats::{Control, MAX_NOTICE};
-use crate::seat::signals::{Signals, TERMINATING, not_ignored};
+use crate::seat::signals::{FORWARDED, Signals, TERMINATING, not_ignored};
 
 /// A paused program cannot handle a terminating signal, so it is killed if it is still paused after this time.
 const MAX_PAUSE_AFTER_SIGNAL: Duration = Duration::from_secs(3);
@@ -104,7 +104,6 @@ impl Job {
         mut signals: Signals,
         wrapper: Pid,
         linger: Linger,
-        may_requeue: bool,
     ) -> io::Result<Job> {
         let group = processes::group_of(process::getpid());
         let terminating = not_ignored(&TERMINATING);
@@ -116,12 +115,8 @@ impl Job {
         let program = spawn()?;
 
         // From now on, also forward the signals that were inherited as ignored, because the program may install
-        // handlers for them. This is skipped if the program may be started again: a signal that we handle is no longer
-        // inherited as ignored, so the next run would lose the protection of `nohup`.
-        if !may_requeue {
-            // This can only fail for an invalid signal number.
-            drop(signals.add(&FORWARDED));
-        }
+        // handlers for them. This can only fail for an invalid signal number.
+        drop(signals.add(&FORWARDED));
         let relay = Relay::start(signals, group);
         if let Err(error) = process::setpgid(None, None) {
             say(&format!("warning: cannot leave the job's process group: {error}"));
@@ -249,11 +244,24 @@ impl Job {
         self.next_scan = Some(self.changed_at);
     }
 
-    /// Updates the members. Returns all processes except the supervisor's helpers, if they can be listed.
+    /// Updates the members, if possible without reading any unrelated process.
     fn scan(&mut self) -> Option<ProcessTable> {
+        if !platform::adopts_orphans() || !processes::can_list_children() {
+            return self.update_members(processes::list());
+        }
+
+        // The kernel's list of children can skip one while another exits. A member or a daemon that a scan has missed
+        // could be misjudged by the next one, so all known processes are looked up by their ids too.
+        let mut table = processes::list_subtrees(self.members.known().chain([process::getpid().as_raw_pid()]));
+        let for_job_control = self.job_control.child_of_shell().into_iter().chain([self.wrapper.as_raw_pid()]);
+        table.extend(processes::read_all(for_job_control));
+        self.update_members(Some(table))
+    }
+
+    /// Finds the members in `table`, and returns it without the supervisor's helpers.
+    fn update_members(&mut self, mut table: Option<ProcessTable>) -> Option<ProcessTable> {
         let supervisor = process::getpid().as_raw_pid();
         let witness = self.relay.witness_pid();
-        let mut table = processes::list();
         if let Some(table) = &mut table {
             table.retain(|pid, _| Some(*pid) != witness);
             // The supervisor's children in its own group are helpers, such as the shell that writes a message.
@@ -288,8 +296,8 @@ impl Job {
             return false;
         }
 
-        // A scan can miss a process whose parent exits meanwhile, so confirm the result with a second one.
-        self.scan();
+        // A scan can miss a process whose parent exits meanwhile, so confirm the result with the list of all processes.
+        self.update_members(processes::list());
         self.members.running().is_empty()
     }
 
@@ -307,7 +315,9 @@ impl Job {
     /// Continues or ends a job that the terminal has suspended, if no shell is left to do so.
     fn apply_job_control(&mut self, table: &ProcessTable) {
         let Some(group) = self.group else { return };
-        let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), &self.paused) else { return };
+        let Some(remedy) = self.job_control.check(table, group.as_raw_pid(), &self.paused, processes::list) else {
+            return;
+        };
         match remedy {
             Remedy::HangUp => processes::signal_group(group, Signal::HUP),
             Remedy::Continue => {}

@@ -24,11 +24,21 @@ pub(super) enum Remedy {
     Stop,
 }
 
+/// The shell that can continue a group, and its child in that group.
+#[derive(Debug, Clone, Copy)]
+struct Shell {
+    pid: i32,
+    child: i32,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct JobControl {
     /// The terminal's signal that has stopped a child since the last check.
     stop_signal: Option<i32>,
-    waits_for_shell: bool,
+    /// True if the last check found the job stopped.
+    was_stopped: bool,
+    /// The shell that the stopped job had then.
+    shell: Option<Shell>,
 }
 
 impl JobControl {
@@ -41,21 +51,43 @@ impl JobControl {
 
     /// Returns true if the group is stopped, and has a shell. Nothing announces that shell's exit, so it must be polled.
     pub(super) const fn waits_for_shell(&self) -> bool {
-        self.waits_for_shell
+        self.shell.is_some()
     }
 
-    /// Checks the job's process group. The processes in `paused` were stopped by the supervisor, which will continue them.
-    pub(super) fn check(&mut self, table: &ProcessTable, group: i32, paused: &BTreeSet<i32>) -> Option<Remedy> {
-        // Both fields describe the time since the previous check, so they are reset here.
-        let JobControl { stop_signal, waits_for_shell: had_shell } = std::mem::take(self);
+    /// Returns the process that gets another parent when that shell exits.
+    pub(super) fn child_of_shell(&self) -> Option<i32> {
+        self.shell.map(|shell| shell.child)
+    }
+
+    /// Checks the job's process group. `table` has at least the job and [`JobControl::child_of_shell`]. The processes in
+    /// `paused` were stopped by the supervisor, which will continue them.
+    pub(super) fn check(
+        &mut self,
+        table: &ProcessTable,
+        group: i32,
+        paused: &BTreeSet<i32>,
+        list_all: impl FnOnce() -> Option<ProcessTable>,
+    ) -> Option<Remedy> {
         if !table.iter().any(|(pid, process)| process.group == group && process.is_stopped && !paused.contains(pid)) {
+            *self = JobControl::default();
             return None;
         }
-        if has_shell(table, group) {
-            self.waits_for_shell = true;
+
+        // The group may have processes outside the job, so only the list of all processes shows whether it has a shell.
+        // A job can stay stopped for days, so that list is only read after a change.
+        let has_lost_shell =
+            self.shell.is_some_and(|shell| table.get(&shell.child).is_none_or(|child| child.parent != shell.pid));
+        if self.was_stopped && self.stop_signal.is_none() && !has_lost_shell {
             return None;
         }
-        if had_shell {
+
+        let shell = find_shell(&list_all()?, group);
+        let JobControl { stop_signal, shell: former_shell, .. } =
+            std::mem::replace(self, JobControl { stop_signal: None, was_stopped: true, shell });
+        if shell.is_some() {
+            return None;
+        }
+        if former_shell.is_some() {
             return Some(Remedy::HangUp);
         }
 
@@ -65,18 +97,18 @@ impl JobControl {
     }
 }
 
-/// Returns true if the group would not be orphaned without `seat run`.
-fn has_shell(table: &ProcessTable, group: i32) -> bool {
+/// Returns the group's shell, or `None` if the group would be orphaned without `seat run`.
+fn find_shell(table: &ProcessTable, group: i32) -> Option<Shell> {
     let members: Vec<i32> = table.iter().filter(|(_, process)| process.group == group).map(|(pid, _)| *pid).collect();
 
     // Look for a parent in the same session that is not a supervisor. There can be several of those, as under
     // `make -j`, but each descends from a process in the group. So only parents outside that family count.
     let family = processes::subtrees(table, &members);
-    let mut eldest = members.iter().map(|pid| &table[pid]).filter(|member| !family.contains_key(&member.parent));
-    eldest.any(|member| match table.get(&member.parent) {
-        Some(parent) => parent.session == member.session,
+    let parents = members.iter().map(|child| Shell { pid: table[child].parent, child: *child });
+    parents.filter(|shell| !family.contains_key(&shell.pid)).find(|shell| match table.get(&shell.pid) {
+        Some(parent) => parent.session == table[&shell.child].session,
         // `/proc` may hide the shell of another user.
-        None => member.parent > 1,
+        None => shell.pid > 1,
     })
 }
 
@@ -100,10 +132,15 @@ mod tests {
         rows.into_iter().chain(second_job).map(entry).collect()
     }
 
+    fn check(control: &mut JobControl, parent_of_group: i32) -> Option<Remedy> {
+        let table = stopped_jobs(parent_of_group);
+        control.check(&table, GROUP, &BTreeSet::new(), || Some(table.clone()))
+    }
+
     #[test]
     fn a_stopped_group_is_hung_up_once_when_it_loses_its_shell() {
         let mut control = JobControl::default();
-        let remedies = [SHELL, 1, 1].map(|parent| control.check(&stopped_jobs(parent), GROUP, &BTreeSet::new()));
+        let remedies = [SHELL, 1, 1].map(|parent| check(&mut control, parent));
         assert_eq!(remedies, [None, Some(Remedy::HangUp), None]);
     }
 
@@ -112,7 +149,7 @@ mod tests {
         for (signal, expected) in [(SIGSTOP, None), (SIGTSTP, Some(Remedy::Continue)), (SIGTTIN, Some(Remedy::Stop))] {
             let mut control = JobControl::default();
             control.observe(signal);
-            assert_eq!(control.check(&stopped_jobs(1), GROUP, &BTreeSet::new()), expected);
+            assert_eq!(check(&mut control, 1), expected);
         }
     }
 }

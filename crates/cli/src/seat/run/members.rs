@@ -73,6 +73,11 @@ impl Members {
         &self.daemons
     }
 
+    /// Returns the ids of all members and daemons.
+    pub(super) fn known(&self) -> impl Iterator<Item = i32> {
+        self.running.keys().chain(self.daemons.keys()).copied()
+    }
+
     fn classify(&mut self, table: &ProcessTable, phase: Phase) {
         let mut undecided: Vec<i32> = table.keys().copied().filter(|pid| self.is_root(table, *pid)).collect();
         let mut running = ProcessTable::new();

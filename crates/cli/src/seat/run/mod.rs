@@ -46,9 +46,8 @@ use tokio_util::sync::CancellationToken;
 
 use self::input::Input;
 use self::job::Job;
-use self::relay::FORWARDED;
 use super::job_seats::{Control, JobSeats, MAX_CLEANUP_TIME, MAX_NOTICE, OnLoss, Policy, RunError};
-use super::signals::{self, Signals, TERMINATING};
+use super::signals::{self, FORWARDED, IGNORED, Signals, TERMINATING};
 use super::take::SeatOptions;
 use super::vendor::Vendor;
 use crate::{Context, Failure, runtime, warnings};
@@ -256,6 +255,7 @@ impl Run {
         let group = processes::group_of(process::getpid());
 
         let mut seats = self.job_seats(&client, requests.clone());
+        let mut signals_to_ignore: &[i32] = &[];
         loop {
             // Only `take_seats` ends the `select!`. A signal cancels it instead of dropping it, so that it can leave
             // the queue.
@@ -283,9 +283,8 @@ impl Run {
             taken.map_err(|error| nested::explain(error, &context.client, &requests))?;
 
             let input = self.record_input_state();
-            let spawn = || self.spawn(context, &seats.promised());
-            let may_requeue = input.is_some();
-            let job = match Job::start(spawn, signals, wrapper, self.linger, may_requeue) {
+            let spawn = || self.spawn(context, &seats.promised(), signals_to_ignore);
+            let job = match Job::start(spawn, signals, wrapper, self.linger) {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;
@@ -298,6 +297,9 @@ impl Run {
                 ControlFlow::Break(outcome) => return Ok(outcome),
                 ControlFlow::Continue(signals) => signals,
             };
+
+            // This process now handles the ignored signals in order to forward them, so later runs do not inherit them.
+            signals_to_ignore = IGNORED.as_slice();
 
             // The program must start in the wrapper's process group again.
             if let Err(error) = process::setpgid(None, group) {
@@ -320,13 +322,17 @@ impl Run {
     }
 
     /// Starts the program. Like `execvp`, it lets the shell run a script that has no `#!` line.
-    fn spawn(&self, context: &Context, seats: &[&Term]) -> io::Result<Pid> {
+    fn spawn(&self, context: &Context, seats: &[&Term], signals_to_ignore: &[i32]) -> io::Result<Pid> {
         let spawn = |command: &mut Command| {
             command.env_remove(WRAPPER_VARIABLE);
             nested::prepare_environment(command, &self.program, seats);
             command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
             platform::spawn_program(command.envs(variables(seats)))
         };
+        if !signals_to_ignore.is_empty() {
+            return spawn(launcher_that_ignores(signals_to_ignore).args(&self.program));
+        }
+
         match spawn(Command::new(&self.program[0]).args(&self.program[1..])) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
                 spawn(Command::new("/bin/sh").args(["-c", r#"exec "$0" "$@""#]).args(&self.program))
@@ -368,6 +374,18 @@ impl Run {
         job.handle_pending_signals();
         ControlFlow::Break(job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT))))
     }
+}
+
+/// Returns a shell that ignores `signals`, which safe Rust cannot arrange, and then replaces itself with its arguments.
+fn launcher_that_ignores(signals: &[i32]) -> Command {
+    // dash drops variables whose names it does not allow, such as the exported function `module`. Bash passes them on,
+    // and with `-p` it takes no options or startup file from the environment.
+    let (shell, options) = if Path::new("/bin/bash").exists() { ("/bin/bash", "-pc") } else { ("/bin/sh", "-c") };
+    let numbers: Vec<String> = signals.iter().map(i32::to_string).collect();
+
+    let mut command = Command::new(shell);
+    command.arg(options).arg(format!(r#"trap '' {}; exec "$0" "$@""#, numbers.join(" ")));
+    command
 }
 
 /// Returns the environment variables that describe the seats to the program.

@@ -81,7 +81,7 @@ impl Process {
     }
 }
 
-/// Returns all processes, or `None` if they cannot be listed.
+/// Returns all processes, or `None` if they cannot be listed. On a shared host, this is too costly to do periodically.
 pub(super) fn list() -> Option<ProcessTable> {
     if !has_proc() {
         return list_with_ps();
@@ -89,7 +89,35 @@ pub(super) fn list() -> Option<ProcessTable> {
 
     let entries = fs::read_dir("/proc").ok()?.flatten();
     let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    Some(pids.filter_map(|pid| Some((pid, Process::read(pid)?))).collect())
+    Some(read_all(pids))
+}
+
+/// Returns those of these processes that `/proc` shows to be alive.
+pub(super) fn read_all(pids: impl IntoIterator<Item = i32>) -> ProcessTable {
+    pids.into_iter().filter_map(|pid| Some((pid, Process::read(pid)?))).collect()
+}
+
+/// Returns true if [`list_subtrees`] works, which needs a Linux kernel with `CONFIG_PROC_CHILDREN`.
+pub(super) fn can_list_children() -> bool {
+    Path::new(&format!("/proc/self/task/{}/children", std::process::id())).exists()
+}
+
+/// Returns the processes in `roots` and their descendants, without reading any other.
+pub(super) fn list_subtrees(roots: impl Iterator<Item = i32>) -> ProcessTable {
+    let mut unvisited: Vec<i32> = roots.collect();
+    let mut found = BTreeSet::new();
+    while let Some(pid) = unvisited.pop() {
+        if !found.insert(pid) {
+            continue;
+        }
+
+        // A child is listed under the thread that has started it.
+        for thread in fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten() {
+            let children = fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+            unvisited.extend(children.split_ascii_whitespace().filter_map(|child| child.parse::<i32>().ok()));
+        }
+    }
+    read_all(found)
 }
 
 fn has_proc() -> bool {

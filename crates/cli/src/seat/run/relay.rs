@@ -21,14 +21,12 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal};
-use signal_hook::consts::{SIGALRM, SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGWINCH};
+use signal_hook::consts::{SIGCHLD, SIGINT, SIGQUIT};
 use tokio::time::sleep_until;
 
 use super::{platform, processes};
 use crate::seat::signals::Signals;
 
-/// Signals that are forwarded to the program.
-pub(super) const FORWARDED: [i32; 8] = [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGALRM, SIGUSR1, SIGUSR2, SIGWINCH];
 /// Copies of a signal within this time count as one. `timeout` and systemd signal the wrapper first, then the rest.
 const MERGE_WINDOW: Duration = Duration::from_millis(100);
 /// Maximum time between the witness's death and the arrival of the wrapper's copy of the same signal.

@@ -14,10 +14,9 @@ use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 
 use super::members::{Members, Phase};
 use super::processes::POLL_INTERVAL;
-use super::relay::FORWARDED;
 use super::{FAILED, Outcome, WRAPPER_VARIABLE, cannot_supervise, platform, processes};
 use crate::Failure;
-use crate::seat::signals::{cannot_handle, not_ignored};
+use crate::seat::signals::{FORWARDED, cannot_handle, not_ignored};
 
 /// The `si_code` of a signal that was sent by the kernel, such as a terminal's.
 const SI_KERNEL: i32 = 0x80;
