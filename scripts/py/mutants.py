@@ -480,7 +480,7 @@ MUTANTS = [
     Mutant(
         "jobs that wait for a rare type keep the seats of the common one",
         "crates/cli/src/seat/job_seats/waiting.rs",
-        "if position <= 1 || !has_advanced",
+        "if !has_advanced",
         "if position > 0 || !has_advanced",
         [["--test", "jobs", "no_seed_of_a_team"]],
     ),

@@ -2,7 +2,7 @@
 //! each, and fills them in the order of the types' names. While it waits:
 //!
 //! - It returns its *later* seats, whose types sort after the one that it waits for. No cycle of waiting jobs can then form.
-//! - It returns its *earlier* seats too, so that they do not stand idle, unless it is first in the queue.
+//! - It returns its *earlier* seats too, so that they do not stand idle, unless the next free seat is its own.
 //!
 //! It keeps its places, and asks for those seats again once it has the one that it waited for. For example, six jobs need
 //! `sim` and the only `vip`. One runs, the next holds a `sim` while it waits, and the other four hold nothing. When one of
@@ -12,7 +12,7 @@
 //! closer to the front since the last time.
 
 use quartermaster_client::JobEnd;
-use quartermaster_types::api::Seat;
+use quartermaster_types::api::{Seat, WaitReason};
 use tokio::sync::watch;
 
 use super::take::{Wait, give_back};
@@ -26,7 +26,9 @@ const MAX_RETURNS: u32 = 50;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Status {
     Asking,
-    /// It waits at this position, in a cluster that keeps the places of unused seats.
+    /// It gets the next seat that becomes free.
+    Next,
+    /// A free seat would not start it. It waits at this position, in a cluster that keeps the places of unused seats.
     Queued(u64),
     /// It waits in the queue of an older cluster, for a limit, or for the cluster itself.
     Delayed,
@@ -37,10 +39,17 @@ pub(super) enum Status {
 impl Status {
     /// Returns the status of a request that has to wait, with or without a queue entry.
     pub(super) fn waiting_as(entry: Option<&Seat>) -> Status {
-        match entry {
-            Some(Seat { position: Some(position), keeps_places: true, .. }) => Status::Queued(*position),
-            _ => Status::Delayed,
-        }
+        let Some(&Seat { position: Some(position), keeps_places: true, reason, .. }) = entry else {
+            return Status::Delayed;
+        };
+
+        // The position alone is a poor guide, because every job that others pass, as at a limit, can have position 1.
+        let is_next = match reason {
+            Some(WaitReason::InUse | WaitReason::Reservation | WaitReason::NextReading) => true,
+            None | Some(WaitReason::Other) => position <= 1,
+            Some(_) => false,
+        };
+        if is_next { Status::Next } else { Status::Queued(position) }
     }
 }
 
@@ -55,7 +64,7 @@ impl Returns {
     /// Returns true, and counts it, if a job at this position is to return its earlier seats.
     fn admit(&mut self, position: u64) -> bool {
         let has_advanced = self.last_position.is_none_or(|last| position < last);
-        if position <= 1 || !has_advanced || self.count >= MAX_RETURNS {
+        if !has_advanced || self.count >= MAX_RETURNS {
             return false;
         }
 
@@ -116,10 +125,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_position_decides_who_is_next_only_without_a_known_reason() {
+        for (position, reason, expected) in [
+            (1, Some("limit"), Status::Queued(1)),
+            (1, Some("too_large"), Status::Queued(1)),
+            (2, Some("in_use"), Status::Next),
+            (1, Some("of_a_later_release"), Status::Next),
+            (1, None, Status::Next),
+            (2, None, Status::Queued(2)),
+        ] {
+            let entry = serde_json::json!({
+                "seat": 7, "state": "waiting", "type": "vip", "user": "ann", "address": "", "client": "", "workers": 0,
+                "since": "2027-03-01T09:00:00Z", "keeps_places": true, "position": position, "reason": reason,
+            });
+            assert_eq!(Status::waiting_as(Some(&serde_json::from_value(entry).unwrap())), expected, "{reason:?}");
+        }
+    }
+
+    #[test]
     fn earlier_seats_are_returned_again_only_closer_to_the_front() {
         let mut returns = Returns::default();
-        let admitted = [1, 9, 9, 12, 4, 2, 2, 1].map(|position| returns.admit(position));
-        assert_eq!(admitted, [false, true, false, false, true, true, false, false]);
+        let admitted = [9, 9, 12, 4, 2, 2, 1, 1].map(|position| returns.admit(position));
+        assert_eq!(admitted, [true, false, false, true, true, false, true, false]);
     }
 
     #[test]
