@@ -50,7 +50,7 @@ async fn reserved_seats_are_unavailable_but_a_shortage_only_if_somebody_waits() 
     estate.ask(202, "POST sessions", json!({"type": "sim", "queue": true})).await;
     assert_eq!(
         shortages(&estate).await,
-        ["No seat of sim is available: 5 licensed, 3 unused but reserved or short of workers, 1 waiting"]
+        ["Seat type sim has 3 of 5 seats free but unavailable (3 reserved for group:lab), 1 waiting"]
     );
 }
 
@@ -72,7 +72,8 @@ async fn free_seats_are_unavailable_behind_a_waiting_job() {
     assert_grants(&estate, 0).await;
     assert_eq!(
         shortages(&estate).await,
-        ["no seat of sim is available: 10 issued, 8 in use outside the queue, 1 waiting"]
+        ["Seat type sim has 2 of 10 seats free but unavailable (2 kept for request 1 of admin, which needs 3 seats), \
+          1 waiting"]
     );
 }
 
@@ -81,4 +82,35 @@ async fn no_seat_is_available_without_a_recent_reading() {
     let estate = bound(10, 0).await;
     estate.at(HOUR);
     assert_eq!(estate.get("seats/sim").await["available"], 0);
+}
+
+#[tokio::test]
+async fn a_full_bound_type_names_its_spare_seats_only_while_they_are_idle() {
+    let estate = bound(10, 2).await;
+    read(&estate, 10, 10, json!({"desk": 10})).await;
+    take(&estate, 202, "job", 1).await;
+    assert_eq!(
+        shortages(&estate).await,
+        ["no seat of sim is available: 10 issued, 10 in use outside the queue, 1 waiting"]
+    );
+
+    read(&estate, 10, 9, json!({"desk": 9})).await;
+    assert!(shortages(&estate).await[0].ends_with("9 in use outside the queue, 1 kept spare, 1 waiting"));
+}
+
+#[tokio::test]
+async fn licensed_seats_are_kept_for_a_request_only_if_a_smaller_one_could_start() {
+    for (held, purpose) in
+        [(6, "3 kept for request 2 of admin, which needs 4 workers"), (8, "3 without enough workers")]
+    {
+        let estate = Estate::new();
+        estate.install(seats("seats", "sim", 5, 8));
+        reserve(&estate, 1).await;
+        estate.ask(201, "POST sessions", json!({"workers": held})).await;
+        estate.ask(202, "POST sessions", json!({"workers": 4, "over": "refuse", "queue": true})).await;
+
+        let expected = format!("4 of 5 seats free but unavailable (1 reserved for group:lab; {purpose}), 1 waiting");
+        assert_eq!(shortages(&estate).await, [format!("Seat type sim has {expected}")]);
+        assert!(!estate.get("attention").await.to_string().contains("buy more seats"));
+    }
 }

@@ -97,3 +97,19 @@ async fn a_checkout_without_a_type_is_told_to_name_a_bound_one() {
     assert_eq!(refused["error"]["code"], "no_such_seat_type");
     assert_eq!(refused["error"]["hint"], "name a seat type, because a bound type is never chosen by default");
 }
+
+#[tokio::test]
+async fn a_cancellation_warns_of_jobs_outside_the_queue_only_after_a_limit_has_refused_one() {
+    let estate = Estate::new();
+    estate.install(seats("seats", "review", 2, 0));
+    estate.install(seats("more", "sim", 2, 0));
+    estate.ask(200, "PATCH seats/review", json!({"per_user": 1})).await;
+    let cancel = async |body| warnings(&estate, "POST users/admin/cancel-waiting", body).await.concat();
+
+    estate.ask(201, "POST sessions", json!({"type": "review", "queue": true})).await;
+    assert_eq!(cancel(json!({})).await, "");
+
+    estate.ask(409, "POST sessions", json!({"type": "review", "queue": true})).await;
+    assert!(cancel(json!({})).await.contains("--per-user or --per-address limit of review are outside the queue"));
+    assert_eq!(cancel(json!({"type": "sim"})).await, "");
+}

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use super::expiry::Coverage;
 use super::hours::{HOUR_MS, Hours};
+use super::seats::{IdleSeats, idle_seats};
 use super::select::fullness;
 use super::usage::UsageHistory;
 use crate::domain::gate::enforcement::{GateState, state_of};
@@ -79,8 +80,8 @@ pub enum Basis<'a> {
         count: u64,
         /// Number of waiting clients.
         waiting: u64,
-        /// Number of seats that nobody holds, but that are reserved or lack workers.
-        idle: u64,
+        /// The seats that nobody holds, if there are any.
+        idle: Option<IdleSeats<'a>>,
     },
     /// The peak of a seat type grows.
     Seats {
@@ -306,7 +307,7 @@ fn seats(state: &State) -> impl Iterator<Item = Item<'_>> {
         let idle = count.saturating_sub(tally.held);
         let is_set_aside = idle > 0 && tally.held_back >= idle && tally.waiting == 0;
         if available(&state.seats, seat_type, state.now) == 0 && !is_set_aside {
-            let basis = Basis::NoSeats { count, waiting: tally.waiting, idle };
+            let basis = Basis::NoSeats { count, waiting: tally.waiting, idle: idle_seats(state, seat_type) };
             return Some(Item { at: state.now, name, basis });
         }
 

@@ -40,6 +40,19 @@ pub struct TypeView<'a> {
     pub estimate_ms: Option<u64>,
 }
 
+/// The free seats of a type that has none available to a new job, and what they are kept for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IdleSeats<'a> {
+    /// See [`TypeView::free`]. It is at least 1.
+    pub free: u64,
+    /// How many of those are reserved.
+    pub reserved: u64,
+    /// The owner of the reserved seats, if there is only one.
+    pub owner: Option<&'a Principal>,
+    /// The request that the other free seats are kept for. Without one, they lack workers.
+    pub kept_for: Option<&'a QueueEntry>,
+}
+
 /// A session or a queue entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SeatView<'a> {
@@ -90,6 +103,27 @@ fn view<'a>(state: &'a State, seat_type: &'a SeatType) -> TypeView<'a> {
     // For a bound type, show the other server's seats, which are counted as workers.
     let free = state.seats.free_bound_workers(&seat_type.name, state.now);
     TypeView { used: tally.workers, free, free_workers: free, ..view }
+}
+
+/// Explains why a type has no seat available. Returns `None` if it is simply full.
+#[must_use]
+pub fn idle_seats<'a>(state: &'a State, seat_type: &'a SeatType) -> Option<IdleSeats<'a>> {
+    let TypeView { free, free_workers, tally, .. } = view(state, seat_type);
+    if free == 0 {
+        return None;
+    }
+
+    let mut unused = reservations(state, &seat_type.name).filter(|(_, reservation)| reservation.left() > 0);
+    let owner = match (unused.next(), unused.next()) {
+        (Some((owner, _)), None) => Some(owner),
+        _ => None,
+    };
+
+    // If the workers suffice for no job at all, removing the first request would not help the others.
+    let min_workers = if seat_type.can_choose_workers { seat_type.workers.min(1) } else { seat_type.fixed_workers() };
+    let kept_for =
+        if free_workers < min_workers { None } else { queue::head(&state.seats, &seat_type.name, state.now) };
+    Some(IdleSeats { free, reserved: tally.held_back.min(free), owner, kept_for })
 }
 
 /// Returns a session or queue entry by its id.

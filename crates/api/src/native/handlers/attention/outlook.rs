@@ -13,7 +13,7 @@ use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice as _, item, option};
 
 use super::shortlist;
-use crate::native::handlers::seat::{binding, sharing};
+use crate::native::handlers::seat::{binding, idle, sharing};
 use crate::native::handlers::usage::forecast;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
@@ -67,11 +67,15 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name)
             .due(prediction.at.into()),
-        Basis::NoSeats { waiting, .. } => {
+        Basis::NoSeats { waiting, idle, .. } => {
             let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
-            new_item(severity, Topic::Seats, "no_seat_free")
-                .next("release an unused seat, or buy more seats", &sessions)
-                .offer(Remedy::ReleaseSeat, name)
+            let item = new_item(severity, Topic::Seats, "no_seat_free");
+            match idle {
+                Some(seats) => idle::with_advice(item, name, seats),
+                None => {
+                    item.next("release an unused seat, or buy more seats", &sessions).offer(Remedy::ReleaseSeat, name)
+                }
+            }
         }
         Basis::Seats { .. } => new_item(Severity::Info, Topic::Seats, "seats_run_out")
             .next("buy more seats soon", &sessions)

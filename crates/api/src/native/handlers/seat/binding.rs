@@ -12,13 +12,15 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::domain::seat::binding::{Binding, BoundType, Holders};
+use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holders};
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::projection::seats::idle_seats;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
 
+use super::idle;
 use crate::native::handlers::{Call, Result, done, seat};
 use crate::native::schema;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
@@ -148,14 +150,31 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
             return None;
         }
 
-        let text = format!(
-            "no seat of {name} is available: {} issued, {} in use outside the queue, {waiting} waiting",
-            count.issued, count.outside
-        );
+        let warning = |text: String| item(Severity::Warn, Topic::Seats, "no_seat_free", text).about(name);
+        if let Some(idle) = idle_seats(state, seat_type) {
+            return Some(idle::with_advice(warning(idle::text(name, count.issued, waiting, idle, "seat")), name, idle));
+        }
+
+        let others = seats_of_others(state, name, count);
+        let text = format!("no seat of {name} is available: {} issued, {others}, {waiting} waiting", count.issued);
         let step = "ask the holders to return unused seats, or buy more seats";
-        let warning = item(Severity::Warn, Topic::Seats, "no_seat_free", text);
-        Some(warning.next(step, &with_name("source holders", name, "")).about(name))
+        Some(warning(text).next(step, &with_name("source holders", name, "")))
     })
+}
+
+/// Accounts for the seats of a full type that no job holds. Some are idle at the server, but are not meant for jobs.
+fn seats_of_others(state: &State, name: &Name, count: Count) -> String {
+    let reserved = state.seats.evidence.types.get(name).map_or(0, |evidence| evidence.reserved);
+    let spare = count.issued.saturating_sub(count.outside + state.seats.tally(name).workers);
+
+    let mut parts = vec![format!("{} in use outside the queue", count.outside.saturating_sub(reserved))];
+    if reserved > 0 {
+        parts.push(format!("{reserved} reserved by the server"));
+    }
+    if spare > 0 {
+        parts.push(format!("{spare} kept spare"));
+    }
+    parts.join(", ")
 }
 
 /// Returns a warning for each type with jobs that the server has never listed.

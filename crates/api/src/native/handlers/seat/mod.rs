@@ -5,6 +5,7 @@
 //! from a license. Its sessions store the number of that server's seats as their workers.
 
 pub(crate) mod binding;
+pub(super) mod idle;
 pub(crate) mod proof;
 pub(crate) mod session;
 pub(crate) mod sharing;

@@ -7,8 +7,11 @@
 //! Limits count *tokens*, which are not credentials here. A job normally holds one token, its seat. If the type gets
 //! its seats from another license server, a job holds one token for each seat that it needs there.
 
+use std::collections::BTreeSet;
+
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::event::Event;
+use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::SeatEvent;
@@ -22,6 +25,9 @@ use super::{one, principal, requested_type};
 use crate::native::handlers::{Call, Result, bad_body};
 use crate::native::schema::{self, AttentionItem, QueueOrder, Severity, Topic};
 use crate::response::Response;
+
+/// A job that was refused more than this many days ago is assumed to have stopped waiting.
+const MAX_OUTSIDE_WAIT_DAYS: u32 = 7;
 
 /// Handles `PUT /seats/{type}/limits/{for}`, where `for` is `user:NAME` or `group:NAME`. A limit of 0 removes the
 /// limit. Responds with the updated seat type.
@@ -38,6 +44,7 @@ pub(in crate::native) async fn limit(call: &mut Call) -> Result {
 pub(in crate::native) async fn cancel_waiting(call: &mut Call) -> Result {
     let (request, body) = call.json_or_none::<schema::CancelWaitingRequest>().await?;
     let seat_type = requested_type(request.unwrap_or_default().seat_type);
+    let warning = unreachable_jobs(&call.view().state, seat_type.as_ref());
     let command = SeatCommand::CancelWaiting { seat_type, user: call.path_param(0).into() };
     let reply = call.submit(Command::Seat(command), &body).await?;
 
@@ -47,7 +54,33 @@ pub(in crate::native) async fn cancel_waiting(call: &mut Call) -> Result {
             cancelled += *entries;
         }
     }
-    Ok(Response::ok(&schema::CancelledWaiting { cancelled }))
+
+    let response = Response::ok(&schema::CancelledWaiting { cancelled });
+    Ok(match warning {
+        Some(warning) => response.with_warning(&warning),
+        None => response,
+    })
+}
+
+/// Returns a warning if jobs may be waiting outside the queue of a type, or of any type. The cluster keeps no entry for
+/// such a job, and only knows that a rule has refused its first checkout.
+fn unreachable_jobs(state: &State, only: Option<&Name>) -> Option<String> {
+    let recent_days = state.seats.days.range((state.calendar.today.back(MAX_OUTSIDE_WAIT_DAYS), Name::default())..);
+    let mut types = BTreeSet::new();
+    for ((_, name), day) in recent_days.filter(|((_, name), _)| only.is_none_or(|only| only == name)) {
+        let rules = state.seats.rules_of(name);
+        if day.by_rule > 0 && (rules.per_user.is_some() || rules.per_address.is_some()) {
+            types.insert(name);
+        }
+    }
+
+    let first = types.pop_first()?;
+    let others =
+        if types.is_empty() { String::new() } else { format!(" or {}", counted(types.len() as u64, "other type")) };
+    Some(format!(
+        "any jobs that wait at the --per-user or --per-address limit of {first}{others} are outside the queue, and keep \
+         waiting; stop them on their hosts"
+    ))
 }
 
 /// Converts the `order` field of a request for the command that changes a type's rules. `None` leaves the order as it

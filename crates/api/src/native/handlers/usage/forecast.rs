@@ -6,6 +6,7 @@ use quartermaster_core::projection::forecast::{Basis, Item, Quota, Trend, foreca
 use quartermaster_core::projection::license_name::name_and_id;
 use quartermaster_types::quantity::{human, used_of};
 
+use crate::native::handlers::seat::idle;
 use crate::native::handlers::{Call, Result};
 use crate::native::schema;
 use crate::native::schema::ForecastKind;
@@ -43,16 +44,12 @@ pub(in crate::native) fn item(Item { at, name, basis }: Item<'_>, now: Moment) -
             );
             (ForecastKind::Warnings, text)
         }
-        Basis::NoSeats { count, waiting, idle: 0 } => {
+        Basis::NoSeats { count, waiting, idle: None } => {
             (ForecastKind::Seats, format!("No seat of {name} is available: {count} licensed, {waiting} waiting."))
         }
-        Basis::NoSeats { count, waiting, idle } => (
-            ForecastKind::Seats,
-            format!(
-                "No seat of {name} is available: {count} licensed, {idle} unused but reserved or short of workers, \
-                 {waiting} waiting."
-            ),
-        ),
+        Basis::NoSeats { count, waiting, idle: Some(seats) } => {
+            (ForecastKind::Seats, format!("{}.", idle::text(name, count, waiting, seats, "worker")))
+        }
         Basis::Seats { count, peak, peak_before } => (
             ForecastKind::Seats,
             format!(

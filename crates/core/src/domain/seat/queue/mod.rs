@@ -127,7 +127,7 @@ fn next_step(seats: &Seats, seat_type: &Name, now: Moment) -> Option<SeatEvent> 
 }
 
 /// Returns the request that the free seats go to next, or are kept for.
-pub(super) fn head<'a>(seats: &'a Seats, seat_type: &'a Name, now: Moment) -> Option<&'a QueueEntry> {
+pub(crate) fn head<'a>(seats: &'a Seats, seat_type: &'a Name, now: Moment) -> Option<&'a QueueEntry> {
     if !seats.index.is_active {
         return legacy::bound_head(seats, seat_type);
     }
