@@ -288,7 +288,7 @@ groups:
             | `no_seats` | no seat was free; see [SeatsNearlyGone](#seatsnearlygone). For a bound type, the reading may also have been [stale](#seatreadingstale) |
             | `no_workers` | too few of the licensed workers were free |
             | `expired` | the license for this seat type has expired |
-            | `unserved` | a client left the queue without a seat, because its wait timed out or it was canceled |
+            | `unserved` | a client left the queue without a seat, because its wait timed out or it got a signal |
       # Without a majority, no agent can report, so all readings would appear stale.
       - alert: SeatReadingStale
         expr: min by (job, cluster, namespace, service, product, source, feature) (quartermaster_seats_reading_stale and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 1

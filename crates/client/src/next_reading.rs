@@ -13,10 +13,16 @@ pub enum NextReading {
     Usual,
     /// Sooner than that, because jobs have recently had to wait for a reading.
     Early,
+    /// As soon as possible, because this reading has started a job, which the next one should list before it ends.
+    AfterStart,
 }
 
 impl NextReading {
     pub(crate) fn read(headers: &HeaderMap) -> NextReading {
+        if headers.contains_key("quartermaster-started-job") {
+            return NextReading::AfterStart;
+        }
+
         let is_early = headers.get("quartermaster-next-reading").is_some_and(|value| value == "early");
         if is_early { NextReading::Early } else { NextReading::Usual }
     }

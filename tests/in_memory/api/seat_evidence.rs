@@ -7,7 +7,7 @@ use quartermaster_testkit::world::{seats, system};
 use quartermaster_types::api::Seat;
 use serde_json::{Value, json};
 
-use super::estate::{Estate, lines};
+use super::estate::{Estate, HOUR, lines};
 use super::fixture::{PASSWORD, basic};
 use super::seat_bindings::{assert_checkpoint_round_trips, bind, bound, states, take};
 
@@ -162,12 +162,67 @@ async fn a_job_that_does_not_wait_gets_the_withheld_seats_that_the_queue_leaves_
     }
 }
 
-/// Reports an idle server, and returns true if the cluster asks for the next reading early.
-async fn wants_early_reading(estate: &Estate) -> bool {
+/// Reports an idle server, and returns true if the response has this header.
+async fn responds_to_reading_with(estate: &Estate, header: &str, expected: &str) -> bool {
     let body = reading(0, 5, 0, &[]).to_string();
     let (response, text) = estate.cluster.ask("POST", "/api/v1/sources/eda/readings", admin_headers(&[]), &body).await;
     assert_eq!(response.status, 204, "{text}");
-    response.headers.iter().any(|(name, value)| name == "quartermaster-next-reading" && value == "early")
+    response.headers.iter().any(|(name, value)| name == header && value == expected)
+}
+
+async fn wants_early_reading(estate: &Estate) -> bool {
+    responds_to_reading_with(estate, "quartermaster-next-reading", "early").await
+}
+
+#[tokio::test]
+async fn only_the_reading_that_starts_a_waiting_job_says_so() {
+    let estate = bound(5, 0).await;
+    let short = take(&estate, 201, "a", 1).await;
+    assert!(!responds_to_reading_with(&estate, "quartermaster-started-job", "true").await);
+
+    finish(&estate, &short, None).await;
+    take(&estate, 202, "", 1).await;
+    for (ms, expected) in [(1_000, true), (2_000, false)] {
+        estate.at(ms);
+        assert_eq!(responds_to_reading_with(&estate, "quartermaster-started-job", "true").await, expected);
+    }
+}
+
+#[tokio::test]
+async fn since_rules_12_the_history_omits_unused_requests_and_cancelled_jobs() {
+    for (rules, expected) in [(11, "2 4 1 3"), (12, "1 2 0 1")] {
+        let estate = bound_under(rules, 1).await;
+        let granted = take(&estate, 201, "a", 1).await;
+        let served = take(&estate, 202, "b", 1).await;
+        let withdrawn = take(&estate, 202, "c", 1).await;
+        estate.at(1_000);
+        for request in [withdrawn, granted, served] {
+            return_unused(&estate, &request).await;
+        }
+
+        take(&estate, 201, "running", 1).await;
+        let impatient = take(&estate, 202, "impatient", 1).await;
+        finish(&estate, &impatient, None).await;
+        take(&estate, 202, "mistake", 1).await;
+        estate.ask(200, "POST users/admin/cancel-waiting", json!({})).await;
+
+        let history = estate.get("seats/sim/history").await;
+        assert_eq!(lines(&history["items"], &["granted", "queued", "served", "true_denials"]), [expected]);
+        assert_checkpoint_round_trips(&estate);
+    }
+}
+
+#[tokio::test]
+async fn a_seat_that_is_returned_unused_after_midnight_changes_neither_day() {
+    let estate = Estate::new();
+    estate.install(seats("seats", "sim", 2, 2));
+    estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 48 * HOUR})).await;
+    let overnight = take(&estate, 201, "a", 1).await;
+
+    estate.at(24 * HOUR);
+    take(&estate, 201, "b", 1).await;
+    return_unused(&estate, &overnight).await;
+    assert_eq!(lines(&estate.get("seats/sim/history").await["items"], &["granted"]), ["1", "1"]);
 }
 
 #[tokio::test]

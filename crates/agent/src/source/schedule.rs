@@ -3,7 +3,7 @@
 //! The cluster can queue jobs for such a server's seats, and only learns which are free when the agent polls the server
 //! and sends that *reading*. While jobs wait for one, the cluster's response asks for the next reading to come early.
 //! For example, with an interval of 30 seconds, a reading that took 1 second is then repeated after 10, while one that
-//! took 4 seconds keeps the usual interval.
+//! took 4 seconds keeps the usual interval. If the former has started a job, it is repeated after 3.
 //!
 //! The cluster judges by the reported interval when a reading is stale. The agent always reports the usual one, so that
 //! early readings do not become stale sooner.
@@ -16,6 +16,10 @@ use quartermaster_client::NextReading;
 const MIN_EARLY_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause before an early reading is this many times as long as the last reading took, which spares a slow server.
 const MIN_PAUSE_FACTOR: u32 = 9;
+/// After a reading that has started a job and took less than this, the two constants below apply instead.
+const QUICK_READING: Duration = Duration::from_secs(2);
+const PAUSE_FACTOR_AFTER_START: u32 = 2;
+const MIN_PAUSE_AFTER_START: Duration = Duration::from_secs(1);
 
 /// The pace at which a source is read.
 #[derive(Debug, Clone, Copy)]
@@ -35,7 +39,11 @@ impl Schedule {
             return None;
         }
 
-        let early = MIN_EARLY_INTERVAL.max(took + MIN_PAUSE_FACTOR * took);
+        let early = if wish == NextReading::AfterStart && took < QUICK_READING {
+            took + MIN_PAUSE_AFTER_START.max(PAUSE_FACTOR_AFTER_START * took)
+        } else {
+            MIN_EARLY_INTERVAL.max(took + MIN_PAUSE_FACTOR * took)
+        };
         if early < self.interval { Some(early) } else { None }
     }
 }
@@ -51,6 +59,15 @@ mod tests {
         for (took_ms, expected_ms) in [(0, Some(5_000)), (500, Some(5_000)), (1_200, Some(12_000)), (3_000, None)] {
             let early = DEFAULT.early_interval(NextReading::Early, Duration::from_millis(took_ms));
             assert_eq!(early, expected_ms.map(Duration::from_millis), "{took_ms} ms");
+        }
+    }
+
+    #[test]
+    fn only_a_quick_program_is_run_sooner_after_a_start() {
+        for (took_ms, expected_ms) in [(100, Some(1_100)), (1_000, Some(3_000)), (2_000, Some(20_000)), (3_000, None)] {
+            let took = Duration::from_millis(took_ms);
+            assert_eq!(DEFAULT.early_interval(NextReading::AfterStart, took), expected_ms.map(Duration::from_millis));
+            assert_eq!(Schedule { is_fixed: true, ..DEFAULT }.early_interval(NextReading::AfterStart, took), None);
         }
     }
 

@@ -3,7 +3,7 @@
 //! A checkout has up to three stages. The first request returns a seat, or an entry in the queue. Heartbeats keep that
 //! entry alive until it turns into a seat. A last request *claims* that seat, to replace the entry's lease with a
 //! seat's *full lease*. Until the deadline, the client retries after an outage, after the expiry of its entry, and at a
-//! limit.
+//! limit. If the deadline passes while seats are withheld, it asks once more without queueing.
 //!
 //! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. The
 //! *supervisor* is a caller such as `seat run`, which may cancel a checkout and start another for the same job.
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use super::supervised::Supervision;
 use super::term::{End, Stopwatch};
 use super::{PLACE_EXPIRED, SeatError, SeatRequest, is_unserved};
-use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState};
+use crate::types::{BeatRequest, CheckoutRequest, Page, Refusal, Seat, SeatAnswer, SeatState, WaitReason};
 use crate::{Client, ClientError, Request};
 
 /// Maximum time that a node lets one request wait for a seat.
@@ -69,6 +69,8 @@ struct Checkout<'a, P> {
     options: Options,
     progress: P,
     deadline: Instant,
+    /// True if the next checkout may join the queue.
+    may_queue: bool,
     /// The idempotency key of a checkout that may have been applied. Sending it again returns the same seat.
     key: Option<String>,
     /// The seat or queue entry, once it is known.
@@ -94,6 +96,7 @@ pub(super) async fn run(
         options,
         progress,
         deadline,
+        may_queue: request.wait.is_some(),
         key: None,
         seat: None,
         advance: 0,
@@ -102,7 +105,7 @@ pub(super) async fn run(
 
     let result = tokio::select! {
         biased;
-        result = checkout.get_seat() => result,
+        result = checkout.get_seat_with_last_try() => result,
         () = cancel => Err(SeatError::Cancelled),
     };
 
@@ -133,6 +136,44 @@ fn heartbeat_interval(entry: &Seat) -> Duration {
 }
 
 impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
+    /// Only a client that does not wait may take withheld seats. Without the last try, a short wait would therefore fail
+    /// where no wait at all succeeds.
+    async fn get_seat_with_last_try(&mut self) -> Result<GrantedSeat, SeatError> {
+        let timed_out = match self.get_seat().await {
+            Err(error @ SeatError::TimedOut { .. }) => error,
+            result => return result,
+        };
+
+        let was_refused = self.options.supervision.is_some_and(|supervision| supervision.was_refused);
+        let Some(entry) = &self.seat else { return Err(timed_out) };
+        if was_refused || !self.waits_for_reading(entry).await {
+            return Err(timed_out);
+        }
+
+        // The header keeps the entry out of the history, which counts the result of the last try instead.
+        let mut leave = Request::return_session(entry.seat);
+        leave.optional_headers = &[("quartermaster-seat", "unused")];
+        if self.client.with_timeout(CLEANUP_TIMEOUT).send(leave).await.is_err() {
+            return Err(timed_out);
+        }
+
+        self.key = None;
+        self.seat = None;
+        self.may_queue = false;
+        self.get_seat().await.or(Err(timed_out))
+    }
+
+    /// Returns true if withheld seats may be all that keeps an entry waiting.
+    async fn waits_for_reading(&self, entry: &Seat) -> bool {
+        // Only the first entry is told so, and its reason may have changed since the last heartbeat.
+        if !matches!(entry.reason, Some(WaitReason::OthersAhead | WaitReason::InUse)) {
+            return entry.reason == Some(WaitReason::NextReading);
+        }
+
+        let seat_type = self.client.with_timeout(PAUSE).seat_type(&entry.product).await;
+        seat_type.is_ok_and(|seat_type| seat_type.binding.is_some_and(|binding| binding.withheld > 0))
+    }
+
     /// Sends the request of the current stage, until one of them returns the seat with its full lease.
     async fn get_seat(&mut self) -> Result<GrantedSeat, SeatError> {
         let mut backoff = PAUSE;
@@ -250,13 +291,13 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     }
 
     fn request(&self, key: &str) -> Request {
-        let SeatRequest { product, workers, all_workers, wait, client, .. } = self.request;
+        let SeatRequest { product, workers, all_workers, client, .. } = self.request;
         let mut body = CheckoutRequest::default();
         body.seat_type.clone_from(product);
         body.workers = *workers;
         body.over = Some(if *all_workers { "refuse" } else { "clamp" }.to_owned());
         body.token = self.options.with_token;
-        body.queue = wait.is_some();
+        body.queue = self.may_queue;
         body.client.clone_from(client);
 
         let mut request = Request::checkout(&body).key(key);
@@ -271,10 +312,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     async fn request_seat(&mut self) -> Result<Option<SeatAnswer>, ClientError> {
         let was_unclear = self.key.is_some();
         let key = self.key.get_or_insert_with(crate::short_id::random).clone();
-        let time_left = match self.request.wait {
-            Some(_) => self.deadline.duration_since(Instant::now()).max(PAUSE),
-            None => FOREVER,
-        };
+        let time_left = if self.may_queue { self.deadline.duration_since(Instant::now()).max(PAUSE) } else { FOREVER };
         let reply = self.client.with_timeout(time_left).send(self.request(&key)).await;
 
         // Keep the key while any attempt may have been applied, so that a retry cannot take a second seat. Otherwise,
@@ -294,7 +332,7 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
 
         // A seat from the queue keeps the queue entry's lease until it is claimed. No claim is needed if the response
         // already has the seat's token, or if the request could not have joined the queue.
-        let has_full_lease = response.token.is_some() || self.request.wait.is_none();
+        let has_full_lease = response.token.is_some() || !self.may_queue;
         if has_full_lease || self.client.dry_run {
             return Ok(Some(response));
         }

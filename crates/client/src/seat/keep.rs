@@ -53,8 +53,10 @@ async fn replace(lease: &mut Lease) -> Result<(), LossReason> {
     let request = SeatRequest { product, workers, all_workers: true, wait: None, ..lease.request.clone() };
     // The request does not queue for a seat, but retries indefinitely while the cluster is unavailable. The timeout in
     // `until_lost` ends that. It needs neither cancellation nor progress messages.
-    let options =
-        Options { with_token: true, supervision: Some(Supervision { short_lease: false, patience: FOREVER }) };
+    let options = Options {
+        with_token: true,
+        supervision: Some(Supervision { short_lease: false, patience: FOREVER, was_refused: false }),
+    };
 
     *lease = Lease::take(&lease.user, request, options, pending(), |_, _| {}).await.map_err(|error| match error {
         SeatError::Unlicensed(error) => LossReason::Unlicensed(error),

@@ -26,6 +26,8 @@ pub struct Supervision {
     pub short_lease: bool,
     /// How long to wait for an unavailable cluster, even if the request does not wait for a seat.
     pub patience: Duration,
+    /// True if the license server has just refused this job, which must then not try the withheld seats.
+    pub was_refused: bool,
 }
 
 /// Tells the background task to return the seat; see [`SupervisedSeat::release`].

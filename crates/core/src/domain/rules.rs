@@ -235,5 +235,7 @@ predicates! {
         prefers_types_with_workers,
         /// Transient slaves expire after each day instead of when an agent checks in, and not while their agent is silent.
         sweeps_slaves_daily,
+        /// The history of seats counts no cancelled job as denied, and no request that its job withdraws to ask again.
+        counts_jobs_in_seat_history,
     }
 }

@@ -18,6 +18,7 @@ use quartermaster_core::domain::engine::deadline::next_deadline;
 use quartermaster_core::domain::engine::ledger::{AppliedRecord, Ledger};
 use quartermaster_core::domain::engine::origin::Origin;
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
+use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Stamp;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_types::api::MemberRole;
@@ -147,6 +148,11 @@ impl InMemory {
     /// Discards everything that has happened since the copy was made.
     pub fn revert(&self, saved: SavedReplica) {
         *self.inner.lock() = saved.0;
+    }
+
+    /// Changes the state without a record.
+    pub fn change_state(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.inner.lock().ledger.state);
     }
 
     /// Drops the bulk records up to a position, as a node does with old days.

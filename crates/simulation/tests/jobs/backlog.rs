@@ -5,6 +5,7 @@
 //! until every other job has started, so a job that starves keeps the simulation from ending.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -19,8 +20,13 @@ use quartermaster_core::domain::seat::binding::MAX_INTERVAL_MS;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
+use quartermaster_core::domain::state::State;
+use quartermaster_simulation::Cluster;
 use quartermaster_testkit::world::{DAY_MS, START, World, system};
+use serde_json::Value;
+use tokio::runtime::Runtime;
 
+use crate::host::paused_runtime;
 use crate::plan::{BOUND, Capacity, TYPES, pick};
 use crate::policy::{Edit, Rule, USERS, create_user};
 use crate::referee::Referee;
@@ -30,8 +36,8 @@ use crate::server::{DEFAULT_SCHEDULE, Program, Server, reading_interval_ms, surv
 const MAX_TOKENS: u64 = 4;
 /// No plan needs this many steps, unless a job starves or jobs deadlock.
 const MAX_STEPS: u64 = 30_000;
-/// The time that the status program takes.
-const READING_MS: u64 = 200;
+/// The time that a quick status program takes.
+pub(crate) const READING_MS: u64 = 200;
 /// All desktops together hold their seats under this number, which no job has.
 const DESKTOPS: u64 = u64::MAX;
 
@@ -75,10 +81,15 @@ pub(crate) enum Step {
 
 pub(crate) struct Team {
     world: World,
+    /// An otherwise idle cluster, whose API is given the seats of `world` to describe.
+    api: Arc<Cluster>,
+    runtime: Runtime,
     random: Rng,
     referee: Referee,
     server: Server,
     schedule: Schedule,
+    /// The time that the status program takes.
+    pub(crate) reading_ms: u64,
     /// The steps by their time, and the order in which they were added.
     steps: BTreeMap<(u64, u64), Step>,
     last_number: u64,
@@ -105,10 +116,13 @@ impl Team {
         world.run(system(), Command::UpgradeRules { rules });
         let mut team = Team {
             world,
+            api: Cluster::new(rules),
+            runtime: paused_runtime(),
             random,
             referee: Referee::new(capacity),
             server: Server::new(capacity.issued, 0),
             schedule,
+            reading_ms: READING_MS,
             steps: BTreeMap::new(),
             last_number: 0,
             jobs: BTreeMap::new(),
@@ -230,7 +244,7 @@ impl Team {
             let is_to_come = |step: &Step| matches!(step, Step::Submit(submission) if !submission.is_loop);
             let is_waiting = |job: &Job| !job.has_started && !job.submission.is_loop;
             if !self.jobs.values().any(is_waiting) && !self.steps.values().any(is_to_come) {
-                return;
+                return self.referee.check_history(&self.world.ledger.state);
             }
             self.step();
         }
@@ -257,16 +271,26 @@ impl Team {
             Step::Read => {
                 self.read();
                 let state = &self.world.ledger.state;
-                self.after(reading_interval_ms(state, self.schedule, READING_MS), Step::Read);
+                self.after(reading_interval_ms(state, self.schedule, self.reading_ms), Step::Read);
             }
             Step::Edit { edit, is_on } => self.edit(edit, is_on),
             Step::Desktops(seats) => self.move_desktops(seats),
         }
+        self.referee.check_status(|| self.attention());
         self.referee.check_waiting(&self.world.ledger.state);
     }
 
+    fn attention(&self) -> Value {
+        let State { seats, now, .. } = &self.world.ledger.state;
+        self.api.replica.change_state(|state| {
+            state.seats = seats.clone();
+            state.now = *now;
+        });
+        self.runtime.block_on(self.api.ask("GET attention", Value::Null))
+    }
+
     fn read(&mut self) {
-        self.administer(survey(&self.server.lmstat(), READING_MS, self.schedule));
+        self.administer(survey(&self.server.lmstat(), self.reading_ms, self.schedule));
     }
 
     /// The cluster hears of this at once, because races at the server are the subject of the other simulations.

@@ -1,12 +1,12 @@
 //! What `docs/reference/guarantees.md` promises about jobs. The numbers come from the manual, and times are in seconds.
 
 use quartermaster_cli::job_seats::{OnLoss, RunError};
-use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::queue;
 use quartermaster_core::domain::state::State;
 
 use crate::job::{Job, NOTICE};
 use crate::plan::{AccountChange, BOUND};
+use crate::referee::is_first;
 use crate::server::Server;
 
 pub(crate) const HOARDING: &str = "a job keeps a seat from others while it is not next in the queue of another type";
@@ -98,8 +98,10 @@ impl Job {
     }
 
     /// Checks that a job that the server has refused has lost a race of its own.
-    pub(crate) fn check_refusal(&self) {
-        assert!(self.plan.wait.is_none() || !self.facts.was_granted_in_doubt, "a job got a seat that was not free");
+    pub(crate) fn check_refusal(&self, now: u64) {
+        // A job that cannot wait, or not any longer, may try the withheld seats.
+        let can_wait = self.plan.wait.is_some_and(|wait| now + MARGIN < self.plan.submitted + wait);
+        assert!(!can_wait || !self.facts.was_granted_in_doubt, "a job got a seat that was not free");
     }
 
     /// Checks a new session or queue entry.
@@ -118,9 +120,8 @@ impl Job {
         }
     }
 
-    /// Counts a second in which the job may be holding some types while it waits for another. `wanted` lists the types that
-    /// any job waits for.
-    pub(crate) fn check_holding(&mut self, state: &State, wanted: &[Name]) {
+    /// Counts a second in which the job may be holding some types while it waits for another.
+    pub(crate) fn check_holding(&mut self, state: &State) {
         let mut is_inverted = false;
         let mut is_hoarding = false;
         if let Some((id, awaited)) = self.queue_entry()
@@ -133,8 +134,8 @@ impl Job {
             // A job that has stepped aside before may stand firm, or it could starve.
             is_hoarding = !self.plan.is_version_0_6
                 && !self.facts.stepped_aside_for.contains(&awaited)
-                && held.any(|claim| wanted.contains(&claim.seat_type))
-                && queue::position(&state.seats, &state.seats.queue_entries[&id]) > 1;
+                && held.next().is_some()
+                && !is_first(&queue::wait_reason(&state.seats, &state.seats.queue_entries[&id], state.now));
         }
 
         let facts = &mut self.facts;

@@ -14,6 +14,7 @@ mod job;
 mod plan;
 mod policy;
 mod referee;
+mod scenario;
 mod server;
 mod several_types;
 mod short_jobs;
@@ -22,11 +23,12 @@ mod throughput;
 
 use std::panic::{RefUnwindSafe, catch_unwind};
 
-use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
+use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10, RULES_11};
 use quartermaster_testkit::for_each_seed;
 
 use crate::backlog::Team;
 use crate::plan::{Episode, Incident, JobPlan, LONG_WAIT, Plan};
+use crate::referee::reports;
 use crate::site::Site;
 
 #[test]
@@ -80,6 +82,12 @@ fn the_simulations_find_the_flaws_of_rules_10() {
 
     let at_site = [invariants::HOARDING, invariants::ENDED_BY_PASSWORD];
     assert_finds(&at_site, |seed| drop(Site::of_seed(seed, RULES_10, Plan::of_team).run()));
+}
+
+#[test]
+fn the_simulations_find_the_flaws_of_rules_11() {
+    let violations = [reports::WRONG_CHECKOUTS, reports::WRONG_DENIALS];
+    assert_finds(&violations, |seed| drop(Site::of_seed(seed, RULES_11, Plan::of_team).run()));
 }
 
 #[test]

@@ -108,6 +108,8 @@ pub(crate) enum Incident {
     /// The administrator reverts the edit when the episode ends.
     Edit(Edit),
     Account(&'static str, AccountChange),
+    /// The administrator runs `seat cancel` for a user.
+    CancelWaiting(&'static str),
 }
 
 /// What can happen to the account of a user.
@@ -171,7 +173,7 @@ impl Plan {
         };
         let spare = random.u64(0..=1);
         let issued = spare + pick(random, &[2, 3, 20]);
-        let capacity = Capacity { issued, spare, mesh: random.u64(2..=3), solver: 1 };
+        let capacity = Capacity { issued, spare, mesh: random.u64(2..=3), solver: pick(random, &[1, 1, 2]) };
 
         let regression = JobPlan { submitted: 0, wait: Some(LONG_WAIT), ..JobPlan::of_team(random, kinds[0]) };
         let mut jobs = vec![regression; random.usize(3..=6)];
@@ -184,6 +186,11 @@ impl Plan {
         if random.bool() {
             let fair = |seat_type| Incident::Edit(Edit::Rule { seat_type, rule: Rule::Fair });
             episodes.extend(TYPES.map(|seat_type| Episode { from: 0, until: LONG_WAIT, incident: fair(seat_type) }));
+        }
+        // The manual recommends a limit for a rare type. It may be set before the regression, or while that waits.
+        if random.u8(..3) == 0 {
+            let incident = Incident::Edit(Edit::Rule { seat_type: "solver", rule: Rule::Limit(jobs[0].user, 1) });
+            episodes.push(Episode { from: pick(random, &[0, 5]), until: LONG_WAIT, incident });
         }
         episodes.extend((0..random.u8(1..=4)).map(|_| Episode::of_team(random, &jobs)));
         Plan { capacity, fault_percent: pick(random, &[0, 0, 0, 5]), jobs, episodes }
@@ -218,7 +225,7 @@ impl JobPlan {
             is_version_0_6: random.u8(..4) == 0,
             submitted: random.u64(..60),
             types,
-            wait: if random.u8(..4) == 0 { None } else { Some(LONG_WAIT) },
+            wait: if random.u8(..3) == 0 { pick(random, &[None, None, Some(5)]) } else { Some(LONG_WAIT) },
             grace: 0,
             on_loss: None,
             entrance: Entrance::AllNodes,
@@ -258,10 +265,11 @@ impl Episode {
 
     fn of_team(random: &mut Rng, jobs: &[JobPlan]) -> Episode {
         let job = &jobs[random.usize(..jobs.len())];
-        let incident = match random.u8(..12) {
+        let incident = match random.u8(..13) {
             0..2 => Incident::Account(job.user, AccountChange::NewPassword),
             2 => Incident::Account(job.user, pick(random, &[AccountChange::PasswordReset, AccountChange::Disabling])),
             3..5 => Episode::new(random, jobs.len()).incident,
+            5 => Incident::CancelWaiting(job.user),
             _ => Incident::Edit(Edit::random(random, job.types)),
         };
 

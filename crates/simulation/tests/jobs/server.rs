@@ -7,7 +7,7 @@ use quartermaster_agent::{Schedule, flexnet};
 use quartermaster_client::NextReading;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::seat::binding::DEFAULT_INTERVAL_MS;
-use quartermaster_core::domain::seat::evidence::wants_early_reading;
+use quartermaster_core::domain::seat::evidence::{has_started_job, wants_early_reading};
 use quartermaster_core::domain::source::survey::{Holder, Holders, Holding, Survey};
 use quartermaster_core::domain::source::{Reading, SourceCommand};
 use quartermaster_core::domain::state::State;
@@ -91,7 +91,13 @@ impl Server {
 
 /// Returns the time from the start of a reading that the cluster has just received to the start of the next.
 pub(crate) fn reading_interval_ms(state: &State, schedule: Schedule, took_ms: u64) -> u64 {
-    let wish = if wants_early_reading(state, "eda") { NextReading::Early } else { NextReading::Usual };
+    let wish = if has_started_job(&state.seats, "eda", state.now) {
+        NextReading::AfterStart
+    } else if wants_early_reading(state, "eda") {
+        NextReading::Early
+    } else {
+        NextReading::Usual
+    };
     millis(schedule.early_interval(wish, Duration::from_millis(took_ms)).unwrap_or(schedule.interval))
 }
 

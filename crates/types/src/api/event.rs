@@ -248,7 +248,7 @@ events! {
     SeatReservationsNamed { r#type: String, reservations: Vec<String> }
     /// The job of a bound seat has succeeded, or else was refused by the server and will queue again.
     SeatJobFinished { seat: u64, succeeded: bool }
-    /// A job has returned a seat before it started, and keeps its place in the queue.
+    /// A job that has not started will ask again. If it has returned a seat, it keeps its place in the queue.
     SeatReturnedUnused { seat: u64 }
     /// The client of a bound seat has asked for short leases.
     SeatLeaseShortened { seat: u64 }

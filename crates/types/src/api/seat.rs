@@ -314,12 +314,12 @@ pub struct SeatDay {
     pub queued: u64,
     /// Number of queued checkouts that got a seat. These do not count as denials.
     pub served: u64,
-    /// Number of queued checkouts that left the queue without a seat. Those that left at a limit count as `by_rule`.
+    /// Number of queued checkouts that left the queue without a seat. Those that left at a limit, or were
+    /// cancelled, count as `by_rule`.
     pub unserved: u64,
     /// Number of refused checkouts by reason: `no_seats`, `no_workers`, `expired` or `by_rule`.
     pub denied: BTreeMap<String, u64>,
-    /// Number of checkouts that were refused for lack of a seat, workers or a license, or that left the queue without a
-    /// seat.
+    /// Number of checkouts that were refused for lack of a seat, workers or a license, or that gave up waiting for one.
     pub true_denials: u64,
     /// Number of ended sessions by cause: `returned`, `lease_ended` or `taken_away`.
     pub ended: BTreeMap<String, u64>,

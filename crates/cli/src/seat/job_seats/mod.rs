@@ -140,6 +140,7 @@ struct Holder {
     policy: Policy,
     /// The value of `--wait`.
     wait: Option<Duration>,
+    requeues: u16,
     print: Box<dyn Fn(&str)>,
     last_message: RefCell<String>,
     /// The types that the user was told are overused.
@@ -162,7 +163,6 @@ pub struct JobSeats {
     slots: Vec<Slot>,
     /// The total time spent waiting for seats before each start of the program. It counts against `--wait`.
     waited: Duration,
-    requeues: u16,
     was_stopped: bool,
 }
 
@@ -176,9 +176,16 @@ impl JobSeats {
         slots.sort_by(|one, other| one.request.product.cmp(&other.request.product));
 
         let print = Box::new(print);
-        let holder =
-            Holder { client, policy, wait, print, last_message: RefCell::default(), overused: RefCell::default() };
-        JobSeats { holder, slots, waited: Duration::ZERO, requeues: 0, was_stopped: false }
+        let holder = Holder {
+            client,
+            policy,
+            wait,
+            requeues: 0,
+            print,
+            last_message: RefCell::default(),
+            overused: RefCell::default(),
+        };
+        JobSeats { holder, slots, waited: Duration::ZERO, was_stopped: false }
     }
 
     /// Waits until the program may start. On failure, no seat is held.
@@ -260,7 +267,7 @@ impl JobSeats {
     pub fn requeue(&mut self, exit_code: Option<u8>, rewind: impl FnOnce() -> Result<(), String>) -> bool {
         let Policy { requeue_on, max_requeues, .. } = &self.holder.policy;
         let Some(code) = exit_code.filter(|code| requeue_on.contains(code)) else { return false };
-        if self.was_stopped || self.requeues >= *max_requeues {
+        if self.was_stopped || self.holder.requeues >= *max_requeues {
             return false;
         }
 
@@ -269,8 +276,8 @@ impl JobSeats {
             self.holder.say(&format!("error: {refusal}, but cannot be requeued: {obstacle}"));
             return false;
         }
-        self.requeues += 1;
-        self.holder.say(&format!("{refusal}; queueing again ({} of {max_requeues})", self.requeues));
+        self.holder.requeues += 1;
+        self.holder.say(&format!("{refusal}; queueing again ({} of {max_requeues})", self.holder.requeues));
         true
     }
 

@@ -179,7 +179,11 @@ impl Holder {
         let request = slot.next_request(wait);
         // `short_lease` asks for a shorter lease on a bound seat, so that a crashed job frees it sooner. Other seats
         // ignore it. With `--on-loss stop` it is not requested, because a brief outage would then stop the job.
-        let supervision = Supervision { short_lease: self.policy.on_loss != Some(OnLoss::Stop), patience: wait.left() };
+        let supervision = Supervision {
+            short_lease: self.policy.on_loss != Some(OnLoss::Stop),
+            patience: wait.left(),
+            was_refused: self.requeues > 0,
+        };
         let take = async {
             let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
             status_sender.send_replace(Status::Done);

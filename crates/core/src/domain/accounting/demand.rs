@@ -13,7 +13,7 @@ use crate::domain::name::{Map, Name, Set};
 use crate::domain::pool::{self, PoolUid, Quota};
 use crate::domain::refusal::Refusal;
 use crate::domain::seat::event::SeatEvent;
-use crate::domain::seat::{history, queue};
+use crate::domain::seat::history;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
@@ -143,13 +143,10 @@ pub(in crate::domain) fn refused(state: &mut State, user: &Name, refusal: &Refus
     }
 }
 
-/// Counts a denial for each of these ids that leaves the queue without a seat, unless it was waiting because of a limit
-/// or an access list.
-pub(in crate::domain) fn sessions_ending(state: &mut State, ids: &[u64]) {
+/// Counts a denial for each of these queue entries, which are about to end.
+pub(in crate::domain) fn entries_denied<'a>(state: &mut State, ids: impl Iterator<Item = &'a u64>) {
     for id in ids {
-        if let Some(entry) = state.seats.queue_entries.get(id).cloned()
-            && !queue::is_restricted(&state.seats, &entry)
-        {
+        if let Some(entry) = state.seats.queue_entries.get(id).cloned() {
             denied(state, &entry.seat_type, &entry.user);
         }
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::event::{EndCause, SeatEvent};
+use super::evidence::Ending;
 use super::queue::{index, limits, turns};
 use super::rules::Principal;
 use super::sharing::Dismissal;
@@ -20,7 +21,7 @@ use crate::domain::account::user::{Token, TokenKind};
 use crate::domain::name::{Map, Name};
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
-use crate::domain::time::{Day, Moment};
+use crate::domain::time::{Calendar, Day, Moment};
 use crate::domain::{account, accounting, job};
 
 /// Roughly how many ended sessions are covered by `pace_ms`, the moving average of the time between freed seats.
@@ -29,10 +30,12 @@ const PACE_WINDOW: u64 = 8;
 /// Applies an event to the seats, and to the tokens that belong to them.
 pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     // The order matters: these updates read sessions that the event is about to remove.
-    if let SeatEvent::Ended { ids, .. } = event {
+    let mut denied = BTreeSet::new();
+    if let SeatEvent::Ended { ids, cause } = event {
+        denied = history::denied_entries(state, ids, *cause);
         job::sessions_gone(state, ids);
         cover::sessions_ending(state, ids);
-        accounting::demand::sessions_ending(state, ids);
+        accounting::demand::entries_denied(state, ids.iter().filter(|id| denied.contains(id)));
         for id in ids {
             state.accounts.derived.seat_ended(*id);
         }
@@ -45,11 +48,11 @@ pub(in crate::domain) fn evolve(state: &mut State, event: &SeatEvent) {
     let now = state.now;
     let today = state.calendar.today;
     let seats = Arc::make_mut(&mut state.seats);
-    if let SeatEvent::Ended { ids, cause: cause @ (EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) } = event
-        && state.rules.has_exact_seat_history()
-    {
+    if let SeatEvent::Ended { ids, cause } = event {
         // After an outage, leases may have ended long before their end is recorded.
-        all_ended(seats, ids, *cause, |session| session.ends, today);
+        let ends_with_lease =
+            matches!(cause, EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) && state.rules.has_exact_seat_history();
+        all_ended(seats, ids, *cause, &denied, |session| if ends_with_lease { session.ends } else { now }, today);
     } else {
         fold(seats, event, now, today);
     }
@@ -96,6 +99,9 @@ fn prepare(state: &mut State, event: &SeatEvent) {
             let sessions = ids.iter().filter_map(|id| state.seats.sessions.get(id));
             let tokens: Vec<u64> = sessions.filter_map(|session| session.token).collect();
             account::tokens_ended(state, &tokens);
+        }
+        SeatEvent::Finished { id, ending: Ending::Unused } if state.rules.counts_jobs_in_seat_history() => {
+            withdrawn(Arc::make_mut(&mut state.seats), *id, &state.calendar);
         }
         SeatEvent::Extended { leases, next } => outage::extended(state, leases, *next),
         SeatEvent::Bound { seat_type, .. } if state.rules.needs_seat_evidence() => {
@@ -182,7 +188,8 @@ pub(super) fn fold(seats: &mut Seats, event: &SeatEvent, now: Moment, today: Day
                 seats.tokens.insert(*token, *id);
             }
         }
-        SeatEvent::Ended { ids, cause } => all_ended(seats, ids, *cause, |_| now, today),
+        // Only the queue's copy gets here, and its history is discarded.
+        SeatEvent::Ended { ids, cause } => all_ended(seats, ids, *cause, &BTreeSet::new(), |_| now, today),
         SeatEvent::Borrowed { id, until } => borrowed(seats, *id, *until, now, today),
         SeatEvent::Reserved { seat_type, principal, seats: count } => reserved(seats, seat_type, principal, *count),
         SeatEvent::RulesSet { seat_type, rules } => {
@@ -345,33 +352,49 @@ fn borrowed(seats: &mut Seats, id: u64, until: Moment, now: Moment, today: Day) 
     history::day_entry(seats, today, &seat_type).borrowed += 1;
 }
 
-/// Ends sessions and queue entries. `end_of` returns the time at which a session has ended.
-fn all_ended(seats: &mut Seats, ids: &[u64], cause: EndCause, end_of: impl Fn(&Session) -> Moment, today: Day) {
-    // The history distinguishes jobs that gave up at a limit from those that lacked seats. Find the former before
-    // anything ends, because a session in `ids` may be what fills their limit.
-    let is_restricted =
-        |id: &&u64| seats.queue_entries.get(*id).is_some_and(|entry| queue::is_restricted(seats, entry));
-    let restricted: BTreeSet<u64> = ids.iter().filter(is_restricted).copied().collect();
+/// Takes a request out of the history, because its job will ask again. A queue entry is removed at once, so that the
+/// `Ended` event that follows finds no denial to count.
+fn withdrawn(seats: &mut Seats, id: u64, calendar: &Calendar) {
+    if let Some(session) = seats.sessions.get(&id).cloned() {
+        history::withdraw_session(seats, &session, calendar);
+    } else if let Some(entry) = seats.queue_entries.get(&id).cloned() {
+        history::withdraw_entry(seats, &entry, calendar);
+        count_out(seats, &entry.user, &entry.seat_type, &entry.address, id);
+        leave_queue(seats, &entry);
+        forget_unlicensed(seats, &entry.seat_type);
+        update_ready(seats, &entry.seat_type);
+    }
+}
 
+/// Ends sessions and queue entries. The entries in `denied` count as true denials, and `end_of` returns the time at which
+/// a session has ended.
+fn all_ended(
+    seats: &mut Seats,
+    ids: &[u64],
+    cause: EndCause,
+    denied: &BTreeSet<u64>,
+    end_of: impl Fn(&Session) -> Moment,
+    today: Day,
+) {
     for id in ids {
         seats.evidence.short_leases.remove(id);
         if let Some(entry) = seats.queue_entries.get(id).cloned() {
-            entry_ended(seats, &entry, cause, restricted.contains(id), today);
+            entry_ended(seats, &entry, cause, denied.contains(id), today);
         } else if let Some(at) = seats.sessions.get(id).map(|session| end_of(session)) {
             session_ended(seats, *id, cause, at, today);
         }
     }
 }
 
-fn entry_ended(seats: &mut Seats, entry: &QueueEntry, cause: EndCause, was_restricted: bool, today: Day) {
+fn entry_ended(seats: &mut Seats, entry: &QueueEntry, cause: EndCause, is_denial: bool, today: Day) {
     count_out(seats, &entry.user, &entry.seat_type, &entry.address, entry.id);
     leave_queue(seats, entry);
 
     let day = history::day_of_end(seats, today, &entry.seat_type, cause, None);
-    if was_restricted {
-        day.by_rule += 1;
-    } else {
+    if is_denial {
         day.unserved += 1;
+    } else {
+        day.by_rule += 1;
     }
     forget_unlicensed(seats, &entry.seat_type);
     update_ready(seats, &entry.seat_type);

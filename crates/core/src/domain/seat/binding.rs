@@ -196,6 +196,12 @@ impl Seats {
         count.is_some_and(|count| self.tally(seat_type).workers.saturating_add(count.outside) > count.issued)
     }
 
+    /// Returns all sessions of a bound type.
+    pub(super) fn bound_sessions(&self, seat_type: &Name) -> impl Iterator<Item = &Arc<Session>> {
+        let from_type = self.bindings.by_host.range((seat_type.clone(), Name::default(), 0)..);
+        from_type.take_while(move |(name, ..)| name == seat_type).filter_map(|(.., id)| self.sessions.get(id))
+    }
+
     /// Returns the sessions of a bound type on a host, oldest first. An empty name means that the host is unknown, and
     /// matches no session.
     pub(super) fn sessions_on(&self, seat_type: &Name, host: &Name) -> impl Iterator<Item = &Arc<Session>> {

@@ -29,6 +29,7 @@ use super::state::Seats;
 use super::weight::Weight;
 use super::{Session, apply, legacy};
 use crate::domain::name::{Map, Name, Set};
+use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
@@ -51,16 +52,17 @@ pub enum Ending {
     Succeeded,
     /// The server had no seat for it, and it will ask again.
     Refused,
-    /// It has not started, because it must wait for another type, and will ask again. Since rules version 11.
+    /// It has not started, for example because it must wait for another type, and will ask again. Since rules version 11.
     Unused,
 }
 
 impl Ending {
-    /// Returns true if this ending must be recorded for the session `id`. Otherwise the seat is simply returned.
+    /// Returns true if this ending must be recorded for the session or queue entry `id`. Otherwise it simply ends.
     pub(super) fn has_effect(self, state: &State, id: u64) -> bool {
         match self {
             Ending::Succeeded => legacy::trusts_exit_codes(state.rules),
             Ending::Refused => true,
+            Ending::Unused if state.seats.queue_entries.contains_key(&id) => state.rules.counts_jobs_in_seat_history(),
             // Keeping the place would reuse the session's id. That is not allowed if the id may appear in a signed
             // proof, as it does for a borrowed seat or one that a vendor's program verifies.
             Ending::Unused => {
@@ -390,4 +392,11 @@ pub fn wants_early_reading(state: &State, source: &str) -> bool {
     let seats = &state.seats;
     let mut types = seats.bindings.of_source(source).filter_map(|(seat_type, _)| seats.evidence.types.get(seat_type));
     types.any(|evidence| state.now < evidence.doubted.plus_ms(EARLY_READINGS_MS))
+}
+
+/// Returns true if the reading of a source that was applied at `read_at` has given a waiting job its seat.
+#[must_use]
+pub fn has_started_job(seats: &Seats, source: &str, read_at: Moment) -> bool {
+    let mut sessions = seats.bindings.of_source(source).flat_map(|(seat_type, _)| seats.bound_sessions(seat_type));
+    sessions.any(|session| session.since == read_at && session.waited_ms > 0)
 }

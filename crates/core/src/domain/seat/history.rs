@@ -5,21 +5,26 @@
 //!
 //! Advice on renewals takes any wait as a sign that seats are short. A job that waits only because its user or group
 //! has reached a limit therefore does not count as queued or waiting. If it gives up, it counts as refused by a rule.
+//! So does a job that is removed from the queue by `seat cancel`, by an operator, or with its account.
+//!
+//! A job may make several requests before it starts, and withdraw all but the last as unused. Those are subtracted
+//! again, so that the job counts once. Only `granted`, `queued` and `served` can decrease, so no metric exports them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::event::EndCause;
-use super::queue;
 use super::state::Seats;
+use super::{QueueEntry, Session, queue};
 use crate::domain::command::CommandKind;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::refusal::Refusal;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
-use crate::domain::time::Day;
+use crate::domain::time::{Calendar, Day};
 
 /// Number of days that are kept. Thirteen months allow comparing a month with the same month a year earlier.
 pub const MAX_HISTORY_DAYS: u32 = 400;
@@ -43,7 +48,7 @@ pub struct SeatDay {
     pub no_workers: u64,
     /// Refused: the type had no valid license.
     pub expired: u64,
-    /// Refused: an allow or deny list, or a limit.
+    /// Refused by an allow or deny list or a limit, or cancelled.
     pub by_rule: u64,
     /// Sessions given back by their holders.
     pub returned: u64,
@@ -140,6 +145,44 @@ pub(super) fn day_of_end<'a>(
 
     let last_day = seats.days.get_prev(&(today, Name::default())).map_or(today, |((day, _), _)| *day);
     seats.days.entry((last_day, seat_type.clone())).or_default()
+}
+
+/// Returns the queue entries among `ids` whose end is a [true denial](SeatDay::true_denials). This must be called before
+/// anything ends, because a session in `ids` may be what fills the limit of an entry.
+pub(super) fn denied_entries(state: &State, ids: &[u64], cause: EndCause) -> BTreeSet<u64> {
+    let is_cancelled = matches!(cause, EndCause::Released | EndCause::CredentialEnded | EndCause::HolderGone);
+    if is_cancelled && state.rules.counts_jobs_in_seat_history() {
+        return BTreeSet::new();
+    }
+
+    let entries = ids.iter().filter_map(|id| state.seats.queue_entries.get(id));
+    entries.filter(|entry| !queue::is_restricted(&state.seats, entry)).map(|entry| entry.id).collect()
+}
+
+/// Subtracts the checkout of a session that its job has not used. Its waiting time stays, because the job did wait. The
+/// figures of a closed day stay too, since reports may have cited them.
+pub(super) fn withdraw_session(seats: &mut Seats, session: &Session, calendar: &Calendar) {
+    let midnight = calendar.starts[0];
+    if session.since < midnight {
+        return;
+    }
+
+    let has_queued_today =
+        session.since.minus_ms(session.waited_ms) >= midnight && queue::limits::waited_for_seats_ms(seats, session) > 0;
+    let day = day_entry(seats, calendar.today, &session.seat_type);
+    day.queued = day.queued.saturating_sub(has_queued_today.into());
+
+    // A session that the queue has served within a millisecond looks like one that was granted at once.
+    let counter = if session.waited_ms == 0 && day.granted > 0 { &mut day.granted } else { &mut day.served };
+    *counter = counter.saturating_sub(1);
+}
+
+/// Like [`withdraw_session`], for a queue entry.
+pub(super) fn withdraw_entry(seats: &mut Seats, entry: &QueueEntry, calendar: &Calendar) {
+    if entry.since >= calendar.starts[0] && !queue::is_restricted(seats, entry) {
+        let day = day_entry(seats, calendar.today, &entry.seat_type);
+        day.queued = day.queued.saturating_sub(1);
+    }
 }
 
 /// Counts the end of a session.

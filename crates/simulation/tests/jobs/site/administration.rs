@@ -4,6 +4,7 @@ use quartermaster_core::domain::account::user::{Actor, Credential, UserCommand};
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::seat::event::EndCause;
 
 use super::Site;
@@ -28,6 +29,7 @@ impl Site {
                 Incident::Edit(edit) => self.edit(edit, task.begins),
                 Incident::Account(user, change) if task.begins => self.change_account(user, change),
                 Incident::Account(user, AccountChange::Disabling) => self.cluster.run(set_disabled(user, false)),
+                Incident::CancelWaiting(user) if task.begins => self.cancel_waiting(user),
                 _ => {}
             }
             self.read_journal();
@@ -52,6 +54,17 @@ impl Site {
         if !edit.needs_shared_queues() || self.cluster.state().rules.has_shared_queues() {
             self.cluster.run(self.referee.edit_policy().change(edit, is_on));
         }
+    }
+
+    fn cancel_waiting(&mut self, user: &'static str) {
+        if !self.cluster.state().rules.has_shared_queues() {
+            return;
+        }
+
+        for job in self.jobs.iter_mut().filter(|job| job.plan.user == user) {
+            job.facts.was_released |= job.queue_entry().is_some();
+        }
+        self.cluster.run(Command::Seat(SeatCommand::CancelWaiting { seat_type: None, user: user.into() }));
     }
 
     fn change_account(&mut self, user: &'static str, change: AccountChange) {

@@ -20,6 +20,7 @@ use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_replica::Page;
 use quartermaster_simulation::{Cluster, Fault, Path};
 use quartermaster_testkit::world::START;
+use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use self::administration::Task;
@@ -137,7 +138,14 @@ impl Site {
             self.check_queues();
             self.now += 1;
         }
+
+        self.read_journal();
+        self.referee.check_history(&self.cluster.state());
         std::mem::take(&mut self.trace)
+    }
+
+    pub(crate) fn cluster(&self) -> Arc<Cluster> {
+        self.cluster.clone()
     }
 
     fn is_unfinished(&self, job: &Job) -> bool {
@@ -150,11 +158,11 @@ impl Site {
         }
 
         let state = self.cluster.state();
+        self.referee.check_status(|| self.runtime.block_on(self.cluster.ask("GET attention", Value::Null)));
         self.referee.check_waiting(&state);
 
-        let wanted: Vec<Name> = self.jobs.iter().filter_map(Job::queue_entry).map(|(_, seat_type)| seat_type).collect();
         for job in &mut self.jobs {
-            job.check_holding(&state, &wanted);
+            job.check_holding(&state);
         }
     }
 
@@ -224,7 +232,9 @@ impl Site {
                 }
                 self.jobs.iter_mut().for_each(|job| job.facts.has_old_token |= job.host.is_some());
             }
-            Incident::Edit(_) | Incident::Account(..) => self.tasks.push_back(Task { incident, begins: true }),
+            Incident::Edit(_) | Incident::Account(..) | Incident::CancelWaiting(_) => {
+                self.tasks.push_back(Task { incident, begins: true })
+            }
             _ => {}
         }
     }
@@ -319,7 +329,7 @@ impl Site {
             job.check_working(self.now);
         } else if job.facts.was_refused {
             self.trace.push(format!("{} node{index} is refused by the server", self.now));
-            job.check_refusal();
+            job.check_refusal(self.now);
         }
     }
 

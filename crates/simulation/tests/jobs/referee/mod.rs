@@ -3,6 +3,8 @@
 //! The referee follows the journal, and keeps its own account of the seats. It compares each grant and refusal with the
 //! [`Policy`] of that moment, and each waiting job with the reason that the cluster gives for it.
 
+pub(crate) mod reports;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_core::domain::engine::record::{Outcome, Record};
@@ -12,6 +14,7 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::seat::Session;
 use quartermaster_core::domain::seat::binding::Count;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
+use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::queue::{self, WaitReason};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -47,6 +50,10 @@ struct Account {
     held: BTreeMap<u64, Request>,
     waiting: BTreeMap<u64, Request>,
     grants: u64,
+    /// The grants whose seats were returned before their jobs had started.
+    unused: u64,
+    /// The jobs that have stopped waiting by themselves, although only seats were lacking.
+    gave_up: u64,
     activity: BTreeMap<Name, Activity>,
     /// True if anything has happened since the waiting requests were last checked.
     has_changed: bool,
@@ -73,6 +80,11 @@ struct Pool<'a> {
     size: u64,
     /// The seats that neither jobs nor desktops have, including withheld and reserved ones.
     free: u64,
+}
+
+/// Returns true if a job that waits for this reason gets the next free seats.
+pub(crate) fn is_first(reason: &WaitReason) -> bool {
+    matches!(reason, WaitReason::NextReading | WaitReason::Reservation | WaitReason::InUse)
 }
 
 fn tokens(seat_type: &str, workers: u64) -> u64 {
@@ -124,7 +136,18 @@ impl Referee {
                 account.waiting.insert(entry.id, request);
             }
             SeatEvent::Taken { session, .. } => self.granted(session),
-            SeatEvent::Ended { ids, cause } => ids.iter().for_each(|id| self.ended(*id, *cause)),
+            SeatEvent::Ended { ids, cause } => {
+                if matches!(cause, EndCause::Returned | EndCause::LeaseEnded | EndCause::LeaseEndedEarlier) {
+                    self.count_giving_up(ids);
+                }
+                ids.iter().for_each(|id| self.ended(*id, *cause));
+            }
+            SeatEvent::Finished { id, ending: Ending::Unused } => {
+                self.accounts
+                    .values_mut()
+                    .for_each(|account| account.unused += u64::from(account.held.contains_key(id)));
+                self.ended(*id, EndCause::Returned);
+            }
             SeatEvent::OrderSet { seat_type, .. } => self.account(seat_type).begin_turns(),
             SeatEvent::Chosen { id } => _ = self.chosen.insert(*id),
             SeatEvent::Assessed { seat_type, count, assessment } => {
@@ -181,6 +204,16 @@ impl Referee {
         account.has_changed = true;
     }
 
+    fn count_giving_up(&mut self, ids: &[u64]) {
+        for seat_type in Vec::from_iter(self.accounts.keys().cloned()) {
+            let pool = self.pool(&seat_type);
+            let leaving = ids.iter().filter_map(|id| pool.account.waiting.get(id));
+            let count =
+                leaving.filter(|entry| pool.policy.admits(&seat_type, &entry.user) && pool.has_room(entry)).count();
+            self.account(&seat_type).gave_up += count as u64;
+        }
+    }
+
     /// Removes a session or queue entry, unless it is gone already.
     pub(crate) fn ended(&mut self, id: u64, cause: EndCause) {
         for (seat_type, account) in &mut self.accounts {
@@ -209,9 +242,6 @@ impl Referee {
                 queue::wait_reason(&state.seats, &state.seats.queue_entries[&request.id], state.now)
             };
             let reasons: Vec<_> = pool.samples().map(|request| (request, reason_of(request))).collect();
-            let is_first = |reason: &WaitReason| {
-                matches!(reason, WaitReason::NextReading | WaitReason::Reservation | WaitReason::InUse)
-            };
 
             for (request, reason) in &reasons {
                 let reserved = self.policy.reserved_for_others(seat_type, &request.user);
