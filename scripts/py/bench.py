@@ -8,6 +8,8 @@ clients on machines of their own do not. Our requests carry a bearer token and a
 authentication. Both sides sync before they acknowledge.
 
 `scripts/bench cross-check` repeats the main rows with wrk and h2load.
+`scripts/bench failover` measures how long both systems take to replace a killed or frozen leader.
+`scripts/bench vendors` measures the CPU time of the requests of the five vendors' APIs.
 """
 
 import argparse
@@ -266,6 +268,17 @@ def table(bench):
     return lines
 
 
+def cpu_table(bench):
+    """Compares the median CPU time per request of two builds, summed over the three nodes."""
+    lines = ["", "| work | under way | CPU µs per request on all nodes, ours / old | ratio [spread] |", "|---|---|---|---|"]
+    for (name, under_way), goes in bench.found.items():
+        totals = [(sum(ours["cpu_us"]), sum(old["cpu_us"])) for ours, old in goes]
+        ratios = [ours / old for ours, old in totals]
+        medians = " / ".join(f"{middle(side):.1f}" for side in zip(*totals))
+        lines.append(f"| {name} | {under_way} | {medians} | **{middle(ratios):.2f}** [{min(ratios):.2f}..{max(ratios):.2f}] |")
+    return lines
+
+
 # --- checks ----------------------------------------------------------------------------------------------------------
 
 
@@ -365,7 +378,7 @@ def measure(bench):
         checks.append(check_syncs(bench))
         checks += [check_bare(bench)] if bench.etcd and not options.tls and not options.delay else []
     checks.append(check_sums(bench))
-    print("\n".join([*table(bench), "", *(f"- {check}" for check in checks)]))
+    print("\n".join([*table(bench), *(cpu_table(bench) if bench.old else []), "", *(f"- {check}" for check in checks)]))
 
 
 def main(new_proxy):

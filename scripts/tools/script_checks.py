@@ -12,7 +12,7 @@ from testkit.tool import run_main, temp_dir
 SCRIPTS = Path(__file__).resolve().parents[1]
 BUILD_TOOLS = ["cargo", "make", "apt-get", "micromamba", "docker"]
 SUBCOMMANDS = {
-    "bench": ["cross-check"],
+    "bench": ["cross-check", "failover", "vendors"],
     "cluster": ["up", "down", "status"],
     "stack": ["up", "status", "down", "image"],
 }
