@@ -145,7 +145,7 @@ impl<S: Server> ClusterCommand<S> {
             ClusterCommand::Site { file } => site(context, file.as_deref()).await,
             ClusterCommand::Members => {
                 let cluster = status::cluster(&context.client.connect()?).await?;
-                list_members(context, &cluster)
+                context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
             }
             ClusterCommand::Promote { node, wait } => promote(context, &node, wait).await,
             ClusterCommand::Remove { node, yes } => {
@@ -167,9 +167,7 @@ impl<S: Server> ClusterCommand<S> {
                     api_host(api).map_err(|message| Failure::usage(message).hint(API_HINT))?;
                 }
 
-                let client = context.client.connect()?;
-                let request = Request::update_member(node_id(&client, &node).await?, &MemberAddresses { peer, api });
-                list_members(context, &Response::to(request, &client).await?)
+                update(context, &node, &MemberAddresses { peer, api }).await
             }
             ClusterCommand::Transfer { node } => {
                 let client = context.client.connect()?;
@@ -182,8 +180,22 @@ impl<S: Server> ClusterCommand<S> {
     }
 }
 
-fn list_members(context: &Context, cluster: &Response<Cluster>) -> Result<(), Failure> {
-    context.out.list(&json!({ "items": cluster.part(pointer!(Cluster.members)) }), &MEMBERS)
+/// Changes a member's addresses, and lists the members.
+async fn update(context: &Context, node: &str, addresses: &MemberAddresses) -> Result<(), Failure> {
+    let client = context.client.connect()?;
+    let node = node_id(&client, node).await?;
+    let cluster = Response::<Cluster>::to(Request::update_member(node, addresses), &client).await?;
+
+    // The leader has committed the addresses, but a follower that lags or runs 0.7 may still list the previous ones.
+    let mut members = cluster.rows(pointer!(Cluster.members)).to_vec();
+    if let Some(member) = members.iter_mut().find(|member| member["id"] == node) {
+        for (field, address) in [("peer", &addresses.peer), ("api", &addresses.api)] {
+            if let Some(address) = address {
+                member[field] = json!(address);
+            }
+        }
+    }
+    context.out.list(&json!({ "items": members }), &MEMBERS)
 }
 
 async fn site(context: &Context, file: Option<&Path>) -> Result<(), Failure> {

@@ -5,8 +5,8 @@
 //! active version of them, so that old and new nodes agree. Finalizing activates the latest version.
 
 use clap::Args;
-use quartermaster_client::Request;
 use quartermaster_client::types::Cluster;
+use quartermaster_client::{Client, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::next_upgrade_step;
 use serde_json::json;
@@ -45,8 +45,7 @@ impl Upgrade {
         if self.finalize {
             let question = "activate the latest rules? Older versions cannot use this cluster's data afterwards";
             context.client.confirm(question, self.yes)?;
-            let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), &client).await?;
-            return context.out.either(&cluster.json, || format!("rules version {} is now active\n", cluster.rules));
+            return finalize(context, &client).await;
         }
 
         let cluster = status::cluster(&client).await?;
@@ -61,4 +60,22 @@ impl Upgrade {
             format!("{}rules version {} is active; {next}\n", print::table(members, &NODES), cluster.rules)
         })
     }
+}
+
+/// Activates the newest rules that all members support, and fails if an old member has prevented any progress.
+async fn finalize(context: &Context, client: &Client) -> Result<(), Failure> {
+    let before = status::part::<Cluster>(client, Request::cluster()).await?;
+    let cluster = Response::<Cluster>::to(Request::finalize_upgrade(), client).await?;
+    let rules = cluster.rules;
+
+    // A node before 0.8 reports success once its own newest rules are active, even if it holds back the other members.
+    if let Some(next_step) = next_upgrade_step(&cluster) {
+        if before.is_none_or(|before| before.rules == rules) {
+            let message =
+                format!("cannot finalize the upgrade: not every node supports rules newer than version {rules}");
+            return Err(Failure::refused(message).hint(next_step));
+        }
+        context.out.say(&format!("note: some nodes support newer rules; {next_step}"));
+    }
+    context.out.either(&cluster.json, || format!("rules version {rules} is now active\n"))
 }

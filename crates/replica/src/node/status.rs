@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quartermaster_core::codec::sha256::Hash;
-use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_types::api::MemberRole;
 
@@ -55,8 +54,10 @@ impl Status {
     /// Returns the newest rules version that all members support.
     ///
     /// # Errors
-    /// Fails with the reason if this build supports rules newer than `current` but the cluster cannot adopt them.
+    /// Fails with the reason if any member supports rules newer than `current` but the cluster cannot adopt them.
     pub fn newest_common_rules(&self, current: u32) -> Result<u32, Unavailable> {
+        let has_upgraded_member = self.members.iter().any(|member| member.report.newest_rules > Some(current));
+
         let mut newest = u32::MAX;
         for member in &self.members {
             let name = &member.member.name;
@@ -69,7 +70,7 @@ impl Status {
                 }
             };
 
-            if rules <= current && NEWEST_RULES > current {
+            if rules <= current && has_upgraded_member {
                 return Err(Unavailable::NeedsUpgrade(format!(
                     "node {name} runs {version}, which does not support newer rules: upgrade it first"
                 )));
@@ -119,5 +120,29 @@ impl MemberStatus {
     #[must_use]
     pub fn is_recent(&self) -> bool {
         self.last_contact_ms.is_some_and(|ms| ms <= RECENT_MS)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_core::domain::state::NEWEST_RULES;
+
+    use super::*;
+
+    #[test]
+    fn the_last_node_to_be_upgraded_refuses_to_finalize() {
+        let finalize = |supported: [u32; 3]| {
+            let members = supported.map(|rules| {
+                let report =
+                    NodeReport { version: Some("1.0.0".into()), newest_rules: Some(rules), ..NodeReport::default() };
+                MemberStatus { last_contact_ms: Some(0), report, ..MemberStatus::default() }
+            });
+            Status { members: members.into(), ..Status::default() }.newest_common_rules(NEWEST_RULES)
+        };
+
+        let next = NEWEST_RULES + 1;
+        assert!(matches!(finalize([NEWEST_RULES, next, next]), Err(Unavailable::NeedsUpgrade(_))));
+        assert_eq!(finalize([NEWEST_RULES; 3]), Ok(NEWEST_RULES));
+        assert_eq!(finalize([next, next, next + 1]), Ok(next));
     }
 }

@@ -23,7 +23,8 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, check_text, from_hex, hex};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{MemberStatus, Status, Unavailable};
+use quartermaster_replica::{Consistency, MemberStatus, Status, Unavailable, View};
+use tokio::time::Instant;
 
 use super::{Call, Result, bad_body, done};
 use crate::native::schema::MemberRole;
@@ -35,6 +36,8 @@ use crate::response::Response;
 const DEFAULT_TICKET_TTL_MS: u64 = 3_600_000;
 /// Cluster time is only set if it differs from the nodes' clocks by more than this. A smaller offset corrects itself.
 const MIN_TIME_STEP_MS: u64 = 1_000;
+/// Maximum time that a response waits for this node to apply a change that the leader has confirmed.
+const MAX_CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
@@ -57,7 +60,7 @@ pub(in crate::native) async fn promote(call: &mut Call) -> Result {
     } else {
         call.cx.replica.promote(node, call.head.deadline).await?;
     }
-    current_cluster_response(call).await
+    Ok(changed_cluster(call, call.view()).await)
 }
 
 pub(in crate::native) async fn remove_member(call: &mut Call) -> Result {
@@ -98,7 +101,7 @@ pub(in crate::native) async fn update_member(call: &mut Call) -> Result {
     } else {
         call.cx.replica.update(node, peer, api, call.head.deadline).await?;
     }
-    current_cluster_response(call).await
+    Ok(changed_cluster(call, call.view()).await)
 }
 
 pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
@@ -109,7 +112,7 @@ pub(in crate::native) async fn transfer_leader(call: &mut Call) -> Result {
     } else {
         call.cx.replica.transfer(request.node, call.head.deadline).await?;
     }
-    current_cluster_response(call).await
+    Ok(changed_cluster(call, call.view()).await)
 }
 
 /// Checks, for a dry run, that the node is a member whose role `matches`. `otherwise` completes the error message "node
@@ -163,13 +166,18 @@ pub(in crate::native) async fn set_time(call: &mut Call) -> Result {
         if call.head.dry_run {
             return Ok(Response::ok(&cluster(call, &reply.view.state)));
         }
+        return Ok(changed_cluster(call, &reply.view).await);
     }
-    current_cluster_response(call).await
+    Ok(Response::ok(&cluster(call, &call.view().state)))
 }
 
-async fn current_cluster_response(call: &Call) -> Result {
-    let view = call.cx.replica.view(quartermaster_replica::Consistency::Stale, call.head.deadline).await?;
-    Ok(Response::ok(&cluster(call, &view.state)))
+/// Describes the cluster after a change, which a follower may not have applied yet. The change has succeeded, so this
+/// must not fail: if the node cannot catch up in time, for example during an election, it uses the `earlier` view.
+async fn changed_cluster(call: &Call, earlier: &View) -> Response {
+    let now = Instant::now();
+    let patience = MAX_CATCH_UP_TIME.min(call.head.deadline.saturating_duration_since(now) / 2);
+    let current = call.cx.replica.view(Consistency::Linearizable, now + patience).await;
+    Response::ok(&cluster(call, &current.as_ref().unwrap_or(earlier).state))
 }
 
 /// Builds the cluster response. Everything comes from one state, including the position and digest, except the status of
