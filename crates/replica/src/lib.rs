@@ -31,6 +31,7 @@ pub use apply::flusher::FlushPolicy;
 pub use apply::rules_mark::RulesObserver;
 pub use cluster::calendar::next_calendar;
 pub use cluster::timing::Timing;
+pub use host::resume_panic;
 pub use node::handle::Cluster;
 pub use node::obstacles::addresses::recall_addresses;
 pub use node::replica::Replica;

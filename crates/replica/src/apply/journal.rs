@@ -373,7 +373,7 @@ impl Journal {
             let _guard = guard;
             journal.get(seq)
         });
-        read.await.unwrap_or(Err(JournalError::Closed))
+        read.await.map_err(host::resume_panic).unwrap_or(Err(JournalError::Closed))
     }
 
     /// Returns the digest after the first record without accessing the disk.

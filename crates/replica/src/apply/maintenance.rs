@@ -126,7 +126,7 @@ pub(crate) async fn scrub(shared: &Arc<Shared>, from: u64) -> Result<(ScrubProgr
 }
 
 /// Runs `work` on the database on a blocking thread, then records any damage that the database has found.
-async fn on_db<T: Send + 'static>(
+pub(crate) async fn on_db<T: Send + 'static>(
     shared: &Arc<Shared>,
     work: impl FnOnce(&StateDb) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, JournalError> {
@@ -139,5 +139,5 @@ async fn on_db<T: Send + 'static>(
             result
         })
     });
-    task.await.unwrap_or(Err(JournalError::Closed))
+    task.await.map_err(host::resume_panic).unwrap_or(Err(JournalError::Closed))
 }

@@ -2,7 +2,8 @@
 //! divergence.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::Hash;
@@ -10,6 +11,8 @@ use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::state::State;
 
 use crate::host;
+use crate::node::shared::Shared;
+use crate::node::tasks::report_panic;
 
 /// Number of digests to keep. This is enough to compare with a peer that lags by a few hours.
 const MAX_DIGESTS: usize = 8;
@@ -35,7 +38,9 @@ impl StateDigests {
     ///
     /// Each `StateMarked` event (a mark) asks for a digest. Marks can arrive faster than digests are computed, so only
     /// the newest state waits for the thread. Nodes may skip different marks, but all of them compute the last one.
-    pub(crate) fn compute(&self, seq: u64, state: Arc<State>) {
+    ///
+    /// A panic stops `node`. The reference is weak, because a node that shuts down does not wait for the thread.
+    pub(crate) fn compute(&self, seq: u64, state: Arc<State>, node: Weak<Shared>) {
         {
             let mut history = self.inner.lock();
             history.waiting = Some((seq, state));
@@ -46,7 +51,14 @@ impl StateDigests {
         }
 
         let digests = self.clone();
-        if let Err(error) = host::spawn_thread("state-digest", move || digests.compute_waiting()) {
+        let work = move || {
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(|| digests.compute_waiting()))
+                && let Some(shared) = node.upgrade()
+            {
+                report_panic(&shared, "state digest", &*panic);
+            }
+        };
+        if let Err(error) = host::spawn_thread("state-digest", work) {
             tracing::warn!(%error, "cannot start a thread for the state digest; this digest is skipped");
             let mut history = self.inner.lock();
             history.waiting = None;

@@ -234,7 +234,7 @@ impl Machine {
             self.shared.proposals.tick();
         }
         if let Some((seq, state)) = marked_state {
-            self.shared.state_digests.compute(seq, state);
+            self.shared.state_digests.compute(seq, state, Arc::downgrade(&self.shared));
         }
         Replies { own_records, published }
     }

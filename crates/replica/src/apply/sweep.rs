@@ -5,7 +5,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::task::JoinError;
 use tokio::time::{Instant, sleep};
 
 use super::journal::JournalError;
@@ -41,12 +40,7 @@ pub(crate) async fn run(shared: Arc<Shared>, drop_when_full: bool) {
             (swept.and(checked), updated_watch)
         });
 
-        let (result, updated_watch) = match task.await.map_err(JoinError::try_into_panic) {
-            Ok(result) => result,
-            // The node must not keep running without watching its disk.
-            Err(Ok(panic)) => std::panic::resume_unwind(panic),
-            Err(Err(_cancelled)) => continue,
-        };
+        let Ok((result, updated_watch)) = task.await.map_err(host::resume_panic) else { continue };
         watch = updated_watch;
 
         // Errors are only logged with a sweep, which limits the warning to once a minute.

@@ -30,7 +30,7 @@ impl ZoneCache {
 
     async fn read(&self, name: &str) -> Option<TimeZone> {
         let wanted = name.to_owned();
-        let zone = host::spawn_blocking(move || zone_or_utc(&wanted)).await.ok()?;
+        let zone = host::spawn_blocking(move || zone_or_utc(&wanted)).await.map_err(host::resume_panic).ok()?;
         *self.0.lock() = Some((name.to_owned(), zone.clone()));
         Some(zone)
     }

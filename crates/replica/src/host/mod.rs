@@ -26,7 +26,7 @@ pub(crate) use simulated::*;
 pub(crate) use tokio::net::{TcpListener, TcpStream};
 #[cfg(not(test))]
 pub(crate) use tokio::select;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::{JoinError, JoinHandle, JoinSet};
 
 /// Pause between two attempts to add to a thread's full queue.
 const FULL_QUEUE_PAUSE: Duration = Duration::from_millis(5);
@@ -41,9 +41,19 @@ pub(crate) fn spawn_in(tasks: &mut JoinSet<()>, future: impl Future<Output = ()>
     tasks.spawn(task(future));
 }
 
+/// Continues the panic of a joined task in the task that has waited for it, where a supervisor sees it. Returns the
+/// error only if the task was cancelled.
+#[must_use]
+pub fn resume_panic(error: JoinError) -> JoinError {
+    match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(cancelled) => cancelled,
+    }
+}
+
 /// Runs a file operation on a blocking thread.
 pub(crate) async fn file_io<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    spawn_blocking(work).await?
+    spawn_blocking(work).await.map_err(resume_panic)?
 }
 
 /// Sends a value from a task to a thread. If the queue is full because a disk hangs, only this task waits.

@@ -34,7 +34,8 @@ pub(crate) fn stop_on_panic(shared: &Shared, name: &str, body: impl FnOnce()) {
     }
 }
 
-fn report_panic(shared: &Shared, name: &str, panic: &(dyn Any + Send)) {
+/// Stops the node because of a panic.
+pub(crate) fn report_panic(shared: &Shared, name: &str, panic: &(dyn Any + Send)) {
     shared.fail(&format!("the {name} task panicked: {}", panic_message(panic)));
 }
 

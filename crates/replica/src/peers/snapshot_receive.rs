@@ -61,7 +61,7 @@ pub(crate) async fn remove_unfinished(snapshots: &Path) {
             }
         }
     };
-    crate::ignore(host::spawn_blocking(remove).await);
+    crate::ignore(host::spawn_blocking(remove).await.map_err(host::resume_panic));
 }
 
 /// Allows one incoming snapshot at a time. A new transfer cancels one that is still arriving, whose sender may no

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::fixture::Fixture;
+use crate::apply::maintenance::on_db;
 use crate::node::tasks::supervise;
 
 #[tokio::test]
@@ -26,5 +27,18 @@ async fn a_panic_in_a_task_ends_the_node_with_its_message() {
     supervise(Arc::clone(node.cluster.parts()), "example", async { panic!("index out of bounds") }).await;
 
     assert_eq!(node.wait_for_failure().await, "the example task panicked: index out of bounds");
+    node.replica.stop().await;
+}
+
+#[tokio::test]
+async fn a_panic_on_the_blocking_thread_of_a_merge_ends_the_node() {
+    let fixture = Fixture::new();
+    let node = fixture.first().await;
+    let shared = node.cluster.parts();
+
+    let merge = async { drop(on_db::<()>(shared, |_| panic!("index out of bounds")).await) };
+    supervise(Arc::clone(shared), "maintenance", merge).await;
+
+    assert_eq!(node.wait_for_failure().await, "the maintenance task panicked: index out of bounds");
     node.replica.stop().await;
 }

@@ -19,7 +19,7 @@ use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable};
+use quartermaster_replica::{BackupFiles, Consistency, Phase, Replica, Unavailable, resume_panic};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{CurrentSigner, Signer};
 use quartermaster_system::room::{self, CheckedWriter, KEEP_FREE_VARIABLE};
@@ -82,7 +82,7 @@ impl BackupTask {
     /// node's own disk.
     async fn warn_if_missing(&self) {
         let folder = self.folder.clone();
-        if !tokio::task::spawn_blocking(move || folder.is_dir()).await.unwrap_or(true) {
+        if !tokio::task::spawn_blocking(move || folder.is_dir()).await.map_err(resume_panic).unwrap_or(true) {
             let folder = self.folder.display();
             tracing::warn!(%folder, "backup_folder is not a directory that this user can access; backups will fail \
                 until this is fixed");

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quartermaster_core::codec::sha256::{Hash, sha256};
 use quartermaster_core::domain::name::hex;
 use quartermaster_replica::peers::Security;
-use quartermaster_replica::{CertificateStatus, metrics};
+use quartermaster_replica::{CertificateStatus, metrics, resume_panic};
 use quartermaster_system::durable;
 use quartermaster_system::identity::{
     CurrentSigner, IdentityError, NodeIdentity, PreparedNode, Signer, days_left, expires, is_older_authority,
@@ -187,7 +187,7 @@ impl Certificates {
     pub(super) async fn watch(self: Arc<Self>) {
         let read_fingerprint = async || {
             let this = Arc::clone(&self);
-            tokio::task::spawn_blocking(move || this.fingerprint()).await.unwrap_or_default()
+            tokio::task::spawn_blocking(move || this.fingerprint()).await.map_err(resume_panic).unwrap_or_default()
         };
 
         let mut loaded = read_fingerprint().await;
@@ -201,7 +201,7 @@ impl Certificates {
             if is_stable && current != loaded {
                 loaded = current;
                 let this = Arc::clone(&self);
-                if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
+                if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await.map_err(resume_panic) {
                     tracing::error!(%error, "cannot reload the certificates");
                 }
             }

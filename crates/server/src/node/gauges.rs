@@ -6,7 +6,7 @@ use std::time::Duration;
 use ::metrics::{counter, gauge};
 use quartermaster_replica::metrics::{self, value};
 use quartermaster_replica::store::Sizes;
-use quartermaster_replica::{Replica, Stats};
+use quartermaster_replica::{Replica, Stats, resume_panic};
 use quartermaster_system::space::Space;
 use tokio::task::JoinHandle;
 
@@ -18,7 +18,7 @@ const DISK_ROUNDS: u32 = 15;
 /// Updates the metrics until the task is aborted.
 pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
     let mut last_leader = None;
-    let mut measuring = None;
+    let mut measuring: Option<JoinHandle<()>> = None;
     for round in 0_u32.. {
         if let Some(stats) = replica.stats() {
             export(&stats);
@@ -31,7 +31,10 @@ pub(super) async fn run(replica: Replica, data_dir: std::path::PathBuf) {
             last_leader = leader;
         }
 
-        if round % DISK_ROUNDS == 0 && measuring.as_ref().is_none_or(JoinHandle::is_finished) {
+        if let Some(finished) = measuring.take_if(|task| task.is_finished()) {
+            drop(finished.await.map_err(resume_panic));
+        }
+        if round % DISK_ROUNDS == 0 && measuring.is_none() {
             // Runs on another thread and is not awaited, because the disk may hang or hold very many files.
             let data_dir = data_dir.clone();
             measuring = Some(tokio::task::spawn_blocking(move || disk(&data_dir)));

@@ -146,7 +146,7 @@ impl Provider {
             // The task owns the lock's guard, so that no other read starts until this one has been stored.
             drop(last_demand);
         });
-        drop(task.await);
+        drop(task.await.map_err(quartermaster_replica::resume_panic));
     }
 
     fn store(&self, read: Result<ProviderInfo, String>) {

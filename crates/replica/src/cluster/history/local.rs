@@ -109,7 +109,7 @@ pub(super) async fn read_journal<T: Send + 'static>(
         let _guard = guard;
         read(&shared)
     });
-    task.await.ok()
+    task.await.map_err(host::resume_panic).ok()
 }
 
 /// Returns the end of what this node has applied. The field `audit` is left empty, because it may need a disk read.

@@ -87,7 +87,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         if known != saved && shared.phase.borrow().serves() {
             let dir = shared.dirs.root.clone();
             let addresses = known.clone();
-            let written = host::spawn_blocking(move || save(&dir, &addresses)).await;
+            let written = host::spawn_blocking(move || save(&dir, &addresses)).await.map_err(host::resume_panic);
             match written.unwrap_or_else(|error| Err(io::Error::other(error))) {
                 Ok(()) => saved = known,
                 Err(error) => {

@@ -68,7 +68,9 @@ fn a_burst_of_marks_costs_one_digest_and_the_next_mark_gets_its_own() {
     Setup::voters(1).check(async |testbed: &Testbed| {
         let node = testbed.node(1);
         let shared = node.cluster.parts();
-        let mark = |seq| shared.state_digests.compute(seq, Arc::clone(&shared.published.newest().state));
+        let mark = |seq| {
+            shared.state_digests.compute(seq, Arc::clone(&shared.published.newest().state), Arc::downgrade(shared))
+        };
         let positions = || shared.state_digests.digests().iter().map(|(seq, _)| *seq).collect::<Vec<_>>();
 
         // A simulated thread does not run until this task waits.
