@@ -50,7 +50,7 @@ pub(super) async fn connect(plan: &Plan, protocol: &[u8]) -> Result<Box<dyn Chan
         return Ok(Box::new(stream));
     }
 
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(|error| BenchError::new(host, error))?;
     Ok(Box::new(connector(plan, protocol)?.connect(name, stream).await.map_err(broken)?))
 }

@@ -1,10 +1,10 @@
 //! Connections to names with dead or wrong addresses, and over links that are slow to connect.
 
 use std::fs;
-use std::net::TcpListener;
+use std::net::{Ipv6Addr, TcpListener};
 use std::time::Duration;
 
-use quartermaster_testkit::wait_for_text;
+use quartermaster_testkit::{skip, wait_for_text};
 
 use crate::cluster::name_lookups::{name_servers, restart_and_write, set_lookups};
 use crate::harness::Cluster;
@@ -100,4 +100,21 @@ fn a_command_waits_for_a_slow_connection_but_prefers_a_quick_node() {
     // A write that never got a connection was certainly not applied.
     let write = format!("role delete reader --yes --timeout 3s --addr {silent}");
     cluster.run(&write).exits(3).prints("timed out while connecting");
+}
+
+#[test]
+fn bench_verifies_the_certificate_of_an_ipv6_address() {
+    if TcpListener::bind("[::1]:0").is_err() {
+        return skip("ipv6", "the loopback interface has no IPv6 address");
+    }
+
+    let mut cluster = Cluster::encrypted();
+    cluster.ca = Some(cluster.path("operator/ca.pem"));
+    cluster.run("license issue --quota 1TB").succeeds();
+    cluster.run("login --out token").succeeds();
+    cluster.nodes[0].api.set_ip(Ipv6Addr::LOCALHOST.into());
+    cluster.restart(0);
+
+    let bench = cluster.anonymous("bench report --connections 1 --measure 1s --ca operator/ca.pem --token-file token");
+    bench.arg("--url").arg(cluster.nodes[0].url()).run().succeeds();
 }
