@@ -181,6 +181,33 @@ fn rows_that_contradict_their_records_fail_despite_a_valid_signature() {
 }
 
 #[test]
+fn an_unknown_format_asks_for_an_upgrade_only_if_the_signature_is_valid() {
+    let keys = Keys::new();
+    let world = dispute(130);
+    let report = world.true_up(world.everything(), &keys).expect("a report");
+    let files = files(&report);
+
+    let line = files["journal.txt"].lines().find(|line| line.starts_with("record ")).expect("a record");
+    let record = line.rsplit(' ').next().expect("its bytes");
+    let mut bytes = STANDARD.decode(record).expect("base64");
+    // A record starts with its format number.
+    bytes[0] = 200;
+    let columns = files["refusals.csv"].lines().next().expect("the columns");
+
+    for (file, old, new) in
+        [("journal.txt", record, STANDARD.encode(bytes)), ("refusals.csv", columns, columns.to_uppercase())]
+    {
+        let genuine = signed_again(&world, &keys, file, (old, &new));
+        let error = verify(&genuine, &keys.ca).expect_err(file).to_string();
+        assert!(error.contains("the signature is valid") && error.contains("upgrade quartermaster"), "{error}");
+
+        let modified = String::from_utf8_lossy(&report).replace(old, &new);
+        let error = verify(modified.as_bytes(), &keys.ca).expect_err(file).to_string();
+        assert_eq!(error, format!("{file} was modified"));
+    }
+}
+
+#[test]
 fn a_signature_needs_its_own_ca_and_a_certificate_that_was_valid_then() {
     let (old, new, foreign) = (Keys::of("7f4c", 2021), Keys::new(), Keys::of("other", 2100));
     let today = Position::of(&dispute(1).ledger.state);

@@ -49,6 +49,11 @@ impl Chain {
 /// Decodes an audit record and checks its sequence number.
 pub(super) fn decode(seq: u64, bytes: &[u8]) -> Result<Record, VerifyError> {
     let record = Record::decode(bytes).map_err(|error| invalid(format!("cannot decode record {seq}: {error}")))?;
+    check_sequence(seq, record)
+}
+
+/// Returns the record if it is the audit record with this sequence number.
+pub(super) fn check_sequence(seq: u64, record: Record) -> Result<Record, VerifyError> {
     if record.seq != seq || record.class() != Class::Audit {
         return Err(invalid(format!("record {seq} is out of sequence")));
     }

@@ -17,3 +17,11 @@ pub struct VerifyError(String);
 fn invalid(reason: impl ToString) -> VerifyError {
     VerifyError(reason.to_string())
 }
+
+/// Returns the error for a part of a report that has a valid signature, but an unknown format.
+fn from_newer_release(part: &str) -> VerifyError {
+    invalid(format!(
+        "the signature is valid, but this version cannot read {part}, probably because a newer release created the \
+         report; upgrade quartermaster on this host to verify it"
+    ))
+}

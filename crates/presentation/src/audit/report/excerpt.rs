@@ -22,7 +22,7 @@ use quartermaster_core::domain::rules::Rules;
 
 use super::archive::File;
 use super::lines::{Draft, Kind};
-use crate::audit::{Chain, Position, VerifyError, chain, invalid};
+use crate::audit::{Chain, Position, VerifyError, chain, from_newer_release, invalid};
 
 pub(super) const FILE: &str = "journal.txt";
 
@@ -105,7 +105,8 @@ fn line(word: &str, seq: u64, hash: &Hash) -> String {
 }
 
 /// Recomputes the chain of an excerpt and returns its last sequence number and head. `visit` is called for every line
-/// with its sequence number, the chain's head, and the record if it is included in full.
+/// with its sequence number, the chain's head, and the record if it is included in full. The caller must have
+/// verified the signature.
 pub(super) fn read(
     lines: impl Iterator<Item = Result<String, VerifyError>>,
     mut visit: impl FnMut(u64, &Hash, Option<Record>) -> Result<(), VerifyError>,
@@ -126,7 +127,8 @@ pub(super) fn read(
             ("hash", Some((last, head)), Some(_)) if seq > last => (blake3(&[&head, &hash()?]), None),
             ("record", Some((last, head)), Some(_)) if seq > last => {
                 let bytes = STANDARD.decode(value).map_err(|_no_base64| broken())?;
-                (blake3(&[&head, &blake3(&[&bytes])]), Some(chain::decode(seq, &bytes)?))
+                let record = Record::decode(&bytes).map_err(|_unknown| from_newer_release(&format!("record {seq}")))?;
+                (blake3(&[&head, &blake3(&[&bytes])]), Some(chain::check_sequence(seq, record)?))
             }
             ("end", Some((last, head)), None) if seq >= last && head == hash()? => (head, None),
             _other => return Err(broken()),

@@ -20,7 +20,7 @@ use super::columns::{DAYS, POOL_DAYS, REFUSALS, STACK_DAYS};
 use super::days::{total_cells, totals_in, use_cells};
 use super::table::{Layout, MAX_ROWS, MAX_TABLE_BYTES};
 use super::{archive, excerpt, refusal_cells};
-use crate::audit::{JournalHashes, Position, VerifyError, invalid};
+use crate::audit::{JournalHashes, Position, VerifyError, from_newer_release, invalid};
 use crate::csv;
 
 /// A report that has passed verification.
@@ -155,7 +155,7 @@ impl<'a> Rows<'a> {
     ) -> Result<Self, VerifyError> {
         let file = layout.file;
         if lines.next().transpose()?.unwrap_or_default() + "\n" != layout.head() {
-            return Err(invalid(format!("{file} has unexpected columns")));
+            return Err(from_newer_release(&format!("the columns of {file}")));
         }
 
         let cited = |row: &str| row.split(',').next().and_then(|cell| cell.parse().ok()).unwrap_or(0);
