@@ -13,9 +13,12 @@ use quartermaster_client::{host_of, port_of};
 use quartermaster_server::node::listen_ip;
 use quartermaster_system::identity::{PreparedNode, TicketMember};
 
-/// The data directory and the settings of the packaged service.
+use super::lookup::peer_host;
+
+/// The data directory, the settings and the prepared file of the packaged service.
 const SERVICE_DATA: &str = "/var/lib/quartermaster";
 const SERVICE_CONFIG: &str = "/etc/quartermaster/quartermaster.toml";
+const SERVICE_PREPARED: &str = "/etc/quartermaster/prepared.node";
 /// Directories that may hold the systemd unit, whether it came from the package or the tarball or was written by hand.
 const UNITS: [&str; 4] =
     ["/usr/lib/systemd/system", "/lib/systemd/system", "/usr/local/lib/systemd/system", "/etc/systemd/system"];
@@ -88,6 +91,18 @@ impl NewNode<'_> {
 
     /// Returns instructions for the packaged service, including the settings that its configuration lacks.
     fn start_service(self, is_root: bool) -> String {
+        let missing = self.missing_service_settings();
+        let first_step = if missing.is_empty() {
+            "now".to_owned()
+        } else {
+            format!("set {} in {SERVICE_CONFIG}, then", missing.join(", "))
+        };
+        let chown = if is_root { format!("chown -R quartermaster: {SERVICE_DATA} && ") } else { String::new() };
+        format!("{first_step}: {chown}systemctl enable --now quartermaster")
+    }
+
+    /// Returns the lines that the packaged configuration lacks.
+    fn missing_service_settings(self) -> Vec<String> {
         let settings = self.settings();
         // The only settings without an address are the switches that turn TLS off.
         let is_plain = settings.iter().any(|setting| setting.address.is_none());
@@ -99,16 +114,7 @@ impl NewNode<'_> {
             let ip_suits = address.ip() == Ipv4Addr::UNSPECIFIED || (address.is_ipv4() && !is_plain);
             ip_suits && PORTS.contains(&(setting.key, address.port()))
         };
-        let missing: Vec<String> =
-            settings.iter().filter(|setting| !is_covered_by_package(setting)).map(Setting::to_string).collect();
-
-        let first_step = if missing.is_empty() {
-            "now".to_owned()
-        } else {
-            format!("set {} in {SERVICE_CONFIG}, then", missing.join(", "))
-        };
-        let chown = if is_root { format!("chown -R quartermaster: {SERVICE_DATA} && ") } else { String::new() };
-        format!("{first_step}: {chown}systemctl enable --now quartermaster")
+        settings.iter().filter(|setting| !is_covered_by_package(setting)).map(Setting::to_string).collect()
     }
 
     /// Returns the settings that make the node reachable at its addresses.
@@ -165,8 +171,33 @@ pub(super) fn serve_prepared(file: &Path, prepared: &PreparedNode) -> String {
     NewNode { data_dir: Path::new(&format!("data-{name}")), peer, api, plain_peers: false }.serve_command(Some(file))
 }
 
+/// Returns an indented command that installs a prepared file for the packaged service, and starts a new node. A comment
+/// before it names any settings that the node needs first.
+///
+/// The file travels through standard input, so that no stray copy of its keys stays on the node. It goes to the host of
+/// the peer address, because that of the API may be a load balancer.
+pub(super) fn install_prepared(file: &Path, prepared: &PreparedNode) -> String {
+    let TicketMember { peer, api, .. } = prepared.own();
+    let is_renewal = prepared.ticket.secret.reveal().is_empty();
+
+    // A running node loads new certificates by itself.
+    let next = if is_renewal { "sync" } else { "systemctl enable --now quartermaster" };
+    let command = format!(
+        "  ssh {} 'install -m 640 -g quartermaster /dev/stdin {SERVICE_PREPARED} && {next}' < {}",
+        quoted(&format!("root@{}", peer_host(peer))),
+        quoted(&file.to_string_lossy())
+    );
+
+    let node = NewNode { data_dir: Path::new(SERVICE_DATA), peer, api, plain_peers: false };
+    let missing = node.missing_service_settings();
+    if is_renewal || missing.is_empty() {
+        return command;
+    }
+    format!("  # first set {} in {SERVICE_CONFIG} on this node:\n{command}", missing.join(", "))
+}
+
 /// Quotes a word for the shell, if necessary.
-fn quoted(word: &str) -> String {
+pub(super) fn quoted(word: &str) -> String {
     let is_shell_safe = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
     if word.chars().all(is_shell_safe) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

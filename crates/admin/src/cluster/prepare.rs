@@ -23,7 +23,8 @@ use quartermaster_server::setup::{
 use quartermaster_system::identity::{Bootstrap, ClusterCa, PreparedNode, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
-use super::{hosts, replace, ticket};
+use super::next_step::{install_prepared, quoted, serve_prepared};
+use super::{hosts, lookup, replace, ticket};
 use crate::exit::failure;
 use crate::new_credential::revoke_ticket;
 use crate::print::{self, Field, Kind};
@@ -102,6 +103,13 @@ struct Plan<'a> {
     hosts: Vec<String>,
 }
 
+/// A prepared file, and its row in the command's output.
+struct WrittenFile {
+    path: PathBuf,
+    content: PreparedNode,
+    row: Value,
+}
+
 impl ServerCommand for Prepare {
     async fn run(self, context: &Context) -> Result<(), Failure> {
         let members = self.members()?;
@@ -109,14 +117,14 @@ impl ServerCommand for Prepare {
         // Check now that the directory is writable, because `--replace` removes a member before it writes the new file.
         tempfile::tempfile_in(&self.out_dir).map_err(|error| files::cannot_write(&self.out_dir, &error))?;
 
-        let rows = if self.operator_dir.join("ca.pem").exists() || self.replace {
+        let files = if self.operator_dir.join("ca.pem").exists() || self.replace {
             self.for_existing_cluster(context, members).await?
         } else {
             self.for_new_cluster(context, &members)?
         };
+        let rows: Vec<&Value> = files.iter().map(|file| &file.row).collect();
         context.out.list(&json!({ "items": rows }), &COLUMNS)?;
-        context.out.say("copy each file to its node as /etc/quartermaster/prepared.node");
-        say_how_to_start(context, &rows)?;
+        say_how_to_start(context, &files);
         Ok(())
     }
 }
@@ -152,8 +160,8 @@ impl Prepare {
         Ok(members)
     }
 
-    /// Creates a CA and the files of a new cluster. Returns a table row for each file.
-    fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<Value>, Failure> {
+    /// Creates a CA and the files of a new cluster.
+    fn for_new_cluster(&self, context: &Context, members: &[TicketMember]) -> Result<Vec<WrittenFile>, Failure> {
         check_name("--name", &self.name).map_err(failure)?;
         check_zone(&self.zone).map_err(failure)?;
 
@@ -176,7 +184,7 @@ impl Prepare {
         let authority = ClusterCa::create(&cluster)?;
 
         // The first node takes `bootstrap` and creates the cluster. The others join it.
-        let mut rows = Vec::new();
+        let mut written = Vec::new();
         let mut certified = Vec::new();
         for node in members {
             let hosts = self.certified_hosts(node, Vec::new())?;
@@ -189,7 +197,7 @@ impl Prepare {
                 identity,
             };
             let purpose = if bootstrap.is_some() { "create the cluster" } else { "join" };
-            rows.push(self.write(PreparedNode { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
+            written.push(self.write(PreparedNode { ticket, bootstrap: bootstrap.take() }, purpose, &hosts)?);
             certified.push((NodeRef::new(node.id, &node.name), hosts));
         }
 
@@ -208,18 +216,22 @@ impl Prepare {
 
         let addresses: Vec<&str> = members.iter().map(|member| member.api.as_str()).collect();
         let operator = self.operator_dir.display();
-        let password = password_file.display();
+        let ca = quoted(&self.operator_dir.join("ca.pem").to_string_lossy());
+        let password = quoted(&password_file.to_string_lossy());
         context.out.say(&format!(
             "keep {operator} in a safe place, not on the nodes; start all nodes within a week, then:\n  \
-             quartermaster login --addr {} --ca {operator}/ca.pem --user {ADMIN} --password-file {password}",
+             quartermaster login --addr {} --ca {ca} --user {ADMIN} --password-file {password}",
             addresses.join(",")
         ));
-        Ok(rows)
+        Ok(written)
     }
 
     /// Writes a file with new certificates for each member, and one with a ticket for each new or replaced node.
-    /// Returns a table row for each file.
-    async fn for_existing_cluster(&self, context: &Context, wanted: Vec<TicketMember>) -> Result<Vec<Value>, Failure> {
+    async fn for_existing_cluster(
+        &self,
+        context: &Context,
+        wanted: Vec<TicketMember>,
+    ) -> Result<Vec<WrittenFile>, Failure> {
         let mut authority = ClusterCa::load(&self.operator_dir)?;
         let client = context.client.connect()?;
         let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
@@ -245,7 +257,7 @@ impl Prepare {
             }
         }
 
-        let mut rows = Vec::new();
+        let mut written = Vec::new();
         for Plan { node, member, hosts } in plans {
             let (mut ticket, purpose) = match member {
                 Some(member) if !self.replace => {
@@ -276,7 +288,7 @@ impl Prepare {
             let node_id = ticket.node;
             let is_new = !ticket.secret.reveal().is_empty();
             match self.write(PreparedNode { ticket, bootstrap: None }, purpose, &hosts) {
-                Ok(row) => rows.push(row),
+                Ok(file) => written.push(file),
                 Err(failure) if is_new => return Err(revoke_ticket(&client, node_id, failure).await),
                 Err(failure) => return Err(failure),
             }
@@ -290,7 +302,7 @@ impl Prepare {
                 founder.name
             ));
         }
-        Ok(rows)
+        Ok(written)
     }
 
     /// Adds a hint for an operator who meant to create a new cluster. That is likely if no node is reachable or the
@@ -312,11 +324,18 @@ impl Prepare {
         client: &Client,
         authority: &ClusterCa,
         cluster: &'a Cluster,
-        mut wanted: Vec<TicketMember>,
+        wanted: Vec<TicketMember>,
     ) -> Result<Vec<Plan<'a>>, Failure> {
-        if self.replace {
-            wanted = replace::resolve(cluster, wanted, self.api_port, self.peer_port)?;
+        let wanted = if self.replace {
+            replace::resolve(cluster, wanted, self.api_port, self.peer_port)?
+        } else {
+            wanted.into_iter().map(|node| self.recognize(cluster, node)).collect::<Result<_, _>>()?
+        };
+        let mut names = BTreeSet::new();
+        if let Some(node) = wanted.iter().find(|node| !names.insert(node.name.clone())) {
+            return Err(Failure::usage(format!("node {} is specified more than once", node.name)));
         }
+
         let is_replaced = |member: &Member| self.replace && wanted.iter().any(|node| node.name == member.name);
         let staying: Vec<&Member> = cluster.members.iter().filter(|member| !is_replaced(member)).collect();
 
@@ -342,6 +361,20 @@ impl Prepare {
             plans.push(Plan { node, member, hosts });
         }
         Ok(plans)
+    }
+
+    /// Returns the member that runs on the requested host under another name, or else the requested node.
+    fn recognize(&self, cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Failure> {
+        // Another peer port asks for a further node on the same host.
+        let has_port = |node: &TicketMember| self.peer_port.is_none_or(|port| node.peer.ends_with(&format!(":{port}")));
+        let members: Vec<TicketMember> = lookup::members(cluster).filter(has_port).collect();
+
+        match lookup::by_name_or_host(&members, &requested)? {
+            Some(member) if member.name != requested.name => {
+                lookup::with_ports(member.clone(), self.api_port, self.peer_port)
+            }
+            Some(_) | None => Ok(requested),
+        }
     }
 
     /// Returns true if the member's file would create a cluster without contacting any other node.
@@ -391,34 +424,35 @@ impl Prepare {
     }
 
     fn file(&self, name: &str) -> PathBuf {
-        self.out_dir.join(format!("{name}.node"))
+        // A node that has joined with a ticket can have any name.
+        self.out_dir.join(format!("{}.node", name.replace('/', "_")))
     }
 
-    /// Writes a node's file, and returns its table row.
-    fn write(&self, prepared: PreparedNode, purpose: &str, hosts: &[String]) -> Result<Value, Failure> {
-        let node = prepared.own().clone();
-        let file = self.file(&node.name);
-        prepared.write(&file)?;
-        Ok(
-            json!({ "node": node.id, "name": node.name, "api": node.api, "file": file, "purpose": purpose, "hosts": hosts }),
-        )
+    fn write(&self, content: PreparedNode, purpose: &str, hosts: &[String]) -> Result<WrittenFile, Failure> {
+        let TicketMember { id, name, api, .. } = content.own();
+        let path = self.file(name);
+        content.clone().write(&path)?;
+        let row = json!({ "node": id, "name": name, "api": api, "file": path, "purpose": purpose, "hosts": hosts });
+        Ok(WrittenFile { path, content, row })
     }
 }
 
-/// Prints how each node uses its file without systemd.
-fn say_how_to_start(context: &Context, rows: &[Value]) -> Result<(), Failure> {
-    for file in rows.iter().filter_map(|row| row["file"].as_str()).map(std::path::Path::new) {
-        let prepared = PreparedNode::read(file)?;
-        let name = &prepared.own().name;
+/// Prints the commands that put the files to use, first for the packaged service and then without it.
+fn say_how_to_start(context: &Context, files: &[WrittenFile]) {
+    context.out.say("run these commands, which copy each file to its node and start any new node:");
+    for WrittenFile { path, content, .. } in files {
+        context.out.say(&install_prepared(path, content));
+    }
 
+    for WrittenFile { path, content, .. } in files {
+        let name = &content.own().name;
         // A file with new certificates has no secret to join with, and its node keeps its current start command.
-        context.out.say(&if prepared.ticket.secret.reveal().is_empty() {
+        context.out.say(&if content.ticket.secret.reveal().is_empty() {
             format!("without systemd, replace the file that {name} was given with `serve --prepared FILE`")
         } else {
-            format!("without systemd, start {name} with:\n  {}", super::next_step::serve_prepared(file, &prepared))
+            format!("without systemd, start {name} with:\n  {}", serve_prepared(path, content))
         });
     }
-    Ok(())
 }
 
 /// Warns if a member's new file would move it, which is usually because the port flags were forgotten.

@@ -1,17 +1,18 @@
 //! The checks of `cluster prepare --replace`: which node each argument means, and whether that node is down.
 //!
 //! That command removes a node that has lost its disk, and lets it join again with a new id. A removal is permanent, so
-//! an argument must match both a node's name and its host. Each argument arrives as a `TicketMember`, whose name and
+//! an argument must be a node's exact name or its host. Each argument arrives as a `TicketMember`, whose name and
 //! addresses were derived from it: `n2.example` has the name `n2`.
 
 use std::time::Duration;
 
-use quartermaster_client::types::{Cluster, FormerMember, Member};
-use quartermaster_client::{Client, host_of, port_of};
+use quartermaster_client::Client;
+use quartermaster_client::types::{Cluster, Member};
 use quartermaster_core::domain::state::RULES_11;
 use quartermaster_presentation::health::quoted;
 use quartermaster_system::identity::TicketMember;
 
+use super::lookup::{self, peer_host};
 use crate::{Failure, print, status};
 
 /// Number of seconds to wait for the cluster to notice that a node is down.
@@ -25,29 +26,18 @@ pub(super) fn resolve(
     api_port: Option<u16>,
     peer_port: Option<u16>,
 ) -> Result<Vec<TicketMember>, Failure> {
-    let mut resolved = Vec::new();
-    for requested in wanted {
-        let mut node = find(cluster, requested)?;
-        if let Some(port) = api_port.filter(|port| port_of(&node.api) != Ok(*port)) {
-            node.api = format!("https://{}", with_port(&host_of(&node.api)?, port));
-        }
-        if let Some(port) = peer_port {
-            node.peer = with_port(peer_host(&node.peer), port);
-        }
-        resolved.push(node);
-    }
-    Ok(resolved)
+    wanted.into_iter().map(|requested| lookup::with_ports(find(cluster, requested)?, api_port, peer_port)).collect()
 }
 
 /// Returns the member or former member that the operator has named.
 fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Failure> {
     let host = peer_host(&requested.peer);
-    let is_host = |other: &str| other.eq_ignore_ascii_case(host);
+    let known: Vec<TicketMember> = lookup::members(cluster).chain(lookup::former_members(cluster)).collect();
+    if let Some(old) = lookup::by_name_or_host(&known, &requested)? {
+        return Ok(old.clone());
+    }
 
-    // `cluster prepare` names the node on `n2.example` just `n2`. A node that was set up in another way may have the
-    // whole host name as its name, so both are accepted.
-    let is_named = |node: &TicketMember| node.name == requested.name || is_host(&node.name);
-    let Some(old) = known_nodes(cluster).find(is_named) else {
+    let Some(old) = known.iter().find(|node| node.name == requested.name) else {
         if !lists_former_members(cluster) {
             print::say(&format!(
                 "warning: {} is not a member, and this cluster's version cannot tell whether it was one; check the name",
@@ -65,10 +55,6 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
         )));
     };
 
-    if is_host(&old.name) || is_host(peer_host(&old.peer)) || host_of(&old.api).is_ok_and(|api| is_host(&api)) {
-        return Ok(old);
-    }
-
     let mut commands = format!("`quartermaster cluster prepare {host}`");
     if cluster.members.iter().any(|member| member.id == old.id) {
         commands = format!("`quartermaster cluster remove {}`, and then {commands}", quoted(&old.name));
@@ -77,25 +63,9 @@ fn find(cluster: &Cluster, requested: TicketMember) -> Result<TicketMember, Fail
     Err(Failure::usage(message).hint(format!("check the host name; to use another host, run {commands}")))
 }
 
-fn known_nodes(cluster: &Cluster) -> impl Iterator<Item = TicketMember> {
-    let members = cluster.members.iter().cloned();
-    let former = cluster.former_members.iter().cloned();
-    members
-        .map(|Member { id, name, peer, api, .. }| TicketMember { id, name, peer, api })
-        .chain(former.map(|FormerMember { id, name, peer, api, .. }| TicketMember { id, name, peer, api }))
-}
-
 /// Returns false if the responding node is older than 0.7, and so omits the former members.
 fn lists_former_members(cluster: &Cluster) -> bool {
     cluster.members.iter().any(|member| member.id == cluster.node && member.newest_rules >= Some(RULES_11))
-}
-
-fn peer_host(peer: &str) -> &str {
-    peer.rsplit_once(':').map_or(peer, |(host, _)| host).trim_matches(['[', ']'])
-}
-
-fn with_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Waits until the cluster reports `lost` as down, which takes a few seconds after the node stops.
@@ -111,6 +81,8 @@ pub(super) async fn wait_until_down(client: &Client, lost: &Member) -> Result<()
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_client::types::FormerMember;
+
     use super::*;
 
     /// Node `n1` is a member with two hosts and unusual ports, and `n2` was removed.
@@ -166,6 +138,17 @@ mod tests {
             let error = addresses(&cluster(RULES_11), host, [None, None]);
             assert!(error.starts_with("error: ") && error.contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_host_means_the_member_that_has_taken_over_the_address_of_a_former_one() {
+        let mut cluster = cluster(RULES_11);
+        cluster.members[0].peer = "n2.example:9001".into();
+        assert_eq!(addresses(&cluster, "n2.example", [None, None]), "https://n1.example:7000 n2.example:9001");
+
+        // On another port, the member only shares the host with the node that is named after it.
+        cluster.members[0].peer = "n2.example:7001".into();
+        assert_eq!(addresses(&cluster, "n2.example", [None, None]), "https://n2.example:9000 n2.example:9001");
     }
 
     #[test]
