@@ -13,8 +13,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
+use parking_lot::Mutex;
 use quartermaster_agent::AgentSettings;
-use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Proxy, Secret};
+use quartermaster_client::{AsOf, Client, ClientConfig, Credential, Discovery, IdToken, Members, Proxy, Secret};
 use quartermaster_presentation::health::option;
 use quartermaster_types::text::MAX_FILE_BYTES;
 
@@ -28,6 +29,8 @@ const DEFAULT_ADDR: &str = "https://127.0.0.1:8089";
 
 /// Timeout for signing out of an ID token's login. If that fails, the login expires by itself.
 const MAX_SIGN_OUT_TIME: Duration = Duration::from_secs(2);
+/// Interval at which a job checks whether it has learned new members. The check does no I/O.
+const SAVE_MEMBERS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The cluster's addresses and the user's credentials.
 #[derive(Debug, Clone, Args)]
@@ -87,6 +90,10 @@ pub struct ClientOptions {
     /// The members that all clients of the command know, if it may fail over to them.
     #[arg(skip)]
     members: Option<Discovery>,
+    /// The members that the command started with, or last tried to save. The lock is held while they are saved, so that
+    /// the command does not exit in the middle.
+    #[arg(skip)]
+    saved_members: Arc<Mutex<Option<Members>>>,
 }
 
 impl ClientOptions {
@@ -137,7 +144,8 @@ impl ClientOptions {
         let given = contexts::normalize(self.addr.iter().map(String::as_str));
         let saved = self.stored().and_then(|stored| stored.members.clone());
         let saved = saved.filter(|saved| given.is_empty() || given.iter().any(|node| saved.nodes.contains(node)));
-        ClientOptions { members: Some(Discovery::new(saved)), ..self }
+        let saved_members = Arc::new(Mutex::new(saved.clone()));
+        ClientOptions { members: Some(Discovery::new(saved)), saved_members, ..self }
     }
 
     /// Returns the value of `--discovery`, or else the context's.
@@ -154,21 +162,43 @@ impl ClientOptions {
     /// none of the context's own addresses responds.
     pub(super) fn save_members(&self) {
         let (Some((name, old)), Some(discovery)) = (&self.stored, &self.members) else { return };
+        let mut saved = self.saved_members.lock();
         let members = discovery.members();
+        if members == *saved {
+            return;
+        }
+        saved.clone_from(&members);
 
-        // The members are only saved if the command has used the context's token. Otherwise it may have had another CA,
-        // and have reached another cluster.
-        if members == old.members || self.dry_run || !self.uses_stored_token() {
+        // With another token or CA, the command may have reached another cluster.
+        if self.dry_run || !self.uses_stored_token() {
             return;
         }
 
-        // The command has done its work, so a read-only file is not worth a warning.
-        drop(Contexts::change(|contexts| {
-            // A login or a logout may have replaced the context meanwhile.
-            let stored = contexts.by_name.get_mut(name).filter(|stored| stored.token == old.token);
-            stored.ok_or_else(|| contexts::missing(name))?.members = members;
-            Ok(())
-        }));
+        // A discovered address may belong to a restored copy by now, so only the context's own can change its cluster.
+        let given = contexts::normalize(self.addr.iter().map(String::as_str));
+        let is_same_cluster =
+            members.as_ref().zip(old.members.as_ref()).is_some_and(|(new, old)| new.cluster_id == old.cluster_id);
+        if is_same_cluster || old.was_given_all(&given) {
+            // The command works without this, so a read-only file is not worth a warning.
+            drop(Contexts::save_members(name, old.token.as_deref(), members));
+        }
+    }
+
+    /// Saves the members whenever they change, because the nodes may move while a long job is the login's only user.
+    pub(super) async fn keep_members_saved(self) {
+        let (Some(_), Some(discovery)) = (&self.stored, &self.members) else { return };
+        loop {
+            tokio::time::sleep(SAVE_MEMBERS_INTERVAL).await;
+            if discovery.members() == *self.saved_members.lock() {
+                continue;
+            }
+
+            // A slow home directory must not delay the renewal of a seat.
+            let options = self.clone();
+            if tokio::task::spawn_blocking(move || options.save_members()).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Returns the context that a flag or variable selects.

@@ -5,14 +5,15 @@
 //! share the *current* context, except those that are *pinned* to a cluster by an environment variable.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, fchown, lchown};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::ValueEnum;
 use quartermaster_client::types::Timestamp;
-use quartermaster_client::{Members, url_of};
+use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Discovery, Members, Proxy, Secret, url_of};
 use quartermaster_system::durable;
 use serde::{Deserialize, Serialize};
 
@@ -76,6 +77,20 @@ impl std::fmt::Debug for SavedLogin {
 }
 
 impl SavedLogin {
+    /// Returns a client with only this context's settings, whatever the options of the running command.
+    pub(super) fn client(&self, timeout: Duration) -> Result<Client, ClientError> {
+        let config = ClientConfig {
+            nodes: self.addr.clone(),
+            ca_pem: self.ca.clone().map(String::into_bytes),
+            credential: self.token.as_deref().map(Secret::new).map_or(Credential::None, Credential::Bearer),
+            timeout: Some(timeout),
+            ..ClientConfig::default()
+        };
+        let proxy = self.proxy.as_deref().map(Proxy::new).transpose()?;
+        let client = Client::with_server_name(config, proxy, self.tls_server_name.as_deref())?;
+        Ok(client.with_discovery(Discovery::new(self.members.clone())))
+    }
+
     /// Returns true if there is a token that has not expired.
     pub(super) fn is_signed_in(&self) -> bool {
         self.token.is_some() && self.expires.is_none_or(|end| end.millis() > super::now().0)
@@ -150,9 +165,33 @@ impl Contexts {
 
         let mut contexts = Contexts::read()?;
         let result = change(&mut contexts)?;
-        let text = toml::to_string_pretty(&contexts).map_err(|error| Failure::failed(error.to_string()))?;
-        replace(&path, &text).map_err(|error| files::cannot_write(&path, &error))?;
+        contexts.write(&path)?;
         Ok(result)
+    }
+
+    /// Updates the members of context `name`, unless a login or a logout has replaced its `token` meanwhile.
+    ///
+    /// Many jobs may learn of a change at once. Only the first one writes, and none waits for the lock, because its
+    /// holder may be a suspended job.
+    pub(super) fn save_members(name: &str, token: Option<&str>, members: Option<Members>) -> Result<(), Failure> {
+        let Some(path) = path() else { return Ok(()) };
+        let lock = File::open(files::parent(&path)).map_err(|error| files::cannot_write(&path, &error))?;
+        if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
+            return Ok(());
+        }
+
+        let mut contexts = Contexts::read()?;
+        let Some(stored) = contexts.by_name.get_mut(name) else { return Ok(()) };
+        if stored.token.as_deref() != token || stored.members == members {
+            return Ok(());
+        }
+        stored.members = members;
+        contexts.write(&path)
+    }
+
+    fn write(&self, path: &Path) -> Result<(), Failure> {
+        let text = toml::to_string_pretty(self).map_err(|error| Failure::failed(error.to_string()))?;
+        replace(path, &text).map_err(|error| files::cannot_write(path, &error))
     }
 
     /// Returns the context that commands use in this shell when no flag selects one.
@@ -250,15 +289,16 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     let owner = fs::metadata(&target).map(|old| (old.uid(), old.gid())).ok();
     let owner = owner.or_else(|| sudo_owner(files::parent(&target)));
 
-    let new = target.with_added_extension("new");
-    // An interrupted command may have left one behind. If it cannot be removed, `create_new` reports that.
-    drop(fs::remove_file(&new));
+    // The name is unique, because the lock may not exclude other hosts that share the home directory.
+    let new = target.with_added_extension(format!("{}.new", uuid::Uuid::new_v4().simple()));
     let mut file = OpenOptions::new().write(true).create_new(true).mode(durable::PRIVATE).open(&new)?;
-    if let Some((user, group)) = owner.filter(|(user, _)| *user != rustix::process::geteuid().as_raw()) {
-        fchown(&file, Some(user), Some(group))?;
-    }
-
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    durable::rename(&new, &target)
+    let mut fill_and_rename = || {
+        if let Some((user, group)) = owner.filter(|(user, _)| *user != rustix::process::geteuid().as_raw()) {
+            fchown(&file, Some(user), Some(group))?;
+        }
+        file.write_all(text.as_bytes())?;
+        file.sync_all()?;
+        durable::rename(&new, &target)
+    };
+    fill_and_rename().inspect_err(|_| drop(fs::remove_file(&new)))
 }

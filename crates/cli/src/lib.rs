@@ -357,7 +357,10 @@ impl<S: Server> Cli<S> {
         });
 
         runtime.block_on(context.client.sign_out());
-        context.client.save_members();
+        // `login` has saved the members itself, possibly in another context than the one that it started with.
+        if !is_login {
+            context.client.save_members();
+        }
         // Do not wait for the blocking tasks of an interrupted command.
         runtime.shutdown_background();
         // `explain` adapts a failure's hint to the client options. `login` has already done that, with the credentials

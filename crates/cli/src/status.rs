@@ -253,6 +253,9 @@ fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {
         ("Active group", cluster.active_group.clone()),
     ];
     lines.extend(times::zone_name().map(|zone| ("Time zone", zone.to_owned())));
+    if let Some(origin) = cluster.restored_from.first() {
+        lines.push(("Restored", format!("from cluster {}, at record {}", origin.cluster_id, origin.seq)));
+    }
     lines.extend(backup(cluster).map(|line| ("Backup", line)));
     lines
 }

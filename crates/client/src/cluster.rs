@@ -46,8 +46,8 @@ impl AnsweringCluster {
     }
 }
 
-/// Clusters that have been superseded by a restore under a new id. If one of their nodes is still running, it must not
-/// receive reports.
+/// Clusters that have been superseded by a restore under a new id. If one of their nodes is still running, its responses
+/// to reports are ignored.
 #[derive(Debug, Default)]
 #[doc(hidden)]
 pub struct LeftClusters {
@@ -77,8 +77,8 @@ impl LeftClusters {
             tracing::error!(
                 node,
                 cluster = cluster.id,
-                "this node belongs to a cluster that has been restored under another id, so reports are no longer \
-                 sent to it: {ADVICE}"
+                "this node belongs to a cluster that has been restored under another id, so its responses are \
+                 ignored, although it may count the reports that reach it: {ADVICE}"
             );
         }
         Some(format!("it belongs to cluster {}, which has been restored under another id: {ADVICE}", cluster.id))

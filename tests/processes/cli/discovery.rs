@@ -1,9 +1,10 @@
 //! Saved logins and `seat run` with a single address, on three nodes with TLS.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, symlink};
 use std::process::Stdio;
 
-use quartermaster_testkit::{Command, wait_for};
+use quartermaster_testkit::{Command, assert_contains, wait_for, wait_for_text};
 
 use crate::harness::node::quartermaster;
 use crate::harness::{ADMIN, Cluster};
@@ -48,6 +49,9 @@ fn a_job_with_one_address_outlives_its_lease_after_that_node_is_killed() {
 
     cluster.nodes[0].kill();
     pinned.wait().exits(75);
+    let log = fs::read_to_string(cluster.path("off")).unwrap();
+    assert_contains(&log, &format!("cannot renew a seat, retrying: tried {} (", cluster.nodes[0].url()));
+    assert_eq!(log.matches("because discovery is off").count(), 1, "{log}");
 
     // The job has renewed its seat until the other one has expired, and for a whole lease after that.
     let seat = wait_for("a seat that is two leases old", || {
@@ -101,4 +105,74 @@ fn a_saved_login_survives_the_node_that_it_was_given() {
     }
     cluster.anonymous("whoami --context public").env("SSL_CERT_FILE", cluster.setup("operator/ca.pem")).run().exits(3);
     run("logout --context admin").succeeds();
+}
+
+#[test]
+fn jobs_save_changed_members_and_never_depend_on_it() {
+    let cluster = site();
+    at_first_node(&cluster, "login --context batch --token-file token").run().succeeds();
+    let file = cluster.path(CONTEXTS);
+    let read = || fs::read_to_string(&file).unwrap();
+    let complete = read();
+    let outdated = complete.split_once("[contexts.batch.members]").unwrap().0;
+    let job = || cluster.anonymous("seat run sim --wait 2m -- true");
+
+    let inode = fs::metadata(&file).unwrap().ino();
+    job().run().succeeds();
+    assert_eq!(fs::metadata(&file).unwrap().ino(), inode, "unchanged members are not written");
+
+    // A suspended command holds the lock.
+    fs::write(&file, outdated).unwrap();
+    let lock = fs::File::open(file.parent().unwrap()).unwrap();
+    lock.lock().unwrap();
+    job().run().succeeds();
+    assert_eq!(read(), outdated);
+    lock.unlock().unwrap();
+
+    let count_files = || fs::read_dir(file.parent().unwrap()).unwrap().count();
+    let files_before = count_files();
+    for mut job in [(); 10].map(|()| job().spawn()) {
+        job.wait().succeeds();
+    }
+    assert_eq!(read(), complete);
+    assert_eq!(count_files(), files_before);
+
+    // Permissions do not stop root, but no user can replace a file whose name leaves no room for a suffix.
+    let unwritable = cluster.path(&"x".repeat(255));
+    fs::write(&unwritable, outdated).unwrap();
+    fs::remove_file(&file).unwrap();
+    symlink(&unwritable, &file).unwrap();
+    assert_eq!(job().run().succeeds().stderr(), "");
+    assert_eq!(read(), outdated);
+}
+
+#[test]
+fn a_failed_renewal_says_why_the_other_nodes_are_not_used() {
+    let mut cluster = site();
+    let first = cluster.nodes[0].url();
+    let tunnel = first.replace("127.0.0.1", "localhost");
+    let cases = [
+        (&first, "SSL_CERT_FILE", format!("there is no failover to {}", cluster.nodes[1].url())),
+        (&tunnel, "QUARTERMASTER_CA", "that of a load balancer or a tunnel".to_owned()),
+    ];
+    let folder = cluster.path("");
+    let log = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+
+    let _jobs = cases.each_ref().map(|(address, variable, _)| {
+        let job = cluster
+            .anonymous(&format!("seat run sim --addr {address} --token-file token --grace 5m"))
+            .args("-- sh -c 'echo started; read line'")
+            .env(variable, cluster.setup("operator/ca.pem"))
+            .stdin(Stdio::piped())
+            .log_to(folder.join(variable))
+            .spawn();
+        wait_for_text("started", || log(variable));
+        job
+    });
+
+    cluster.nodes[0].kill();
+    for (address, variable, reason) in &cases {
+        wait_for_text(reason, || log(variable));
+        assert_contains(&log(variable), &format!("tried {address} ("));
+    }
 }

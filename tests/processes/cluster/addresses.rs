@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 
-use quartermaster_testkit::{free_address, wait_for};
+use quartermaster_testkit::{assert_contains, free_address, wait_for};
 use serde_json::json;
 
 use crate::harness::Cluster;
@@ -91,6 +92,17 @@ fn three_encrypted_nodes() -> Cluster {
     cluster
 }
 
+/// Waits for a heartbeat that the only job has sent after this call.
+fn wait_for_renewal(cluster: &Cluster) {
+    let last_beat = || cluster.run("seat sessions -o json").succeeds().json()["items"][0]["last_beat"].clone();
+    let before = last_beat();
+    wait_for("a renewal", || {
+        let now = last_beat();
+        assert!(!now.is_null(), "the job has lost its seat");
+        if now == before { Err(now.to_string()) } else { Ok(()) }
+    });
+}
+
 #[test]
 fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
     let mut cluster = three_encrypted_nodes();
@@ -99,6 +111,16 @@ fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
     let mut urls: Vec<String> = cluster.nodes.iter().map(|node| node.url()).collect();
     urls.extend(targets.map(|(_, api)| format!("https://{api}")));
     let reporter = Reporter::start(&cluster, &urls);
+
+    // Both logins have only the first node's old address. Nothing but the running job uses its login during the move.
+    cluster.run("license issue --seats sim=1").succeeds();
+    cluster.run("seat rules sim --lease 30s").succeeds();
+    for name in ["person", "job"] {
+        cluster.run_at(&cluster.nodes[0], &format!("login --context {name}")).succeeds();
+    }
+    let job = cluster.anonymous("seat run sim --context job -- sh -c 'echo started; read line'");
+    let mut job = job.stdin(Stdio::piped()).spawn();
+    assert_contains(&job.read_line(), "started");
 
     // All addresses are announced before any node moves, so each node restarts while others are still at their old ones.
     for (node, (peer, api)) in cluster.nodes.iter().zip(targets) {
@@ -111,8 +133,11 @@ fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
         }
 
         cluster.run(&format!("cluster update {id} --peer {peer} --api https://{api}")).succeeds();
+        cluster.anonymous("whoami --context person").run().succeeds();
         reporter.wait_for_progress();
     }
+    wait_for_renewal(&cluster);
+
     for (index, (peer, api)) in targets.into_iter().enumerate() {
         cluster.nodes[index].peer = peer;
         cluster.nodes[index].api = api;
@@ -121,6 +146,13 @@ fn three_nodes_move_to_another_host_under_load_and_lose_no_write() {
     }
 
     let acknowledged = reporter.finish();
+    wait_for_renewal(&cluster);
+    for name in ["person", "job"] {
+        cluster.anonymous(&format!("whoami --context {name}")).run().succeeds();
+    }
+    job.write_line("end");
+    job.wait().succeeds().does_not_print("paused");
+
     for node in &cluster.nodes {
         assert_eq!(cluster.run_at(node, "slave show web-1 -o json").json()["used_bytes"], acknowledged);
     }
@@ -176,4 +208,29 @@ fn nodes_get_new_addresses_one_by_one_and_all_at_once() {
         cluster.restart(index);
     }
     wait_for("a healthy status", || cluster.run("status").into_result());
+}
+
+#[test]
+fn a_follower_responds_with_the_new_address_and_prepare_recognizes_it() {
+    let mut cluster = Cluster::start(3);
+    cluster.run("cluster transfer n1").succeeds();
+    let port = cluster.nodes[2].api.port();
+    for host in (2..12).map(|number| format!("127.0.0.{number}")) {
+        let url = format!("http://{host}:{port}");
+        let body = json!({"api": url}).to_string();
+        let response = cluster.nodes[1].send("PATCH", "/api/v1/cluster/members/3", &cluster.token, body.as_bytes());
+        assert_eq!(response.expect_ok("the update")["members"][2]["api"], url);
+    }
+
+    let prepare = |cluster: &Cluster, arguments: &str| {
+        let output = cluster.run(&format!("cluster prepare -o json {arguments}")).succeeds().json();
+        json!([output["items"][0]["name"], output["items"][0]["purpose"]])
+    };
+    assert_eq!(prepare(&cluster, "127.0.0.11"), json!(["n3", "renew its certificates"]));
+    assert_eq!(prepare(&cluster, "127.0.0.11 --api-port 1 --peer-port 2"), json!(["127.0.0.11", "join"]));
+
+    cluster.nodes[2].kill();
+    cluster.run("cluster prepare --replace 127.0.0.1").exits(2).prints("several nodes are on 127.0.0.1: n1, n2, n3");
+    cluster.run("cluster prepare --replace n3 127.0.0.11").exits(2).prints("n3 is specified more than once");
+    assert_eq!(prepare(&cluster, "--replace 127.0.0.11"), json!(["n3", "join"]));
 }

@@ -12,26 +12,27 @@ use std::io::IsTerminal as _;
 
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{Cluster, Identity, Page, Token};
-use quartermaster_client::{Client, ClientConfig, ClientError, Credential, Discovery, Proxy, Request, Secret};
+use quartermaster_client::{Client, ClientError, Discovery, Request};
 use quartermaster_presentation::health::with_name;
 use serde_json::{Value, json};
 
+use super::context_name::{KeptContext, Naming};
 use super::token;
 use crate::contexts::{CONTEXT_VARIABLE, Contexts, SavedLogin, is_shell_pinned, missing, variable};
 use crate::print::{Field, Kind, plain};
-use crate::{Context, Failure, new_credential, now};
+use crate::{Context, Failure, new_credential};
 
 /// The label of a login's token, unless `--label` gives another.
 const LABEL: &str = "login";
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster login --addr https://n1:8089 --ca ca.pem --user admin
+  quartermaster login --addr https://n1:8089,https://n2:8089,https://n3:8089 --ca ca.pem --user admin
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
-  quartermaster login --addr https://n1:8089 --ca ca.pem --token-file console.token
+  quartermaster login --addr https://licenses:8089 --ca ca.pem --token-file console.token
   quartermaster context use test
 
-One address is enough: later commands fail over to the cluster's other members.
+List every node, or give one name for all of them, so that the login works while any node is down.
 
 The addresses, CA and token are stored in ~/.config/quartermaster/contexts.toml. If the output is
 not a terminal, the token is also printed. The previous token is revoked, unless it was printed or
@@ -107,7 +108,6 @@ impl Login {
         if let Some(discovery) = options.members() {
             complete_discovery(context, &client, discovery, cluster.as_ref());
         }
-        let cluster_name = cluster.map(|cluster| cluster.name);
 
         let login = SavedLogin {
             addr: client.nodes(),
@@ -119,6 +119,7 @@ impl Login {
             members: options.members().and_then(Discovery::members),
             ..SavedLogin::default()
         };
+        let naming = Box::pin(Naming::new(context, &client, &login, cluster.as_ref())).await;
 
         // If the user has signed in with a restricted token, no new token can be created, so the given one is saved.
         if self.token.out.is_none()
@@ -126,11 +127,11 @@ impl Login {
         {
             let token = client.bearer().map(|token| token.expose().to_owned());
             let login = SavedLogin { token, expires: given.expires, ..login };
-            announce(context, &user, store(context, login, cluster_name)?).await;
+            announce(context, &user, store(context, login, &naming)?).await;
             return self.describe_given_token(context, &given);
         }
 
-        self.create_and_store_token(context, &client, login, cluster_name).await
+        self.create_and_store_token(context, &client, login, &naming).await
     }
 
     /// Creates a token, prints it unless it is private, and stores `login` with it. If printing fails, the token is
@@ -140,7 +141,7 @@ impl Login {
         context: &Context,
         client: &Client,
         login: SavedLogin,
-        cluster_name: Option<String>,
+        naming: &Naming,
     ) -> Result<(), Failure> {
         let user = login.user.clone();
         let created = self.token.request(context, client).await?;
@@ -172,7 +173,7 @@ impl Login {
             return Err(new_credential::revoke_token(client, id, failure).await);
         }
 
-        match store(context, login, cluster_name) {
+        match store(context, login, naming) {
             Ok(outcome) => {
                 announce(context, &user, outcome).await;
                 Ok(())
@@ -252,21 +253,10 @@ struct StoreOutcome {
     replaced: Option<SavedLogin>,
 }
 
-/// Stores a login in the context that the user has named, or else in the one that has its addresses. Otherwise the
-/// context is named after the cluster, with `@HOST` appended if another cluster has taken that name.
-fn store(context: &Context, mut login: SavedLogin, cluster_name: Option<String>) -> Result<StoreOutcome, Failure> {
-    let host = login.addr[0].rsplit('/').next().unwrap_or_default().to_owned();
-    let cluster_name = cluster_name.unwrap_or_else(|| host.clone());
+/// Stores a login in the context that the user has named, or else in the one that `naming` chooses.
+fn store(context: &Context, mut login: SavedLogin, naming: &Naming) -> Result<StoreOutcome, Failure> {
     Contexts::change(|contexts| {
-        let requested_name = context.client.context_name();
-        let existing_name =
-            contexts.name_for(&login.addr).filter(|name| contexts.by_name[*name].was_given_all(&login.addr));
-        let is_same_cluster = |other: &SavedLogin| login.ca.is_some() && other.ca == login.ca;
-        let name = match requested_name.or(existing_name.map(String::as_str)) {
-            Some(name) => name.to_owned(),
-            None if contexts.by_name.get(&cluster_name).is_none_or(is_same_cluster) => cluster_name,
-            None => format!("{cluster_name}@{host}"),
-        };
+        let name = context.client.context_name().map_or_else(|| naming.choose(contexts, &login), str::to_owned);
 
         // Signing in at one of a context's nodes keeps the addresses of the others.
         let previous = contexts
@@ -286,7 +276,17 @@ fn store(context: &Context, mut login: SavedLogin, cluster_name: Option<String>)
             Some(current) => format!("saved as context {name}; other shells still use context {current}"),
             None => switch(contexts, &name),
         };
-        Ok(StoreOutcome { lines: [vec![summary], contexts.override_warnings(&name)].concat(), replaced })
+
+        let mut lines = vec![summary];
+        for KeptContext { name, node } in &naming.kept {
+            lines.push(format!(
+                "context {name} and its token were kept, because {node} belongs to a different cluster that is still \
+                 running; to use that cluster: quartermaster {}",
+                with_name("context use", name, "")
+            ));
+        }
+        lines.extend(contexts.override_warnings(&name));
+        Ok(StoreOutcome { lines, replaced })
     })
 }
 
@@ -304,30 +304,12 @@ fn switch(contexts: &mut Contexts, name: &str) -> String {
 /// own addresses, which may be those of another cluster.
 async fn revoke_replaced(context: &Context, replaced: Option<SavedLogin>) {
     const SEE: &str = "see quartermaster token list";
-    let Some(SavedLogin { addr, token: Some(token), expires, ca, tls_server_name, proxy, is_private, members, .. }) =
-        replaced
-    else {
-        return;
-    };
-    if expires.is_some_and(|end| end.millis() <= now().0) {
-        return;
-    }
-    if !is_private {
+    let Some(replaced) = replaced.filter(SavedLogin::is_signed_in) else { return };
+    if !replaced.is_private {
         return context.out.say(&format!("the previous token stays valid, because it may be in use elsewhere; {SEE}"));
     }
 
-    let config = ClientConfig {
-        nodes: addr,
-        ca_pem: ca.map(String::into_bytes),
-        credential: Credential::Bearer(Secret::new(&token)),
-        timeout: Some(context.client.timeout()),
-        ..ClientConfig::default()
-    };
-    let revoke = async {
-        let proxy = proxy.as_deref().map(Proxy::new).transpose()?;
-        let client = Client::with_server_name(config, proxy, tls_server_name.as_deref())?;
-        revoke_own(&client.with_discovery(Discovery::new(members))).await
-    };
+    let revoke = async { revoke_own(&replaced.client(context.client.timeout())?).await };
     match revoke.await {
         Ok(()) => context.out.say("the previous token was revoked"),
         Err(error) => context.out.say(&format!("warning: cannot revoke the previous token: {error}; {SEE}")),

@@ -1,5 +1,6 @@
 //! The commands for users, roles, tokens and signing in.
 
+mod context_name;
 pub(super) mod login;
 pub(super) mod oidc;
 pub(super) mod role;

@@ -6,6 +6,7 @@
 //! The *configured nodes* are the addresses that the client was created with. The *members* are the addresses that the
 //! cluster lists for its nodes, and may include the configured ones.
 
+mod explain;
 mod fallback;
 mod search;
 
@@ -51,6 +52,8 @@ pub(crate) enum Responder {
 struct DiscoveryState {
     members: Option<Members>,
     untrusted: Vec<String>,
+    /// True if the last list of members was ignored, because it had none of the configured addresses.
+    is_indirect: bool,
     /// The last time that all configured nodes failed, unless one has served a request since.
     failed_at: Option<Instant>,
 }
@@ -62,7 +65,7 @@ impl Discovery {
         Discovery(Arc::new(Mutex::new(DiscoveryState { members, ..DiscoveryState::default() })))
     }
 
-    /// Returns the members, or `None` if they are unknown or no configured address is that of a member.
+    /// Returns the members, or `None` if they are unknown or no configured address has been that of a member.
     #[must_use]
     pub fn members(&self) -> Option<Members> {
         self.0.lock().members.clone()
@@ -79,7 +82,7 @@ impl Client {
     /// The same client, which learns the cluster's members and turns to them when the configured nodes fail. Nodes older
     /// than 0.7 only name the members in response to usage reports.
     ///
-    /// * Members are only used if a configured address is one that a node announces. A client behind a load balancer or a
+    /// * Members are only used once a node has announced a configured address. A client behind a load balancer or a
     ///   tunnel therefore stays there.
     /// * A member must have a certificate from [`ClientConfig::ca_pem`](crate::ClientConfig::ca_pem), unless it and all
     ///   configured nodes use plain HTTP on loopback.
@@ -123,6 +126,12 @@ impl Client {
         self.other_nodes(&members.nodes).iter().map(display_url).collect()
     }
 
+    /// Asks an address once for the id of its cluster. This needs neither a permission nor a leader.
+    #[doc(hidden)]
+    pub async fn cluster_id_at(&self, node: &str) -> Option<String> {
+        search::request_cluster_id(&self.only(node).ok()?).await.ok()
+    }
+
     /// Learns the members that a configured node has named in some other way than with the header.
     #[doc(hidden)]
     pub fn learn_members(&self, cluster_id: &str, nodes: &[String]) {
@@ -156,11 +165,10 @@ impl Client {
             return;
         }
 
-        // If a configured node lists none of the configured addresses, the client is behind a load balancer or a
-        // tunnel, and must not bypass it. A list from a member is exempt, because the configured nodes may all have
-        // been replaced.
-        if is_configured && !nodes.iter().any(|node| self.inner.nodes.contains(node)) {
-            state.members = None;
+        // If the cluster has never listed a configured address, the client is behind a load balancer or a tunnel, and
+        // must not bypass it. If it no longer lists one, the configured nodes have been moved or replaced.
+        state.is_indirect = state.members.is_none() && !nodes.iter().any(|node| self.inner.nodes.contains(node));
+        if state.is_indirect {
             state.untrusted.clear();
             return;
         }

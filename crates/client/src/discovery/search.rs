@@ -136,6 +136,15 @@ impl MemberSearch {
 
 /// Checks that a member responds, and belongs to this cluster.
 async fn check_cluster(member: &Client, cluster_id: &str) -> Result<(), String> {
+    if request_cluster_id(member).await? == cluster_id {
+        Ok(())
+    } else {
+        Err("it belongs to another cluster".to_owned())
+    }
+}
+
+/// Makes one attempt to learn the cluster id of a client's only node.
+pub(super) async fn request_cluster_id(member: &Client) -> Result<String, String> {
     // A token is sent along, because nodes older than 0.7 only tell their cluster id to authenticated clients. A
     // password is not, because repeated probes with a wrong one would lock its user out.
     let member = match member.inner.credential {
@@ -150,8 +159,7 @@ async fn check_cluster(member: &Client, cluster_id: &str) -> Result<(), String> 
     let response = member.resolve_and_try(0, &request, CONNECT_TIMEOUT, until).await.map_err(Failure::into_message)?;
 
     match AnsweringCluster::read(&response.headers) {
-        Some(cluster) if cluster.id == cluster_id => Ok(()),
-        Some(_) => Err("it belongs to another cluster".to_owned()),
+        Some(cluster) => Ok(cluster.id),
         None => Err(format!("it did not name its cluster (HTTP status {})", response.status)),
     }
 }

@@ -81,7 +81,8 @@ impl Lease {
         let holder = holder(user, &response);
         let seat = response.seat;
         let grace = request.grace;
-        let term = Term { length: lease_length(&seat), seat, age, verified: None, end: None, grace, rejection: None };
+        let length = lease_length(&seat);
+        let term = Term { length, seat, age, verified: None, end: None, failure: None, grace, rejection: None };
         let mut lease = Lease { user: user.clone(), holder, request, term, cluster: None, failures: 0 };
 
         let result = tokio::select! {
@@ -160,7 +161,10 @@ impl Lease {
                 let earliest_expiry = term.length - term.margin();
                 term.end = Some(term.age.cause_of_end(&term.seat, earliest_expiry));
             }
-            Err(_) => return false,
+            Err(error) => {
+                self.record_failure(&error);
+                return false;
+            }
         }
         if self.term.end.is_some() {
             return false;
@@ -176,6 +180,10 @@ impl Lease {
                 self.term.rejection = Some(error);
                 return false;
             }
+            Err(SeatError::Client(error)) => {
+                self.record_failure(&error);
+                return false;
+            }
             Err(_) => return false,
         }
 
@@ -184,8 +192,13 @@ impl Lease {
             self.term.length = lease_length(&self.term.seat);
         }
         self.term.age = age;
+        self.term.failure = None;
         self.failures = 0;
         true
+    }
+
+    fn record_failure(&mut self, error: &ClientError) {
+        self.term.failure.get_or_insert_with(|| self.holder.explain_failure(error));
     }
 
     /// Requests and verifies a proof, if the seat belongs to a licensed program.

@@ -75,6 +75,8 @@ pub struct Term {
     pub verified: Option<Verified>,
     /// Set once a node has said that the seat has ended.
     pub end: Option<End>,
+    /// Describes the first request that has failed since the last renewal.
+    pub failure: Option<String>,
     /// How long work may continue after the lease has ended.
     pub(super) grace: Duration,
     /// The reason why later proofs were rejected.

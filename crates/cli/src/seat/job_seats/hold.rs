@@ -109,7 +109,10 @@ impl Holder {
         let mut resumed = is_old.then(Instant::now);
         let mut tick = MAX_TICK;
         let mut since_last_check = Stopwatch::start(&self.client);
+        let mut was_failing = false;
         loop {
+            self.report_renewals(slots, &mut was_failing);
+
             // If more than three ticks have passed since the last check, this process was suspended, whether by
             // SIGSTOP, a frozen cgroup or sleep. A shorter gap cannot cost a seat: a tick is at most a tenth of the
             // lease, and a seat is renewed after a third of it.
@@ -167,7 +170,10 @@ impl Holder {
     /// because the cluster extends leases after an outage, and so may still have the seat.
     async fn wait_for_end(&self, slots: &mut [&mut Slot]) -> Term {
         let mut was_overdue = false;
+        let mut was_failing = false;
         loop {
+            self.report_renewals(slots, &mut was_failing);
+
             for term in slots.iter().filter_map(|slot| slot.term()) {
                 self.warn_of_overuse(&term);
                 if term.end.is_some() {
@@ -198,6 +204,21 @@ impl Holder {
         for term in slots.iter().filter_map(|slot| slot.term()) {
             self.say(&format!("the program now holds seat {}", term.seat.seat));
         }
+    }
+
+    /// Warns of the first failed renewal of an outage, while there is still time to act, and reports the outage's end.
+    fn report_renewals(&self, slots: &[&mut Slot], was_failing: &mut bool) {
+        let failure = slots.iter().find_map(|slot| slot.term()?.failure.clone());
+        match &failure {
+            Some(failure) if !*was_failing => self.say(&format!("warning: cannot renew a seat, retrying: {failure}")),
+            None if *was_failing => {
+                for term in slots.iter().filter_map(|slot| slot.term()) {
+                    self.say(&format!("seat {} has been renewed", term.seat.seat));
+                }
+            }
+            Some(_) | None => {}
+        }
+        *was_failing = failure.is_some();
     }
 
     fn warn_of_overuse(&self, Term { seat, .. }: &Term) {

@@ -178,8 +178,10 @@ impl Run {
         let Some(wrapper) = wrapper else { return Ok(wrapper::run()?) };
 
         let runtime = runtime()?;
+        runtime.spawn(context.client.clone().keep_members_saved());
         let result = runtime.block_on(self.supervise(context, wrapper));
         runtime.block_on(context.client.sign_out());
+        context.client.save_members();
         runtime.shutdown_background();
         result
     }
