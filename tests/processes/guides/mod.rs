@@ -1,5 +1,6 @@
 //! Runs the commands of the README, the tutorial, the guides and the operations pages, and checks their output.
 
+mod procedures;
 mod steps;
 mod terminal;
 

@@ -1,0 +1,129 @@
+//! Follows the parts of the manual that need more than a dev node, with the commands and files that the pages show.
+
+use std::fs;
+use std::path::Path;
+
+use quartermaster_testkit::{Command, assert_contains, wait_for};
+
+use super::read;
+use crate::harness::node::BINARY;
+use crate::harness::{ADMIN, Cluster};
+
+/// Returns the first fenced block of a page that contains `text`, without the line that names its language.
+fn block(page: &str, text: &str) -> String {
+    let page = read(page);
+    let block = page.split("```").skip(1).step_by(2).find(|block| block.contains(text)).expect(text);
+    block.split_once('\n').expect("a block has several lines").1.to_owned()
+}
+
+/// Returns a shell that stops at the first error, and then ends its background commands.
+fn shell(cluster: &Cluster, script: &str) -> Command {
+    let programs = Path::new(BINARY).parent().expect("a directory").display();
+    let path = format!("{programs}:{}", std::env::var("PATH").expect("a PATH"));
+    let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");
+    cluster.in_folder(Command::new("timeout").args("2m bash -ec").arg(script)).env("PATH", path)
+}
+
+#[test]
+fn new_jobs_and_agents_start_while_each_node_in_turn_is_down() {
+    let mut cluster = Cluster::unformed();
+    cluster.start_all();
+    cluster.wait_until_formed();
+    fs::copy(cluster.setup("operator/ca.pem"), cluster.path("ca.pem")).unwrap();
+    fs::copy(cluster.path("password"), cluster.path("web.password")).unwrap();
+    for line in [
+        "license issue --seats review=2",
+        "license issue --quota 1GB",
+        "user create batch --role seat_holder --no-password",
+        "token create --restricted --of batch --out jobs.token",
+        "user create web --role reporter --new-password-file web.password --slave 'web-*'",
+    ] {
+        cluster.run(line).succeeds();
+    }
+
+    let [job, agent] = [("seats", "QUARTERMASTER_ADDR"), ("agent", "/var/log/nginx")].map(|(guide, text)| {
+        let mut block = block(&format!("docs/guides/{guide}.md"), text);
+        for (node, number) in cluster.nodes.iter().zip(1..) {
+            block = block.replace(&format!("https://n{number}.example:8089"), &node.url());
+        }
+        block.replace("./solve", "echo solved").replace("/etc/quartermaster", &cluster.path("").to_string_lossy())
+    });
+
+    for index in 0..cluster.nodes.len() {
+        cluster.nodes[index].kill();
+        shell(&cluster, &job).run().succeeds().prints_to_stdout("solved input");
+
+        // Each agent has an empty state directory, and so knows no members yet.
+        let slave = format!("web-{index}");
+        let host = cluster.path(&slave);
+        fs::create_dir_all(host.join("log/nginx")).unwrap();
+        fs::write(host.join("log/nginx/access.log"), "GET /\n").unwrap();
+        let settings = agent.replace("\"/var/l", &format!("\"{}/l", host.display()));
+        fs::write(cluster.path("agent.toml"), settings).unwrap();
+        cluster.anonymous(&format!("agent --config agent.toml --slave {slave} --once")).run().succeeds();
+        assert_eq!(cluster.run(&format!("slave show {slave} -o json")).succeeds().json()["used_bytes"], 6);
+
+        cluster.restart(index);
+        wait_for("a healthy status", || cluster.run("status").into_result());
+    }
+}
+
+#[test]
+fn testing_a_backup_changes_neither_the_running_cluster_nor_its_context() {
+    let mut cluster = Cluster::encrypted();
+    cluster.ca = Some(cluster.path("operator/ca.pem"));
+    fs::copy(&cluster.password_file, cluster.path("operator/admin.password")).unwrap();
+    cluster.run("login").succeeds();
+    cluster.run("backup save eu-1.backup").succeeds();
+
+    let contexts = || fs::read_to_string(cluster.path("home/.config/quartermaster/contexts.toml")).unwrap();
+    let journal = || {
+        let status = cluster.run("cluster status -o json").succeeds().json();
+        ["cluster_id", "applied_seq", "digest"].map(|field| status[field].clone())
+    };
+    let contexts_before = contexts();
+    let journal_before = journal();
+
+    let copy = cluster.new_node("drill");
+    let mut script = ["mktemp", "cluster restore", "journal verify", "rm -r"]
+        .map(|text| block("docs/operate/backup.md", text))
+        .concat();
+    for (port, address) in [(8089, copy.api), (8090, copy.peer), (8091, copy.metrics)] {
+        script = script.replace(&format!("127.0.0.1:{port}"), &address.to_string());
+    }
+    let serve = format!("serve --listen {} --peer-listen {} --metrics-listen {}", copy.api, copy.peer, copy.metrics);
+
+    // The administrator's shell may be pinned to the running cluster.
+    let drill = shell(&cluster, &script.replace("quartermaster serve", &format!("quartermaster {serve}")));
+    let output = drill.env("QUARTERMASTER_ADDR", cluster.nodes[0].url()).env("QUARTERMASTER_CONTEXT", "test").run();
+    output.succeeds().prints(&format!("Restored      from cluster {}", journal_before[0].as_str().unwrap()));
+
+    assert_eq!(journal(), journal_before);
+    assert_eq!(contexts(), contexts_before);
+    cluster.anonymous("whoami").run().succeeds().prints(ADMIN);
+    cluster.anonymous("status").run().succeeds().does_not_print("Restored");
+}
+
+#[test]
+fn the_pages_show_the_line_that_prepare_prints() {
+    let cluster = Cluster::empty();
+    let printed = cluster.anonymous("cluster prepare n1.example n3.example n4.example").run().succeeds().stderr();
+
+    for page in ["install", "nodes", "recovery"] {
+        let shown = block(&format!("docs/operate/{page}.md"), "/dev/stdin");
+        assert_contains(&printed, &shown.split_whitespace().collect::<Vec<_>>().join(" "));
+    }
+    assert!(!printed.contains("first set"), "{printed}");
+}
+
+#[test]
+fn the_printed_line_quotes_its_file_and_names_missing_settings() {
+    let cluster = Cluster::empty();
+    let directory = "it's $(here); *";
+    let output = cluster.anonymous("cluster prepare n1.example --api-port 443 --out-dir").arg(directory).run();
+    let printed = output.succeeds().prints(r#"# first set listen = "0.0.0.0:443" in"#).stderr();
+
+    let line = printed.lines().find(|line| line.starts_with("  ssh ")).unwrap();
+    let sent = shell(&cluster, &format!("ssh() {{ cat; }}\n{line}")).run().succeeds().stdout();
+    assert_eq!(sent, fs::read_to_string(cluster.path(directory).join("n1.node")).unwrap());
+}
