@@ -5,7 +5,6 @@
 
 mod docs;
 mod host;
-mod idioms;
 mod imports;
 mod links;
 mod recipes;
