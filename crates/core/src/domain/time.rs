@@ -195,6 +195,17 @@ impl Calendar {
         let back = self.starts.iter().position(|start| moment >= *start)?;
         Some(self.today.back(u32::try_from(back).ok()?))
     }
+
+    /// Like [`Calendar::day_of`], but also for older moments. The days before [`Calendar::oldest`] are assumed to have
+    /// lasted 24 hours.
+    #[must_use]
+    pub fn estimated_day_of(&self, moment: Moment) -> Day {
+        self.day_of(moment).unwrap_or_else(|| {
+            let [.., oldest_start] = self.starts;
+            let days = oldest_start.0.saturating_sub(moment.0).div_ceil(DAY_MS);
+            self.oldest().back(u32::try_from(days).unwrap_or(u32::MAX))
+        })
+    }
 }
 
 /// The time that the leader puts on each batch.

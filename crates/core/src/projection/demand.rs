@@ -24,8 +24,6 @@ use crate::domain::seat::history::SeatDay;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 
-const DAY_MS: u64 = 86_400_000;
-
 /// The recorded demand of a period, by day.
 pub struct Records(BTreeMap<Day, Vec<Arc<DayDemand>>>);
 
@@ -173,12 +171,7 @@ fn creation_day(state: &State, stack: &Name) -> Option<Day> {
         state.licensing.licenses.values().filter(|license| license.meters().any(|meter| meter.stack == *stack));
     let pools = state.pools.by_name.values().filter(|pool| pool.stack == *stack);
     let created = licenses.map(|license| license.installed).chain(pools.map(|pool| pool.created)).min()?;
-
-    // The calendar only knows when the last few days began, so earlier ones are taken to have 24 hours.
-    let calendar = &state.calendar;
-    let start_of_today = calendar.starts[0];
-    let days_ago = start_of_today.0.saturating_sub(created.0).div_ceil(DAY_MS);
-    Some(calendar.day_of(created).unwrap_or_else(|| calendar.today.back(u32::try_from(days_ago).unwrap_or(u32::MAX))))
+    Some(state.calendar.estimated_day_of(created))
 }
 
 fn seat_days(state: &State, period: Period) -> BTreeMap<&Name, Vec<&SeatDay>> {

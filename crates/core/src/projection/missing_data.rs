@@ -25,7 +25,6 @@ use crate::domain::time::{Day, Moment};
 use crate::domain::usage::is_silent;
 use crate::domain::usage::placement::expected_pool;
 
-const DAY_MS: u64 = 86_400_000;
 /// The shortest silence that is listed. An agent that runs from a daily timer is healthy, even on a day of 25 hours.
 const MIN_SILENCE_MS: u64 = 26 * 3_600_000;
 /// A slave that was already silent this many days before a period has probably been retired.
@@ -215,20 +214,10 @@ fn stopped_hosts(state: &State) -> BTreeSet<&str> {
 }
 
 fn silence_shortfall<'a>(state: &State, slave: &'a str, since: Moment, period: Period) -> Option<Shortfall<'a>> {
-    let last_day = day_of(state, since);
+    let last_day = state.calendar.estimated_day_of(since);
     let days = Period { from: last_day.max(period.from), to: period.to };
     if last_day < period.from.back(RETIRED_AFTER_DAYS) || days.from > days.to {
         return None;
     }
     Some(Shortfall { slave, reason: MissingReason::Silent, days, notice: None })
-}
-
-/// Returns the day of a past time. Days that the calendar no longer has are assumed to have lasted 24 hours.
-fn day_of(state: &State, at: Moment) -> Day {
-    let calendar = &state.calendar;
-    calendar.day_of(at).unwrap_or_else(|| {
-        let [.., oldest_start] = calendar.starts;
-        let days = oldest_start.0.saturating_sub(at.0).div_ceil(DAY_MS);
-        calendar.oldest().back(u32::try_from(days).unwrap_or(u32::MAX))
-    })
 }

@@ -28,3 +28,16 @@ fn a_moment_falls_into_one_of_the_last_days_or_none() {
     assert_eq!(calendar.day_of(Moment(60)), Some(Day(6)));
     assert_eq!(calendar.day_of(Moment(59)), None);
 }
+
+#[test]
+fn a_recent_change_of_the_clocks_does_not_shift_older_days() {
+    let hour = |number: u64| Moment(number * 3_600_000);
+
+    // Day 8 had 23 or 25 hours. Either way, day 5 lasted from hour 120 until hour 144.
+    for midnight in [215, 217] {
+        let calendar =
+            Calendar { today: Day(9), starts: [midnight, 192, 168, 144].map(hour), ends: hour(midnight + 24) };
+        let moments = [hour(120).minus_ms(1), hour(120), hour(144).minus_ms(1), hour(144), hour(midnight)];
+        assert_eq!(moments.map(|moment| calendar.estimated_day_of(moment)), [4, 5, 5, 6, 9].map(Day));
+    }
+}
