@@ -11,11 +11,11 @@
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_system::zone::Zone;
 use quartermaster_types::api::Timestamp;
+use quartermaster_types::duration::DAY_MS;
 
 use crate::spool::origin::Origin;
 use crate::spool::state::Label;
 
-pub(crate) const DAY_MS: u64 = 86_400_000;
 /// A license day may begin at any quarter of an hour, but never within one.
 pub(crate) const SLOT_MS: u64 = 15 * 60_000;
 /// The age from which usage belongs to a final day in every time zone.

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+/// The number of milliseconds in 24 hours. A license day is shorter or longer when the clocks change.
+pub const DAY_MS: u64 = 86_400_000;
+
 /// Each unit's length in milliseconds and its accepted names. The first name is used for formatting.
 const UNITS: [(u64, &[&str]); 6] = [
     (604_800_000, &["w", "week", "weeks"]),
-    (86_400_000, &["d", "day", "days"]),
+    (DAY_MS, &["d", "day", "days"]),
     (3_600_000, &["h", "hr", "hour", "hours"]),
     (60_000, &["m", "min", "mins", "minute", "minutes"]),
     (1_000, &["s", "sec", "secs", "second", "seconds", ""]),

@@ -72,11 +72,12 @@ impl Outage {
 
 #[cfg(test)]
 mod tests {
+    use quartermaster_types::duration::DAY_MS;
+
     use super::*;
 
     #[test]
     fn a_reboot_does_not_hide_what_a_daily_timer_has_lost() {
-        const DAY_MS: u64 = 24 * 3_600_000;
         let mut outage = Outage::default();
         for day in 1..=3 {
             outage.add_failure("connection refused", day * DAY_MS);

@@ -15,9 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_client::{BacklogReport, Report, ReportResult};
 use quartermaster_system::zone::{Zone, is_zone};
 use quartermaster_types::api::{Headroom, Timestamp};
+use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
-use crate::dating::DAY_MS;
 use crate::error::AgentError;
 use crate::meter::Meter;
 use crate::meter::sending::MAX_REQUEST_REPORTS;

@@ -4,10 +4,10 @@
 //! may be gone, and becomes a transient slave until it has usage again. If the agent stops, the others fall silent.
 
 use quartermaster_core::domain::slave::transient::EPOCH_PREFIX;
+use quartermaster_types::duration::DAY_MS;
 
 use super::Meter;
 use super::teams::{is_team, is_transient};
-use crate::dating::DAY_MS;
 use crate::error::AgentError;
 use crate::machine::fresh_id;
 use crate::spool::state::Step;

@@ -16,11 +16,12 @@ use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
 use quartermaster_core::projection::sources::one_line;
 use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp};
+use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::counter::outage::Outage;
-use crate::dating::{DAY_MS, SLOT_MS, Usage, day_start_ms};
+use crate::dating::{SLOT_MS, Usage, day_start_ms};
 use crate::meter::Meter;
 use crate::scan::missing::{MissingData, MissingKind};
 use crate::spool::disk::Disk;

@@ -8,9 +8,9 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::Path;
 
+use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
-use crate::dating::DAY_MS;
 use crate::files::file::FileId;
 use crate::machine;
 use crate::spool::disk::Disk;

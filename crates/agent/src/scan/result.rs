@@ -17,8 +17,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use quartermaster_client::Row;
+use quartermaster_types::duration::DAY_MS;
 
-use crate::dating::{DAY_MS, Usage};
+use crate::dating::Usage;
 use crate::files::file::{FileId, Mark, Stamp};
 use crate::scan::decision::Presence;
 use crate::scan::growth::{self, NewBytes, RotationTimes};

@@ -3,11 +3,9 @@
 use quartermaster_core::domain::license::{Format, License, in_force};
 use quartermaster_core::domain::state::State;
 use quartermaster_replica::metrics::{self, Exposition, value};
+use quartermaster_types::duration::DAY_MS;
 
 use super::handlers::ReportedUsage;
-
-/// A day in milliseconds.
-const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Exports the shard limits, the shards in use and the remaining days of the license in force, if there is one.
 pub fn gauges(text: &mut Exposition, state: &State) {

@@ -7,14 +7,12 @@ use clap::Args;
 use quartermaster_client::types::DryRunReplay;
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
-use quartermaster_types::duration;
+use quartermaster_types::duration::{self, DAY_MS};
 use serde_json::Value;
 
 use crate::print::{Field, Kind};
 use crate::report::TIMEOUT;
 use crate::{Context, Failure, Response, print};
-
-const DAY_MS: u64 = 86_400_000;
 
 const DAYS: [Field; 7] = [
     ("DAY", pointer!(ReplayedDay.day), Kind::Plain),

@@ -9,6 +9,7 @@
 use std::fmt;
 
 use quartermaster_types::api::{Date, Timestamp};
+use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of closed days for which a late report is still counted.
@@ -22,8 +23,6 @@ pub struct Moment(pub u64);
 /// The latest representable moment, which stands for "never".
 pub const NEVER: Moment = Moment(u64::MAX);
 
-/// A day in milliseconds.
-const DAY_MS: u64 = 24 * 3_600_000;
 /// The last moment of the year 9999.
 const MAX_FORMATTED: Moment = Moment(253_402_300_799_999);
 

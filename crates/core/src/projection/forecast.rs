@@ -9,6 +9,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use quartermaster_types::duration::DAY_MS;
+
 use super::expiry::Coverage;
 use super::hours::{HOUR_MS, Hours};
 use super::seats::{IdleSeats, idle_seats};
@@ -28,7 +30,6 @@ pub const MAX_ITEMS_PER_KIND: usize = 20;
 /// Number of days ahead for which warnings and seats are projected.
 const HORIZON_DAYS: u32 = 90;
 const WEEK: u32 = 7;
-const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// Something that is forecast to run out.
 #[derive(Debug, Clone, PartialEq, Eq)]

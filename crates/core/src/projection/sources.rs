@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::SourceState;
+use quartermaster_types::duration::DAY_MS;
 
 use super::messages::EXPIRY_DAYS;
 use crate::domain::name::Name;
@@ -17,7 +18,6 @@ use crate::domain::time::{Moment, NEVER};
 
 /// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;
-const DAY_MS: u64 = 86_400_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 pub const RENEWAL_MS: u64 = DAY_MS;
 /// A license that starts within this time before another one expires is taken to be its renewal.

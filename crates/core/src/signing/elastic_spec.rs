@@ -5,6 +5,7 @@
 //! to sign, which are checked more strictly. The format has several versions, and later ones sign more fields.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};
+use quartermaster_types::duration::DAY_MS;
 use serde_json::{Map, Value};
 
 use super::LicenseError;
@@ -23,8 +24,6 @@ const START_DATE_VERSION: u32 = 3;
 const ENTERPRISE_VERSION: u32 = 5;
 /// The value of an absent date or limit.
 const ABSENT: i64 = -1;
-/// A day in milliseconds.
-const DAY_MS: i64 = 24 * 3_600_000;
 
 /// The claims that an issuer may give.
 const CLAIMS: [&str; 12] = [
@@ -360,7 +359,7 @@ impl Fields {
 
         let day = || {
             let day = NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()?.and_hms_opt(0, 0, 0)?;
-            Some(day.and_utc().timestamp_millis() + if field == "expiry_date" { DAY_MS - 1 } else { 0 })
+            Some(day.and_utc().timestamp_millis() + if field == "expiry_date" { DAY_MS.cast_signed() - 1 } else { 0 })
         };
         let local = || {
             let time = NaiveDateTime::parse_from_str(text, "%Y-%m-%dT%H:%M:%S%.f").ok()?;

@@ -6,7 +6,7 @@
 //! be.
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
-use quartermaster_types::duration;
+use quartermaster_types::duration::{self, DAY_MS};
 
 use super::{
     REGAIN_MAJORITY, Voters, are_apart, backup_error, certificates, disk, furthest, is_catching_up, is_rejected,
@@ -17,7 +17,6 @@ use super::{
 /// always in flight.
 const MAX_LAG: u64 = 10_000;
 
-pub(super) const DAY_MS: u64 = 86_400_000;
 /// The last verified backup is too old after this many days.
 const MAX_BACKUP_AGE_DAYS: u64 = 7;
 

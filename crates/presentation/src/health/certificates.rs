@@ -5,8 +5,9 @@
 use std::collections::BTreeMap;
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, Timestamp};
+use quartermaster_types::duration::DAY_MS;
 
-use super::attention::{DAY_MS, warning};
+use super::attention::warning;
 use super::{Advice as _, quoted};
 
 /// Certificates are listed this many days before they expire.

@@ -6,9 +6,10 @@
 //! Audit records are kept forever.
 
 use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Timestamp, Topic};
+use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::human;
 
-use super::attention::{DAY_MS, warning};
+use super::attention::warning;
 use super::{Advice as _, item};
 
 /// A disk is nearly full if it has less than this much free space, or less than 10%.

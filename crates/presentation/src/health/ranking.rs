@@ -6,8 +6,7 @@
 
 use quartermaster_core::projection::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
-
-use super::attention::DAY_MS;
+use quartermaster_types::duration::DAY_MS;
 
 /// A warning without a deadline ranks like one that is due in this many days.
 const UNDATED_DAYS: u64 = 30;

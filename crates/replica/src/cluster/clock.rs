@@ -23,6 +23,7 @@ use jiff::tz::TimeZone;
 use parking_lot::Mutex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Calendar, Day, Moment, Stamp};
+use quartermaster_types::duration::DAY_MS;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -41,8 +42,6 @@ pub(crate) const MAX_STEP_MS: u64 = 40 * DAY_MS;
 /// Maximum lead over the wall clock that is corrected by slowing cluster time down. If cluster time is further ahead,
 /// an administrator must set it.
 pub(crate) const MAX_WAIT_MS: u64 = DAY_MS;
-
-const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Precision of clock comparisons. If the wall clock shifts by more than this relative to the monotonic clock, it is
 /// considered to have jumped.

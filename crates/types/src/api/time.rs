@@ -7,9 +7,10 @@ use chrono::{DateTime, NaiveDate, ParseError, SecondsFormat, Utc};
 #[cfg(feature = "server")]
 use utoipa::openapi::{KnownFormat, SchemaFormat};
 
+use crate::duration::DAY_MS;
+
 /// The last millisecond of the year 9999. RFC 3339 allows only four digits for the year.
 const LAST_MS: u64 = 253_402_300_799_999;
-const DAY_MS: u64 = 86_400_000;
 
 /// A point in time. It is serialized in RFC 3339 format, in UTC and with milliseconds: `2026-11-22T09:30:00.250Z`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -1,5 +1,7 @@
 //! Reads doc comments and constants from formatted source code, so that they need not be public to be documented.
 
+use quartermaster_types::duration::DAY_MS;
+
 const FROM_SECONDS: &str = "Duration::from_secs(";
 const FROM_HOURS: &str = "Duration::from_hours(";
 
@@ -40,8 +42,8 @@ pub(super) fn comment(file: &str, item: &str, member: &str) -> String {
     found.unwrap_or_else(|| panic!("`{item}` has no `{member}`")).1
 }
 
-/// Evaluates an expression of numbers, names that `code` defines, `*`, `/` and `<<`. A duration is evaluated in
-/// seconds. Panics on anything else.
+/// Evaluates an expression of numbers, `DAY_MS`, names that `code` defines, `*`, `/` and `<<`. A duration is
+/// evaluated in seconds. Panics on anything else.
 pub(super) fn evaluate(code: &str, expression: &str) -> u64 {
     let expression = expression.trim().trim_end_matches(" as usize");
     if let Some(seconds) = expression.strip_prefix(FROM_SECONDS).and_then(|rest| rest.strip_suffix(')')) {
@@ -49,6 +51,9 @@ pub(super) fn evaluate(code: &str, expression: &str) -> u64 {
     }
     if let Some(hours) = expression.strip_prefix(FROM_HOURS).and_then(|rest| rest.strip_suffix(')')) {
         return evaluate(code, hours) * 3_600;
+    }
+    if expression == "DAY_MS" {
+        return DAY_MS;
     }
     if expression == "u32::MAX" {
         return u32::MAX.into();

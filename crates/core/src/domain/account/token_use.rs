@@ -1,6 +1,8 @@
 //! Tracks when each token was last used (since rules version 8). Each node collects the ids of the tokens that it
 //! sees in requests, and writes them to the log in batches.
 
+use quartermaster_types::duration::DAY_MS;
+
 use super::user::Token;
 use crate::domain::event::Event;
 use crate::domain::name::check_range;
@@ -9,7 +11,6 @@ use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Moment;
 
-const DAY_MS: u64 = 24 * 3_600_000;
 /// A use is recorded only if the previous one is at least this old, so a busy token is recorded 24 times a day.
 pub const RESOLUTION_MS: u64 = 3_600_000;
 /// Maximum number of tokens in one command.

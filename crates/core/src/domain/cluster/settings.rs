@@ -1,5 +1,6 @@
 //! Settings that apply to the whole cluster.
 
+use quartermaster_types::duration::DAY_MS;
 use serde::{Deserialize, Serialize};
 
 use crate::domain::event::Event;
@@ -80,8 +81,6 @@ impl Default for Settings {
 
 /// Maximum retention. It is a little over a year, so that it spans any warning window and a yearly report.
 pub const MAX_RETENTION_DAYS: u32 = 400;
-/// A day in milliseconds: no repeating interval may be longer.
-const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Changes the given settings. Produces no event if nothing changes.
 pub(in crate::domain) fn change(state: &State, change: &ChangeSettings) -> Result<Vec<Event>, Refusal> {

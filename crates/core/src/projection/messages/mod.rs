@@ -12,7 +12,7 @@ mod ranking;
 
 use std::cell::LazyCell;
 
-use quartermaster_types::duration;
+use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::{counted, used_of};
 
 pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
@@ -34,8 +34,6 @@ use crate::domain::time::{Day, Moment, NEVER};
 pub const MESSAGE_DAYS: u32 = 14;
 /// Number of days before a license's expiry at which a message appears. The first alert fires at the same time.
 pub const EXPIRY_DAYS: u64 = 30;
-/// A day in milliseconds.
-const DAY_MS: u64 = 24 * 3_600_000;
 
 /// The category of a message: the six that vendor clients know, and four of our own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,9 @@
 
 use std::cmp::Reverse;
 
-use super::{Category, Cause, DAY_MS, MessageView, causes};
+use quartermaster_types::duration::DAY_MS;
+
+use super::{Category, Cause, MessageView, causes};
 use crate::domain::state::State;
 use crate::projection::expiry::ends_in_lockout;
 use crate::projection::select::fullness;

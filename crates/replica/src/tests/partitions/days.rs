@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use fastrand::Rng;
+use quartermaster_types::duration::DAY_MS;
 use tokio::time::sleep;
 
 use super::limits::eventually;
@@ -16,7 +17,6 @@ use crate::tests::as_of::used_at;
 use crate::tests::fixture::{admin, usage, wait_until};
 
 const DAYS: u64 = 5;
-const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn simulate(seed: u64) -> Outcome {
     Setup { seed, ..Setup::voters(3) }.simulate(async move |testbed: &Testbed| {
