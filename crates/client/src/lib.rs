@@ -133,6 +133,7 @@ pub use past::AsOf;
 pub use proof::{Expected, PROOF_BYTES, Program, ProofError, Verified};
 pub use proxy::Proxy;
 pub use quartermaster_types::api as types;
+use quartermaster_types::host::is_loopback;
 pub use request::{Reply, Request};
 use reqwest::Url;
 use reqwest::header::HeaderValue;
@@ -549,19 +550,11 @@ pub fn port_of(node: &str) -> Result<u16, ClientError> {
 }
 
 fn check_encrypted(nodes: &[Url]) -> Result<(), ClientError> {
-    match nodes.iter().find(|node| node.scheme() == "http" && !is_loopback(node)) {
+    match nodes.iter().find(|node| node.scheme() == "http" && !node.host_str().is_some_and(is_loopback)) {
         Some(node) => {
             Err(ClientError::Config(format!("cannot send credentials over plain HTTP to another machine: {node}")))
         }
         None => Ok(()),
-    }
-}
-
-fn is_loopback(node: &Url) -> bool {
-    match node.host_str() {
-        Some("localhost") => true,
-        Some(host) => host.trim_matches(['[', ']']).parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback()),
-        None => false,
     }
 }
 

@@ -4,7 +4,6 @@
 //! generated for another user. It is recognized by its prefix, and must be replaced when that user signs in.
 
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use hyper::header::{COOKIE, HOST, ORIGIN};
@@ -20,6 +19,7 @@ use quartermaster_api::response::Response;
 use quartermaster_core::codec::sha256::{Hash, sha256};
 use quartermaster_replica::Consistency;
 use quartermaster_types::api::LoginAnswer;
+use quartermaster_types::host;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -282,8 +282,6 @@ fn is_plain_http(head: &Head) -> bool {
 }
 
 fn is_loopback(head: &Head) -> bool {
-    head.header(HOST).and_then(|host| host.parse::<Authority>().ok()).is_some_and(|authority| {
-        let host = authority.host().trim_matches(['[', ']']);
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-    })
+    let authority = head.header(HOST).and_then(|value| value.parse::<Authority>().ok());
+    authority.is_some_and(|authority| host::is_loopback(authority.host()))
 }

@@ -4,6 +4,8 @@
 
 pub mod api;
 pub mod duration;
+#[doc(hidden)]
+pub mod host;
 pub mod license_name;
 mod log_format;
 pub mod quantity;

@@ -1,9 +1,9 @@
 //! Settings for an HTTP server that the agent polls: its addresses, how to verify it, and the credentials for it.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use quartermaster_client::Proxy;
+use quartermaster_types::host::is_loopback;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
@@ -160,7 +160,7 @@ impl ConnectionKeys {
 
         let plain: Vec<&Url> = urls.iter().filter(|url| url.scheme() == "http").collect();
         let has_tls_settings = trust != Trust::System || self.client_cert.is_some();
-        if plain.iter().any(|url| has_tls_settings || !is_loopback(url)) {
+        if plain.iter().any(|url| has_tls_settings || !url.host_str().is_some_and(is_loopback)) {
             return Err(
                 "plain http works only with a loopback address and no certificate settings: use https".to_owned()
             );
@@ -194,11 +194,6 @@ fn url(text: &str) -> Result<Url, String> {
         return Err("url must not contain credentials or a query: use user and password_file".to_owned());
     }
     Ok(url)
-}
-
-fn is_loopback(url: &Url) -> bool {
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 fn fingerprint(setting: &str, text: &str) -> Result<String, String> {

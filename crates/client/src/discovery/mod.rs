@@ -15,13 +15,14 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 pub use fallback::{Fallback, Reports};
+use quartermaster_types::host::is_loopback;
 use reqwest::Url;
 use reqwest::header::HeaderMap;
 pub(crate) use search::MemberSearch;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::{AnsweringCluster, Client, Inner, MAX_NODES, address, display_url, is_loopback};
+use crate::{AnsweringCluster, Client, Inner, MAX_NODES, address, display_url};
 
 /// In a request, this header asks for the cluster's id and the URLs of its members. In the response, it lists the URLs,
 /// separated by spaces.
@@ -188,7 +189,7 @@ impl Client {
     /// Returns true if the credential may go to an address that the cluster has named. The system's CAs sign certificates
     /// for everybody, so they prove nothing about such an address.
     fn trusts(&self, node: &Url) -> bool {
-        let is_local_http = |node: &Url| node.scheme() == "http" && is_loopback(node);
+        let is_local_http = |node: &Url| node.scheme() == "http" && node.host_str().is_some_and(is_loopback);
         match node.scheme() {
             "https" => self.inner.has_own_ca,
             _ => is_local_http(node) && self.inner.nodes.iter().all(is_local_http),

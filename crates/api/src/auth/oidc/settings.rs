@@ -1,10 +1,10 @@
 //! The `[[oidc]]` tables of a node's configuration.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use quartermaster_client::Proxy;
 use quartermaster_core::domain::account::oidc::MAX_PERSONAL_TOKEN_MS;
+use quartermaster_types::host::is_loopback;
 use reqwest::Url;
 use serde::Deserialize;
 
@@ -196,11 +196,8 @@ pub fn check(all: &[ProviderSettings]) -> Result<(), String> {
 
 /// Parses a URL whose traffic cannot be read or changed on the way.
 pub(super) fn secure_url(setting: &str, text: &str) -> Result<Url, String> {
-    let is_loopback = |url: &Url| {
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-    };
-    let is_secure = |url: &Url| url.scheme() == "https" || (url.scheme() == "http" && is_loopback(url));
+    let is_secure =
+        |url: &Url| url.scheme() == "https" || (url.scheme() == "http" && url.host_str().is_some_and(is_loopback));
     let url =
         Url::parse(text).ok().filter(|url| is_secure(url) && url.username().is_empty() && url.password().is_none());
     url.ok_or_else(|| format!("{setting} must be an https URL without credentials; http works only on loopback"))
