@@ -1,6 +1,6 @@
-//! Reads usage reports from plain JSON in one pass, directly into a report batch. Parsing with serde would account for
-//! a tenth of the cost of a batch. Anything unusual (an escape, a fraction, or a field that is unknown, repeated or of
-//! the wrong type) falls back to serde, which either parses it or reports the error.
+//! Reads usage reports from plain JSON in one pass, directly into a report batch. Anything unusual (an escape, a
+//! fraction, or a field that is unknown, repeated or of the wrong type) falls back to serde, which either parses it or
+//! reports the error.
 //!
 //! Throughout this module, `None` means "leave the body to serde", and not that the body is invalid.
 
