@@ -436,7 +436,7 @@ pub static ROUTES: &[Route] = &[
         .request(one::<schema::NewReservation>())
         .response(one::<schema::SeatType>()),
     async_route("PUT", "/api/v1/seats/{type}/limits/{for}", MANAGE_SEATS, |call| Box::pin(seat::sharing::limit(call)))
-        .operation("limitSeats", "Limit the tokens of user:NAME or group:NAME; 0 removes the limit")
+        .operation("limitSeats", "Limit the seats of user:NAME or group:NAME; 0 removes the limit")
         .versioned()
         .request(one::<schema::NewSeatLimit>())
         .response(one::<schema::SeatType>()),

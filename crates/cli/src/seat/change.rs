@@ -19,7 +19,7 @@ pub(crate) struct Rules {
     name: String,
     #[command(flatten)]
     lists: RuleLists,
-    /// Order of the queue: first come, first served, or the user who holds the fewest tokens first
+    /// Order of the queue: first come, first served, or the user who holds the fewest seats first
     #[arg(long, value_parser = PossibleValuesParser::new(QueueOrder::WORDS).map(|word| QueueOrder::from(word.as_str())))]
     order: Option<QueueOrder>,
     /// Maximum number of seats and queue entries per user; 0 for no limit

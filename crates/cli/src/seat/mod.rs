@@ -122,7 +122,7 @@ pub(super) enum SeatCommand {
         #[arg(value_parser = quantity::count::<u64>)]
         seats: u64,
     },
-    /// Limit the tokens that a user or a group may hold; further jobs wait, and others pass them
+    /// Limit the seats that a user or a group may hold; further jobs wait, and others pass them
     Limit(sharing::Limit),
     /// Change the access rules, order and leases of a seat type; omitted options stay unchanged
     Rules(Box<change::Rules>),

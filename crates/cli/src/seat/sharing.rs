@@ -28,7 +28,7 @@ pub(crate) struct Limit {
     /// User or group, as user:NAME or group:NAME; a group's limit is for its members' total
     #[arg(value_name = "FOR")]
     principal: String,
-    /// Maximum number of tokens: licensed seats, or seats of a bound type's server; 0 removes the limit
+    /// Maximum number of seats, counting every seat of a bound job; 0 removes the limit
     #[arg(value_parser = quantity::count::<u64>)]
     tokens: u64,
 }

@@ -90,7 +90,7 @@ pub(crate) const SEAT_RULES: &[Field] = &[
         name!(SeatRules.order),
         "Order of the queue",
         Kind::Order,
-        "Arrival is first come, first served. Fair serves the user who holds the fewest tokens.",
+        "Arrival is first come, first served. Fair serves the user who holds the fewest seats.",
     ),
     field(name!(SeatRules.per_user), "Seats per user", Kind::NumberOrNull, "Leave empty for no limit."),
     field(name!(SeatRules.per_address), "Seats per address", Kind::NumberOrNull, "Leave empty for no limit."),

@@ -236,7 +236,7 @@ events! {
     SeatRulesSet { r#type: String, rules: SeatRules }
     /// The order of a seat type's queue was set.
     SeatOrderSet { r#type: String, order: QueueOrder }
-    /// The limit in tokens of a user or a group was set; 0 removes it.
+    /// The seat limit of a user or a group was set; 0 removes it.
     SeatLimitSet { r#type: String, r#for: String, tokens: u64 }
     /// A fair queue keeps its free seats for this entry until it fits.
     SeatChosen { seat: u64 }

@@ -73,7 +73,7 @@ pub struct SeatType {
     /// The reservations of the seat type. Omitted in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reservations: Option<Vec<SeatReservation>>,
-    /// The limits in tokens. Omitted in lists, and until the cluster has been upgraded to 0.7.
+    /// The seat limits. Omitted in lists, and until the cluster has been upgraded to 0.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Vec<SeatLimit>>,
     /// The object's version, as in the `ETag` header. Send it in `If-Match` to make a write conditional. Absent until
@@ -112,8 +112,8 @@ pub struct SeatRules {
     pub order: Option<QueueOrder>,
 }
 
-/// The maximum number of tokens that a user, or the members of a group together, may hold. A token is a licensed seat, or
-/// one of the seats of a bound job.
+/// The maximum number of seats that a user, or the members of a group together, may hold. Every seat of a bound job
+/// counts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
@@ -121,9 +121,9 @@ pub struct SeatLimit {
     /// The user or group, as `user:NAME` or `group:NAME`.
     #[serde(rename = "for")]
     pub principal: String,
-    /// Maximum number of tokens.
+    /// Maximum number of seats.
     pub tokens: u64,
-    /// Number of tokens that are held. This can exceed `tokens` after the limit was lowered or a user joined the group.
+    /// Number of seats that are held. This can exceed `tokens` after the limit was lowered or a user joined the group.
     pub used: u64,
 }
 
@@ -351,7 +351,7 @@ string_enum! {
     pub enum QueueOrder {
         /// First come, first served.
         Arrival = "arrival",
-        /// The user who holds the fewest tokens is next, and equals take turns.
+        /// The user who holds the fewest seats is next, and equals take turns.
         Fair = "fair",
     }
 }

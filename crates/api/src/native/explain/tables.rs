@@ -189,7 +189,7 @@ fn seats(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &Sta
     });
 }
 
-/// Adds the waiting jobs in order, and the limits on how many tokens (units of a license) a user or group may hold.
+/// Adds the waiting jobs in order, and the limits on how many seats a user or group may hold.
 fn queues(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &State) {
     let seats = &*state.seats;
     let seat_types = || seats.types.keys().filter(|seat_type| relevant.seat_type(seat_type));

@@ -52,13 +52,13 @@ pub struct SeatRulesChanges {
     pub order: Option<QueueOrder>,
 }
 
-/// A request to limit the tokens of a user or group.
+/// A request to limit the seats of a user or group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
 #[cfg_attr(not(feature = "server"), non_exhaustive)]
 #[serde(deny_unknown_fields)]
 pub struct NewSeatLimit {
-    /// The maximum number of tokens; 0 removes the limit.
+    /// The maximum number of seats; 0 removes the limit.
     pub tokens: u64,
 }
 
