@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use quartermaster_client::{host_of, port_of};
+use quartermaster_presentation::health::quoted;
 use quartermaster_server::node::listen_ip;
 use quartermaster_system::identity::{PreparedNode, TicketMember};
 
@@ -194,12 +195,6 @@ pub(super) fn install_prepared(file: &Path, prepared: &PreparedNode) -> String {
         return command;
     }
     format!("  # first set {} in {SERVICE_CONFIG} on this node:\n{command}", missing.join(", "))
-}
-
-/// Quotes a word for the shell, if necessary.
-pub(super) fn quoted(word: &str) -> String {
-    let is_shell_safe = |letter: char| letter.is_alphanumeric() || "/._-+,:@%=".contains(letter);
-    if word.chars().all(is_shell_safe) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

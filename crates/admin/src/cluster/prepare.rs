@@ -16,6 +16,7 @@ use quartermaster_client::types::{Cluster, Member};
 use quartermaster_client::{Client, host_of};
 use quartermaster_core::domain::cluster::node::MAX_TICKET_MS;
 use quartermaster_core::domain::name::{hex, is_name};
+use quartermaster_presentation::health::quoted;
 use quartermaster_server::setup::{
     IssuedHosts, NodeRef, SECRET_BYTES, api_host, certify, check_name, check_zone, dirs, hash_password, random_hex,
     served_hosts,
@@ -23,7 +24,7 @@ use quartermaster_server::setup::{
 use quartermaster_system::identity::{Bootstrap, ClusterCa, PreparedNode, Secret, Ticket, TicketMember, wall_clock};
 use serde_json::{Value, json};
 
-use super::next_step::{install_prepared, quoted, serve_prepared};
+use super::next_step::{install_prepared, serve_prepared};
 use super::{hosts, lookup, replace, ticket};
 use crate::exit::failure;
 use crate::new_credential::revoke_ticket;

@@ -351,5 +351,8 @@ mod tests {
     #[test]
     fn a_name_in_a_command_stays_one_word() {
         assert_eq!(["web-1", "a b", "it's; $(x)"].map(quoted), ["web-1", "'a b'", r"'it'\''s; $(x)'"]);
+
+        // Without quotes, an empty word would vanish, and zsh would replace `=ls` with the path of that command.
+        assert_eq!(["", "=ls"].map(quoted), ["''", "'=ls'"]);
     }
 }
