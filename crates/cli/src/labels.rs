@@ -87,8 +87,8 @@ pub(super) async fn license(client: &Client, name: String) -> Result<String, Fai
         Vec::from_iter(licenses.iter().filter(|license| is_match(license)).map(|license| license.id.clone()))
     };
     let labelled = ids(&|license| license.id.starts_with(&digits) || license.label == name);
-    let named = ids(&|license| license.id.starts_with(&digits) || license.display_name() == name);
-    unique_id("license", &name, if labelled.len() == 1 || named.is_empty() { labelled } else { named })
+    let named = ids(&|license| license.display_name() == name);
+    unique_id("license", &name, if labelled.is_empty() { named } else { labelled })
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {

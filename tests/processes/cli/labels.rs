@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::harness::Cluster;
+use crate::harness::node::quartermaster;
 
 const GUID: &str = "6A4D2A0C-1111-4222-8333-444455556666";
 
@@ -51,4 +52,22 @@ fn commands_accept_a_label_unless_it_is_ambiguous_or_matches_an_id() {
     assert_eq!(cluster.run("key show 'test issuer' -o json").succeeds().json()["label"], "test issuer");
     cluster.run("token create --label ci").succeeds();
     assert_eq!([(); 2].map(|()| cluster.run("token revoke ci").code()), [Some(0), Some(7)]);
+}
+
+#[test]
+fn a_label_of_two_licenses_is_ambiguous_even_if_their_display_names_differ() {
+    let cluster = Cluster::start(1);
+    cluster.install(&cluster.signed(&json!({"label": "Acme", "quota": "30GB"})));
+
+    let [key, claims, license] = ["own.pem", "claims", "own.lic"].map(|name| cluster.path(name).display().to_string());
+    std::fs::write(&claims, r#"{"owner": "Acme", "shards_limit": 8, "expiration_date": "2099-01-01"}"#).unwrap();
+    quartermaster(&format!("license keygen --out {key}")).run().succeeds();
+    quartermaster(&format!("license sign --format redis --key {key} --claims {claims} --out {license}"))
+        .run()
+        .succeeds();
+    cluster.run(&format!("key trust {key}.pub")).succeeds();
+    cluster.run(&format!("license add {license}")).succeeds();
+
+    cluster.run("license remove Acme --yes").exits(2).prints("ambiguous");
+    cluster.run("license show 'Redis Enterprise for Acme'").succeeds();
 }

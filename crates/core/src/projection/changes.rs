@@ -17,8 +17,9 @@ use crate::domain::pool::{self, Members};
 use crate::domain::state::State;
 use crate::domain::time::{Moment, NEVER};
 
-/// A license follows another if it starts at most this long after the other's end. Issuers use different time zones.
-const HANDOVER_MS: u64 = 24 * 3_600_000;
+/// A license follows another if it starts at most this long after the other's end. Issuers use different time zones,
+/// and a contract may resume after a long weekend.
+const HANDOVER_MS: u64 = 5 * 24 * 3_600_000;
 
 /// The value of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -94,6 +94,7 @@ impl<'a> LicensedUse<'a> {
                 _ => format!("{used} of {}", amount(limit)),
             },
             (Some(used), None) => format!("{}, no limit", amount(used)),
+            (None, Some(0)) => format!("{} licensed", amount(0)),
             (None, Some(limit)) => format!("unknown use of {}", amount(limit)),
             (None, None) => format!("unknown use of {allowance}, no limit"),
         }

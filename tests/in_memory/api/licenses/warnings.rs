@@ -120,6 +120,14 @@ async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn a_smaller_renewal_after_a_weekend_is_a_drop() {
+    let site = Site::new().await;
+    site.install(Native, json!({"quota": "30GB", "expires": "2026-11-27"})).await;
+    let late = site.install(Native, json!({"quota": "5GB", "starts": "2026-11-30"})).await;
+    assert_eq!(late.warnings[0], "from 2026-11-30 00:00, the quota of stack enterprise drops from 30 GB to 5 GB");
+}
+
+#[tokio::test]
 async fn the_second_part_of_a_renewal_and_a_later_addition_take_nothing_away() {
     let site = Site::new().await;
     let seats = json!([{"type": "review", "count": 5}]);
