@@ -289,6 +289,10 @@ impl<S: Server> Cli<S> {
         if let Command::Seat(seat::SeatCommand::Run(run)) = &cli.command {
             // Requesting the time zone would delay heartbeats and signals.
             times::skip_lookup();
+            if let Some(code) = run.finish_restart() {
+                return code;
+            }
+
             let allows_new_login = false;
             return match cli.client.with_context(allows_new_login) {
                 Ok(client) => run.run(&Context { client: client.with_discovery(), out: Output::new(cli.output) }),

@@ -368,9 +368,9 @@ pub const ALL: &[Metric] = &[
     scraped(WORKERS_IN_USE, "Number of workers in use.", &["product"]),
     recorded(SEAT_CHECKOUTS, Counter, "Seat checkouts handled by this node, by result.")
         .labelled(&["product", "result", "reason"], &[]),
-    recorded(SEAT_DENIALS, Counter, "Checkouts that got no seat anywhere in the cluster since this node started, by reason. Aggregate it with `max`.")
+    recorded(SEAT_DENIALS, Counter, "Checkouts that got no seat anywhere in the cluster since this node's first scrape, by reason. Aggregate it with `max`.")
         .labelled(&["product", "reason"], &[]),
-    recorded(SEAT_RELEASES, Counter, "Sessions that ended anywhere in the cluster since this node started, by cause.")
+    recorded(SEAT_RELEASES, Counter, "Sessions that ended anywhere in the cluster since this node's first scrape, by cause.")
         .labelled(&["product", "cause"], &[]),
     recorded(SESSION_DURATION, Histogram, "Duration of the sessions that were released through this node.")
         .labelled(&["product"], &[]),

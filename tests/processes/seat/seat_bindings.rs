@@ -112,6 +112,27 @@ fn every_run_of_a_requeued_job_is_protected_by_nohup() {
 }
 
 #[test]
+fn every_run_under_nohup_has_the_same_environment() {
+    let cluster = Cluster::start(1);
+    cluster.run("seat bind sim --source eda --feature simulator").succeeds();
+    fs::write(cluster.path("job-token"), &cluster.token).unwrap();
+
+    let variables = [("SHELLOPTS", "errexit"), ("BASH_FUNC_module%%", "() { :; }"), ("IFS", ":"), ("EMPTY", "")];
+    let command = Command::new("nohup").envs(&variables).arg(BINARY);
+    let command = command.args("seat run sim --wait 1h --requeue-on 3 --max-requeues 1 -- sh -c");
+    let script = "grep -zv ^QUARTERMASTER_SEAT= /proc/$$/environ | sort -z | cksum >>runs; exit 3";
+    let mut job = cluster.with_token("job-token", command.arg(script)).spawn();
+    wait_for("the job's end", || {
+        read(&cluster, 0);
+        if job.is_running() { Err("it is running".to_owned()) } else { Ok(()) }
+    });
+    job.wait().exits(3);
+
+    let runs = fs::read_to_string(cluster.path("runs")).unwrap();
+    assert!(matches!(runs.lines().collect::<Vec<_>>()[..], [first, second] if first == second), "{runs}");
+}
+
+#[test]
 fn an_ignored_signal_reaches_the_handler_of_every_run_and_cancels_no_wait() {
     let cluster = Cluster::start(1);
     cluster.run("seat bind sim --source eda --feature simulator").succeeds();
@@ -119,8 +140,8 @@ fn an_ignored_signal_reaches_the_handler_of_every_run_and_cancels_no_wait() {
     fs::write(cluster.path("job-token"), &cluster.token).unwrap();
 
     // A shell cannot trap a signal that it has inherited as ignored, so `env` resets it, as a solver would.
-    let solver = "trap 'echo handled >>runs; exit 3' INT; printenv odd-name >>runs; while :; do sleep 0.1; done";
-    let command = Command::new("env").args("--ignore-signal=INT odd-name=ready").arg(BINARY);
+    let solver = "trap 'echo handled >>runs; exit 3' INT; echo ready >>runs; while :; do sleep 0.1; done";
+    let command = Command::new("env").arg("--ignore-signal=INT").arg(BINARY);
     let command =
         command.args("seat run sim --wait 1h --requeue-on 3 --max-requeues 1 -- env --default-signal bash -c");
     let mut job = cluster.with_token("job-token", command.arg(solver)).log_to(cluster.path("errors")).spawn();

@@ -32,17 +32,21 @@ pub struct Schedule {
 
 impl Schedule {
     /// Returns the time from the start of the last reading, which `took` this long, to the start of an early one. Returns
-    /// `None` if the usual interval applies.
+    /// `None` if the usual interval applies. `previous` is the cluster's wish after the reading before the last.
     #[must_use]
-    pub fn early_interval(self, wish: NextReading, took: Duration) -> Option<Duration> {
+    pub fn early_interval(self, previous: NextReading, wish: NextReading, took: Duration) -> Option<Duration> {
         if self.is_fixed || wish == NextReading::Usual {
             return None;
         }
 
-        let early = if wish == NextReading::AfterStart && took < QUICK_READING {
-            took + MIN_PAUSE_AFTER_START.max(PAUSE_FACTOR_AFTER_START * took)
-        } else {
-            MIN_EARLY_INTERVAL.max(took + MIN_PAUSE_FACTOR * took)
+        let regular = MIN_EARLY_INTERVAL.max(took + MIN_PAUSE_FACTOR * took);
+        let after_start = took + MIN_PAUSE_AFTER_START.max(PAUSE_FACTOR_AFTER_START * took);
+        let early = match (previous, wish) {
+            _ if took >= QUICK_READING => regular,
+            (_, NextReading::AfterStart) => after_start,
+            // The extra reading after a start may have come too soon to list the job, so it must not delay this one.
+            (NextReading::AfterStart, _) => regular.saturating_sub(after_start),
+            _ => regular,
         };
         if early < self.interval { Some(early) } else { None }
     }
@@ -57,7 +61,7 @@ mod tests {
     #[test]
     fn a_slow_program_is_read_early_less_often() {
         for (took_ms, expected_ms) in [(0, Some(5_000)), (500, Some(5_000)), (1_200, Some(12_000)), (3_000, None)] {
-            let early = DEFAULT.early_interval(NextReading::Early, Duration::from_millis(took_ms));
+            let early = DEFAULT.early_interval(NextReading::Usual, NextReading::Early, Duration::from_millis(took_ms));
             assert_eq!(early, expected_ms.map(Duration::from_millis), "{took_ms} ms");
         }
     }
@@ -66,14 +70,37 @@ mod tests {
     fn only_a_quick_program_is_run_sooner_after_a_start() {
         for (took_ms, expected_ms) in [(100, Some(1_100)), (1_000, Some(3_000)), (2_000, Some(20_000)), (3_000, None)] {
             let took = Duration::from_millis(took_ms);
-            assert_eq!(DEFAULT.early_interval(NextReading::AfterStart, took), expected_ms.map(Duration::from_millis));
-            assert_eq!(Schedule { is_fixed: true, ..DEFAULT }.early_interval(NextReading::AfterStart, took), None);
+            assert_eq!(
+                DEFAULT.early_interval(NextReading::Usual, NextReading::AfterStart, took),
+                expected_ms.map(Duration::from_millis)
+            );
+            assert_eq!(
+                Schedule { is_fixed: true, ..DEFAULT }.early_interval(
+                    NextReading::Usual,
+                    NextReading::AfterStart,
+                    took
+                ),
+                None
+            );
         }
     }
 
     #[test]
+    fn an_extra_reading_does_not_delay_the_one_that_was_due_after_ten_seconds() {
+        let rest = DEFAULT.early_interval(NextReading::AfterStart, NextReading::Early, Duration::from_secs(1));
+        assert_eq!(rest, Some(Duration::from_secs(7)));
+    }
+
+    #[test]
     fn an_early_reading_needs_the_clusters_wish_and_the_default_interval() {
-        assert_eq!(DEFAULT.early_interval(NextReading::Usual, Duration::ZERO), None);
-        assert_eq!(Schedule { is_fixed: true, ..DEFAULT }.early_interval(NextReading::Early, Duration::ZERO), None);
+        assert_eq!(DEFAULT.early_interval(NextReading::Usual, NextReading::Usual, Duration::ZERO), None);
+        assert_eq!(
+            Schedule { is_fixed: true, ..DEFAULT }.early_interval(
+                NextReading::Usual,
+                NextReading::Early,
+                Duration::ZERO
+            ),
+            None
+        );
     }
 }

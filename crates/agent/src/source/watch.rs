@@ -32,8 +32,9 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(25);
 /// A reading that the cluster has accepted.
 struct Round {
     read: CheckedSource,
-    /// The time at which the next reading is due, if that is before the usual interval has passed.
-    early_at: Option<Instant>,
+    began: Instant,
+    took: Duration,
+    wish: NextReading,
 }
 
 /// Runs forever. Each source has its own pace, so that a slow one delays no other.
@@ -45,15 +46,17 @@ pub(crate) async fn run<C: Fn() -> Result<Client, ClientError>>(
     let watch = async |(reader, position): (&Reader, u32)| {
         let mut login = reader.login(disk);
         let mut last_logged = String::new();
+        let mut previous_wish = NextReading::Usual;
         let mut rounds = interval_at(Instant::now() + SPACING * position, reader.schedule().interval);
         rounds.set_missed_tick_behavior(MissedTickBehavior::Skip);
         loop {
             rounds.tick().await;
             let reason = match round(reader, &mut login, cluster).await {
-                Ok(Round { read, early_at }) => {
-                    if let Some(at) = early_at {
-                        rounds.reset_at(at);
+                Ok(Round { read, began, took, wish }) => {
+                    if let Some(interval) = reader.schedule().early_interval(previous_wish, wish, took) {
+                        rounds.reset_at(began + interval);
                     }
+                    previous_wish = wish;
                     read.why
                 }
                 Err(error) => error.to_string(),
@@ -115,10 +118,7 @@ async fn round<C: Fn() -> Result<Client, ClientError>>(
         .await
         .map_err(|_cause| AgentError::new("timed out waiting for the cluster"))?;
     match sent {
-        Ok(next_reading) => {
-            let early_interval = reader.schedule().early_interval(next_reading, took);
-            Ok(Round { read, early_at: early_interval.map(|interval| began + interval) })
-        }
+        Ok(wish) => Ok(Round { read, began, took, wish }),
         Err(error) if matches!(error.refusal(), Some(Refusal::NotAllowed { .. })) => Err(AgentError::Config(format!(
             "this user may not report on the source {}: it needs the reporter role, and must be either unrestricted \
              or bound to that source with --source",

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use quartermaster_agent::Schedule;
+use quartermaster_client::NextReading;
 use quartermaster_core::domain::account::user::Actor;
 use quartermaster_core::domain::command::{Command, Intent};
 use quartermaster_core::domain::engine::record::Outcome;
@@ -87,6 +88,7 @@ pub(crate) struct Team {
     random: Rng,
     referee: Referee,
     server: Server,
+    last_wish: NextReading,
     schedule: Schedule,
     /// The time that the status program takes.
     pub(crate) reading_ms: u64,
@@ -120,6 +122,7 @@ impl Team {
             runtime: paused_runtime(),
             random,
             referee: Referee::new(capacity),
+            last_wish: NextReading::Usual,
             server: Server::new(capacity.issued, 0),
             schedule,
             reading_ms: READING_MS,
@@ -271,7 +274,8 @@ impl Team {
             Step::Read => {
                 self.read();
                 let state = &self.world.ledger.state;
-                self.after(reading_interval_ms(state, self.schedule, self.reading_ms), Step::Read);
+                let interval_ms = reading_interval_ms(state, self.schedule, self.reading_ms, &mut self.last_wish);
+                self.after(interval_ms, Step::Read);
             }
             Step::Edit { edit, is_on } => self.edit(edit, is_on),
             Step::Desktops(seats) => self.move_desktops(seats),

@@ -90,7 +90,8 @@ impl Server {
 }
 
 /// Returns the time from the start of a reading that the cluster has just received to the start of the next.
-pub(crate) fn reading_interval_ms(state: &State, schedule: Schedule, took_ms: u64) -> u64 {
+/// `last_wish` is what the agent remembers between two readings.
+pub(crate) fn reading_interval_ms(state: &State, schedule: Schedule, took_ms: u64, last_wish: &mut NextReading) -> u64 {
     let wish = if has_started_job(&state.seats, "eda", state.now) {
         NextReading::AfterStart
     } else if wants_early_reading(state, "eda") {
@@ -98,7 +99,8 @@ pub(crate) fn reading_interval_ms(state: &State, schedule: Schedule, took_ms: u6
     } else {
         NextReading::Usual
     };
-    millis(schedule.early_interval(wish, Duration::from_millis(took_ms)).unwrap_or(schedule.interval))
+    let previous = std::mem::replace(last_wish, wish);
+    millis(schedule.early_interval(previous, wish, Duration::from_millis(took_ms)).unwrap_or(schedule.interval))
 }
 
 /// Returns the command that reports the output of `lmstat` for the source `eda`.

@@ -56,3 +56,10 @@ fn the_history_has_one_checkout_for_each_job() {
         assert_eq!([day.granted + day.served, day.true_denials()], [expected, 0], "{seat_type}");
     }
 }
+
+#[test]
+fn a_job_that_gets_only_one_of_its_types_has_no_checkout() {
+    let jobs = vec![job("ann", &["solver"], 0), JobPlan { wait: None, ..job("bob", &["mesh", "solver"], 1) }];
+    let outcome = run(plan(2, jobs));
+    assert_eq!([outcome.day("mesh").granted, outcome.day("solver").true_denials()], [0, 1]);
+}

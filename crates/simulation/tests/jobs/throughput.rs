@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use quartermaster_client::NextReading;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
 use quartermaster_core::domain::event::Event;
@@ -42,6 +43,7 @@ struct Site {
     world: World,
     random: fastrand::Rng,
     server: Server,
+    last_wishes: [NextReading; 2],
     steps: BTreeMap<(u64, u64), Step>,
     /// The running and waiting jobs, by their session.
     jobs: BTreeMap<u64, Program>,
@@ -65,6 +67,7 @@ impl Site {
         let mut site = Site {
             world,
             random: fastrand::Rng::with_seed(1),
+            last_wishes: [NextReading::Usual; 2],
             server: Server::new(ISSUED, RESERVED),
             steps: BTreeMap::new(),
             jobs: BTreeMap::new(),
@@ -176,7 +179,12 @@ impl Site {
         let pause_ms = if is_slow && self.world.now % DAY_MS > DAY_MS / 4 {
             DAY_MS - self.world.now % DAY_MS
         } else {
-            reading_interval_ms(&self.world.ledger.state, DEFAULT_SCHEDULE, took_ms) - took_ms
+            reading_interval_ms(
+                &self.world.ledger.state,
+                DEFAULT_SCHEDULE,
+                took_ms,
+                &mut self.last_wishes[usize::from(is_slow)],
+            ) - took_ms
         };
         self.after(pause_ms, Step::Read { is_slow });
     }

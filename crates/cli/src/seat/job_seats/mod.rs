@@ -194,7 +194,7 @@ impl JobSeats {
         let take_or_release = async {
             let result = self.take_for_start(cancel).await;
             if result.is_err() {
-                self.release().await;
+                self.release_as(Some(JobEnd::Unused)).await;
             }
             result
         };
@@ -283,10 +283,14 @@ impl JobSeats {
 
     /// Gives all seats back to the cluster.
     pub async fn release(&mut self) {
+        self.release_as(None).await;
+    }
+
+    async fn release_as(&mut self, end: Option<JobEnd>) {
         let holder = &self.holder;
         let release = async |seat: SupervisedSeat| {
             let id = seat.term().seat.seat;
-            if let Err(error) = seat.release(None, Duration::ZERO).await {
+            if let Err(error) = seat.release(end, Duration::ZERO).await {
                 holder.say(&format!(
                     "warning: cannot return seat {id}, which will be freed when its lease expires: {error}"
                 ));

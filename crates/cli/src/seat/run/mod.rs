@@ -23,12 +23,14 @@ mod nested;
 mod platform;
 mod processes;
 mod relay;
+mod restart;
 mod wrapper;
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io;
 use std::ops::ControlFlow;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -168,6 +170,15 @@ impl Run {
         ExitCode::from(outcome.code())
     }
 
+    /// If this process is a step of a [`restart`], replaces it with the program, or returns the exit code for failing to.
+    pub(crate) fn finish_restart(&self) -> Option<ExitCode> {
+        let variables = restart::packed_environment()?;
+        let exec = |command: &mut Command| Err::<(), _>(command.env_clear().envs(variables.clone()).exec());
+        let error = self.cannot_start(&self.start_with(exec).err()?);
+        error.failure.print();
+        Some(ExitCode::from(error.code))
+    }
+
     /// Runs as the wrapper or as the supervisor, which have the same command line.
     fn run_role(&self, context: &Context) -> Result<Outcome, RunError> {
         if context.client.is_dry_run() || context.client.is_as_of() {
@@ -290,9 +301,7 @@ impl Run {
                 Ok(job) => job,
                 Err(error) => {
                     seats.release().await;
-                    let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
-                    let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
-                    return Err(RunError { code, ..failure.into() });
+                    return Err(self.cannot_start(&error));
                 }
             };
             signals = match self.run_job(job, &mut seats, input).await {
@@ -323,24 +332,35 @@ impl Run {
         Some(input)
     }
 
-    /// Starts the program. Like `execvp`, it lets the shell run a script that has no `#!` line.
+    /// Starts the program as a child process.
     fn spawn(&self, context: &Context, seats: &[&Term], signals_to_ignore: &[i32]) -> io::Result<Pid> {
-        let spawn = |command: &mut Command| {
+        self.start_with(|command| {
             command.env_remove(WRAPPER_VARIABLE);
             nested::prepare_environment(command, &self.program, seats);
             command.envs(context.client.context_name().map(|name| ("QUARTERMASTER_CONTEXT", name)));
-            platform::spawn_program(command.envs(variables(seats)))
-        };
-        if !signals_to_ignore.is_empty() {
-            return spawn(launcher_that_ignores(signals_to_ignore).args(&self.program));
-        }
+            command.envs(variables(seats));
 
-        match spawn(Command::new(&self.program[0]).args(&self.program[1..])) {
+            if signals_to_ignore.is_empty() {
+                return platform::spawn_program(command);
+            }
+            platform::spawn_program(&mut restart::ignoring(signals_to_ignore, command)?)
+        })
+    }
+
+    /// Passes the program to `start`. Like `execvp`, it lets the shell run a script that has no `#!` line.
+    fn start_with<T>(&self, start: impl Fn(&mut Command) -> io::Result<T>) -> io::Result<T> {
+        match start(Command::new(&self.program[0]).args(&self.program[1..])) {
             Err(error) if Errno::from_io_error(&error) == Some(Errno::NOEXEC) => {
-                spawn(Command::new("/bin/sh").args(["-c", r#"exec "$0" "$@""#]).args(&self.program))
+                start(Command::new("/bin/sh").args(["-c", r#"exec "$0" "$@""#]).args(&self.program))
             }
             result => result,
         }
+    }
+
+    fn cannot_start(&self, error: &io::Error) -> RunError {
+        let code = if error.kind() == io::ErrorKind::NotFound { NOT_FOUND } else { CANNOT_START };
+        let failure = Failure::failed(format!("cannot start {}: {error}", self.program[0].display()));
+        RunError { code, ..failure.into() }
     }
 
     /// Holds the seats until the last process of the job has exited. If the job is requeued, returns `Continue` with
@@ -376,18 +396,6 @@ impl Run {
         job.handle_pending_signals();
         ControlFlow::Break(job.finish(is_lost.then_some(Outcome::Exited(NO_SEAT))))
     }
-}
-
-/// Returns a shell that ignores `signals`, which safe Rust cannot arrange, and then replaces itself with its arguments.
-fn launcher_that_ignores(signals: &[i32]) -> Command {
-    // dash drops variables whose names it does not allow, such as the exported function `module`. Bash passes them on,
-    // and with `-p` it takes no options or startup file from the environment.
-    let (shell, options) = if Path::new("/bin/bash").exists() { ("/bin/bash", "-pc") } else { ("/bin/sh", "-c") };
-    let numbers: Vec<String> = signals.iter().map(i32::to_string).collect();
-
-    let mut command = Command::new(shell);
-    command.arg(options).arg(format!(r#"trap '' {}; exec "$0" "$@""#, numbers.join(" ")));
-    command
 }
 
 /// Returns the environment variables that describe the seats to the program.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use parking_lot::Mutex;
-use quartermaster_client::{Credential, Discovery, Secret};
+use quartermaster_client::{Credential, Discovery, NextReading, Secret};
 use quartermaster_core::domain::account::user::UserCommand;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::{Outcome, Record};
@@ -48,6 +48,7 @@ pub(crate) struct Site {
     /// What the administrator will do as soon as the cluster is up.
     tasks: VecDeque<Task>,
     server: Server,
+    last_wish: NextReading,
     jobs: Vec<Job>,
     /// The incidents that are going on.
     incidents: Vec<Incident>,
@@ -108,6 +109,7 @@ impl Site {
             token_files: token_files.into(),
             referee,
             tasks: VecDeque::new(),
+            last_wish: NextReading::Usual,
             server: Server::new(plan.capacity.issued, 0),
             jobs,
             incidents: Vec::new(),
@@ -267,7 +269,7 @@ impl Site {
 
         let state = self.cluster.state();
         check_count(&state, &self.server, &self.jobs);
-        self.next_reading += reading_interval_ms(&state, DEFAULT_SCHEDULE, 0) / 1_000;
+        self.next_reading += reading_interval_ms(&state, DEFAULT_SCHEDULE, 0, &mut self.last_wish) / 1_000;
     }
 
     fn submit(&mut self, index: usize) {
