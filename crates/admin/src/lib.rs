@@ -1,5 +1,7 @@
 //! The commands that run a node, or that need its files or the key of the cluster's CA. Together with the `cli` crate,
 //! they form the command line of the full binary.
+//!
+//! [`quartermaster_system::identity`] defines tickets, prepared files and the operator directory.
 
 mod backup;
 mod cluster;

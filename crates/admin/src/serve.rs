@@ -1,8 +1,7 @@
 //! `serve`: runs a node in the foreground.
 //!
-//! A node normally starts from its data directory. An empty one can be set up in two ways: from a *prepared* file,
-//! which `cluster prepare` has written for this node, or with `--form`, by which nodes form a cluster through a
-//! directory that they share.
+//! A node normally starts from its data directory. An empty one can be set up in two ways: from a prepared file, or
+//! with `--form`, by which nodes form a cluster through a directory that they share.
 
 use std::path::{Path, PathBuf};
 

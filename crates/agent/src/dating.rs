@@ -4,9 +4,9 @@
 //! For example, 900 bytes were written between 22:00 and 01:00. The first day has two of the three hours, and gets 600
 //! bytes dated 23:00. The second day gets 300 bytes dated 00:30.
 //!
-//! Old days are *final*: the cluster no longer accepts ordinary reports for them. Bytes that were written while the
-//! agent watched their file (`Origin::Watched`) can still be added for as long as the cluster keeps the day, but older
-//! content cannot. Time before that *horizon* is not divided. Each share becomes one *row* of a usage report.
+//! The cluster accepts no ordinary reports for a final day. Bytes that were written while the agent watched their file
+//! (`Origin::Watched`) can still be added for as long as the cluster keeps the day, but older content cannot. Time
+//! before that *horizon* is not divided. Each share becomes one row of a usage report.
 
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_system::zone::Zone;

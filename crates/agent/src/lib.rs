@@ -9,6 +9,12 @@
 //! The agent also scrapes Prometheus counters of bytes (`counter`), tells log pipelines which pools have used up their
 //! quota (`budget`), and reads other license servers (`source`) to report their licenses and usage.
 //!
+//! A *watch* is a configured path or pattern of files to measure, and a *scan* is one pass over the files that the
+//! watches select. The agent remembers what it has counted in its *state directory*. Missing data is either an
+//! *unreadable* input, whose bytes may still be counted, or a *gap*, a time whose usage is lost for good. The agent's
+//! other terms are defined in `files`, `spool`, `scan`, `counter`, `meter` and `budget`, and the cluster's in
+//! [`quartermaster_core::domain`].
+//!
 //! Each module may only import the modules listed before it: `files`, `spool`, `config`, `dating`, `scan`, `send`,
 //! `http`, `program`, `source`, `counter`, `meter`, `budget`, `agent`.
 

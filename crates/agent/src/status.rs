@@ -1,7 +1,6 @@
 //! The summary that `agent status` shows.
 //!
-//! It is read from the files in the state directory, chiefly the *spool*, which has the counted offsets and the
-//! unacknowledged reports. A *gate* tells a log pipeline whether a team has used up its quota.
+//! It is read from the files in the state directory, chiefly the spool.
 
 use std::path::Path;
 

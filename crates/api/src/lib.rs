@@ -1,8 +1,12 @@
-//! The HTTP APIs, called dialects: the native API and five vendor-compatible ones. All of them implement [`Dialect`]
+//! The HTTP APIs, called *dialects*: the native API and five vendor-compatible ones. All of them implement [`Dialect`]
 //! and share one request pipeline. This crate opens no sockets: it turns a parsed request into a response.
 //!
 //! A dialect only translates between HTTP and commands or state. It never makes decisions, retries, forwards requests
 //! or reads a clock, and it never imports another dialect.
+//!
+//! Handlers read a *view*, which is a snapshot of the replicated state. In a *dry run*, a handler's command is applied
+//! only to a copy of the state. The other terms are defined in [`quartermaster_core::domain`],
+//! [`quartermaster_core::projection`], [`quartermaster_replica`] and [`quartermaster_presentation`].
 
 pub mod auth;
 pub mod backup;

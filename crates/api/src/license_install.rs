@@ -50,8 +50,8 @@ impl Call {
             other => other?,
         };
 
-        // A license for a vendor's own program names the *sites*, or installations, at which it is valid. A node takes
-        // its site id from its cluster's certificates.
+        // A license for a vendor's own program names the sites at which it is valid. A node takes its site id from its
+        // cluster's certificates.
         if let Some(terms) = license.program() {
             // If the cluster needs an upgrade to accept such licenses, report that first. Otherwise the user might
             // obtain a license for the right site, only to have it rejected too.

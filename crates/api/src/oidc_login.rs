@@ -1,8 +1,5 @@
 //! Signs in with OpenID Connect: finds the account for a verified ID token, and creates its login.
 //!
-//! A *job* signs in as an existing user, who must have a *trust rule* whose claims the token matches. A *person* gets
-//! an account of their own, if one of their groups at the provider is *linked* to a user group.
-//!
 //! A public provider signs tokens for everybody, so strangers could fill the journal with refusals. A sign-in is
 //! therefore tried on a copy of the state before it is submitted, and failures go to the node's log.
 

@@ -1,9 +1,8 @@
 //! The pipeline that every request passes through: routing, authentication, the handler, error formatting and metrics.
 //!
-//! It is generic over the *dialect*, which is the native API or a vendor's. A route that is marked *quick* normally
-//! runs on the thread that received the request, and others are *offloaded* to a second runtime if the node has one. A
-//! *long* route, such as a stream or a long poll, gets an extended deadline. A *view* is a snapshot of the replicated
-//! state.
+//! It is generic over the dialect. A route that is marked *quick* normally runs on the thread that received the
+//! request, and others are *offloaded* to a second runtime if the node has one. A *long* route, such as a stream or a
+//! long poll, gets an extended deadline.
 
 use std::sync::Arc;
 use std::time::Duration;

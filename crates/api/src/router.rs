@@ -1,7 +1,5 @@
 //! Route tables. Each dialect has one, which drives dispatch, authorization, metrics, the OpenAPI document and tests.
 //! Adding an endpoint takes one route and one handler.
-//!
-//! A *dialect* is one of the APIs that a node serves: a vendor's, or Quartermaster's own *native* one.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -60,7 +58,7 @@ pub struct Route {
     /// True if the owners of pools may call the route without its right. The handler must then limit its response to
     /// their pools.
     pub is_for_owners: bool,
-    /// True if the route accepts a *lapsed* token, which is no longer valid except to let a job keep its seats.
+    /// True if the route accepts a lapsed token, to let a job keep its seats.
     pub is_for_lapsed: bool,
     /// The query parameters of a native route.
     pub query: &'static [Parameter],

@@ -1,9 +1,6 @@
 //! Submits commands to the replicated log, together with the idempotency key and origin from the request's headers.
 //!
-//! A client that sends an *idempotency key* can retry a write without applying it twice. The *origin* tells the journal
-//! where a request came from, and why. In a dry run, the command is applied only to a copy of the state.
-//!
-//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
+//! This module also applies the commands of dry runs.
 
 use hyper::header::USER_AGENT;
 use quartermaster_core::codec::sha256::sha256;
@@ -81,8 +78,8 @@ impl Call {
     /// Submits a command on behalf of the caller, binding the idempotency key to `body`. A refusal is returned as an
     /// [`ApiError`].
     ///
-    /// This drops the call's *view*, its snapshot of the state, because holding it would force the state machine to
-    /// copy whatever it modifies. Afterwards, use the reply's view instead.
+    /// This drops the call's view, because holding it would force the state machine to copy whatever it modifies.
+    /// Afterwards, use the reply's view instead.
     ///
     /// # Errors
     /// Fails if the command is refused, or this node cannot serve it.

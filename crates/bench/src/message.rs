@@ -1,8 +1,8 @@
 //! Equivalent request bodies for Quartermaster's API and for etcd's JSON gateway.
 //!
 //! The load generator sends these. A run has made-up slaves with the numbers 0, 1 and so on, and each numbers its usage
-//! reports with a *sequence*. For etcd, a slave is a key and its report is the value. The JSON is written by hand,
-//! because the generator must use little CPU time.
+//! reports. For etcd, a slave is a key and its report is the value. The JSON is written by hand, because the generator
+//! must use little CPU time.
 
 use std::fmt::Write as _;
 use std::sync::LazyLock;

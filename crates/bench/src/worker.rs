@@ -1,8 +1,7 @@
 //! A worker that drives one connection of the load generator and collects its results.
 //!
 //! It sends one request at a time, to Quartermaster or to etcd, where a key takes the place of a slave. The `Native`
-//! kinds of `Work` are etcd's gRPC calls. A *sequence* is the number of a slave's usage report, which must increase for
-//! the report to be counted.
+//! kinds of `Work` are etcd's gRPC calls. A slave's sequence number must increase for its report to be counted.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;

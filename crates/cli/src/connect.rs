@@ -1,12 +1,11 @@
 //! Connects client commands to the cluster and signs them in. Secrets come from files, standard input or a prompt,
 //! never from arguments, which other users of the machine can read.
 //!
-//! Each setting comes from a flag or its variable, or else from a *context*: a login that `login` has saved. The first
-//! of these credentials that is available is used: a token file, a password file, an ID token file, the context's
-//! token, and a password from a prompt.
+//! Each setting comes from a flag or its variable, or else from a context. The first of these credentials that is
+//! available is used: a token file, a password file, an ID token file, the context's token, and a password from a
+//! prompt.
 //!
-//! An *ID token* comes from an OpenID Connect provider, and is exchanged for a login that ends with the command. With
-//! *discovery*, a client learns the addresses of the cluster's other nodes, its *members*, and can fail over to them.
+//! An ID token is exchanged for a login that ends with the command.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

@@ -1,8 +1,8 @@
 //! Stores the clusters that the user has signed in to, in a private file in the user's configuration directory.
 //!
-//! A *context* is one saved login with a name: a cluster's addresses, its CA and a token. Its `addr` are the addresses
-//! that the user gave, and its `members` are those that the client has since discovered from the cluster. All shells
-//! share the *current* context, except those that are *pinned* to a cluster by an environment variable.
+//! A context's `addr` are the addresses that the user gave, and its `members` are those that the client has since
+//! discovered from the cluster. All shells share the *current* context, except those that are *pinned* to a cluster by
+//! an environment variable.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};

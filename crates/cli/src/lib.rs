@@ -2,6 +2,10 @@
 //! error, and the exit code reports the result.
 //!
 //! This crate does not depend on the server. Its public modules are for the `admin` crate, which does; see [`server`].
+//!
+//! A *context* is a login that `login` has saved under a name: a cluster's addresses, its CA and a token. The product's
+//! terms are defined in [`quartermaster_core::domain`], [`quartermaster_core::projection`],
+//! [`quartermaster_presentation`] and [`quartermaster_agent`].
 
 pub(crate) mod account;
 pub(crate) mod accounting;

@@ -1,8 +1,8 @@
 //! Ensures that a failed command leaves no token, ticket or proof behind.
 //!
-//! These are credentials that the cluster creates and the command then prints or saves: an API token, a *ticket* with
-//! which a new node joins, and a signed *proof* of a borrowed seat. The output file is therefore tried first, and a
-//! token or ticket that still cannot be delivered is revoked.
+//! These are credentials that the cluster creates and the command then prints or saves: an API token, a ticket with
+//! which a new node joins, and a signed proof of a borrowed seat. The output file is therefore tried first, and a token
+//! or ticket that still cannot be delivered is revoked.
 
 use std::fs::OpenOptions;
 use std::path::Path;

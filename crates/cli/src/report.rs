@@ -1,8 +1,7 @@
 //! `report`: downloads true-up reports from the cluster and verifies them offline.
 //!
-//! A *true-up report* is a signed summary of a period's licenses and usage for a vendor, with an excerpt of the journal
-//! as evidence. `--checkpoint` names a *signed position*, which is an earlier signed statement of the journal's length
-//! and hashes. A report that matches it shows that the history up to there has not been rewritten.
+//! `--checkpoint` names an earlier signed position. A report that matches it shows that the history up to there has not
+//! been rewritten.
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};

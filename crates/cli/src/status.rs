@@ -1,8 +1,7 @@
 //! `status`: prints a one-screen summary of the cluster's health, which the exit code also reflects.
 //!
 //! All requests are *stale reads*, which a node serves from its own state, so that the command also works without a
-//! majority. Below the summary come the *attention items*, which are the problems that the node has found, each with a
-//! next step. The *forecast* adds what is expected to become a problem later.
+//! majority. Below the summary come the attention items. The forecast adds what is expected to become a problem later.
 
 use clap::Args;
 use quartermaster_client::types::{

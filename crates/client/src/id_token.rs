@@ -1,7 +1,7 @@
 //! Signs in with an OpenID Connect ID token, such as that of a CI job or a Kubernetes service account.
 //!
-//! The ID token is not sent with each request. The client exchanges it for a *login*, which is a bearer token that the
-//! cluster issues. When a node rejects the login, the client signs in again and repeats the request.
+//! The ID token is not sent with each request. The client exchanges it for a login token from the cluster. When a node
+//! rejects the login, the client signs in again and repeats the request.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -69,6 +69,8 @@
 //! `quartermaster agent` runs this loop and stores its pending reports on disk. [`Client::take_seat`] holds a floating
 //! seat; with [`SeatRequest::licensed`], it also verifies that your own licenses grant it.
 
+// The private modules use terms that are defined in the `domain` module of `crates/core`.
+
 #![warn(missing_docs)]
 
 mod attempt;

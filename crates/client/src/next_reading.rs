@@ -1,8 +1,7 @@
 //! Tells an agent when to poll another license server again.
 //!
-//! Such a server is a *source*, and the result of one poll is a *reading*. Jobs that queue for the server's seats may
-//! have to wait until a newer reading shows that one is free. The cluster's response to a reading can therefore ask, in
-//! a header, for the next one to come early.
+//! Jobs that queue for the server's seats may have to wait until a newer reading shows that one is free. The cluster's
+//! response to a reading can therefore ask, in a header, for the next one to come early.
 
 use reqwest::header::HeaderMap;
 

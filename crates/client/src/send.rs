@@ -1,8 +1,8 @@
 //! Sends requests: selects nodes, retries, and decides when to give up.
 //!
-//! A request is sent in *rounds*. Each round makes one attempt at every configured node, and at every other *member* of
+//! A request is sent in *rounds*. Each round makes one attempt at every configured node, and at every other member of
 //! the cluster that the client has discovered. The first node that serves or refuses the request decides it. A
-//! *foreign* response, which no node is known to have sent, only matters if a whole round yields nothing better.
+//! [foreign](crate::classify) response only matters if a whole round yields nothing better.
 //!
 //! For example, node 1 is down and node 2 has no leader. The first round fails, and the client pauses for up to 25 ms,
 //! and after the next rounds for up to 50 and 100 ms. Once node 2 serves the request, later requests start there.

@@ -1,5 +1,4 @@
-//! The parameters of two reports: the *statement*, which shows who used how much in a period and can split a cost, and
-//! the *renewals*, which compare expiring licenses with the demand.
+//! The parameters of two reports: the statement and the renewals.
 
 use super::types::{Date, PeriodPreset};
 

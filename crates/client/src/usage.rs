@@ -1,9 +1,8 @@
 //! Usage reports. A report is counted once no matter how often it is sent, so a slave resends it until it is
 //! acknowledged.
 //!
-//! The cluster recognizes a repeated report by its id or its sequence number. Sequence numbers count within an *epoch*,
-//! a name that the slave changes when it has to start counting again. A license day becomes *final* three days after it
-//! ends, and its usage can then only be sent with `Client::report_late`.
+//! The cluster recognizes a repeated report by its id, or by its epoch and sequence number. Once a license day is
+//! final, its usage can only be sent with `Client::report_late`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,12 @@
 //! The web console under `/ui/`. It is an in-process client of `/api/v1`, so it has exactly the API's commands, rights
 //! and refusals.
 //!
-//! Each request becomes a `Visit`. A screen or form queries the API through it and returns a `Page`, which the templates
-//! in `templates/` render as HTML.
+//! Each request becomes a `Visit`. A screen or form queries the API through it and returns a `Page`, which the
+//! templates in `templates/` render as HTML.
+//!
+//! Two kinds of visit are read-only. A *stale* one shows this node's own state, because no leader could confirm it. A
+//! *historical* one shows the earlier time that the URL's `at` parameter names. [`quartermaster_api`] says where the
+//! API's terms are defined.
 
 mod api;
 mod assets;

@@ -1,8 +1,6 @@
 //! The context of one request by a signed-in user: their identity, the time being shown, and whether writes are possible.
 //!
-//! Every screen and form receives a `Visit`, reads the API through it, and is rendered by `Visit::show`. Two kinds of
-//! visit are read-only. A *stale* one shows this node's own state, because no leader could confirm it. A *historical*
-//! one shows the earlier time that the URL's `at` parameter names.
+//! Every screen and form receives a `Visit`, reads the API through it, and is rendered by `Visit::show`.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The format of the proof for a borrowed seat.
 //!
-//! A borrowed seat is held until a fixed time without heartbeats, for use offline. The proof is a message, signed by a
-//! node, with which the borrower can show this without reaching the cluster.
+//! The proof is a message, signed by a node, with which the borrower can show that they hold the seat without reaching
+//! the cluster.
 
 use serde::{Deserialize, Serialize};
 

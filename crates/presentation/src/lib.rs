@@ -1,5 +1,8 @@
 //! What users read and type, in the same form in the APIs, the console and the command line: messages, reports, tables
 //! and the syntax of their input. Nothing here needs a node, and nothing here makes a decision that is replicated.
+//!
+//! [`health`] defines attention items, and [`audit`] signed positions and true-up reports. The other terms are defined
+//! in [`quartermaster_core::domain`].
 
 pub mod address;
 pub mod audit;

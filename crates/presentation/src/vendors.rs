@@ -1,9 +1,8 @@
 //! Decides which vendors' groups, features, policies and permissions appear in tables and screens.
 //! JSON and CSV have all of them.
 //!
-//! Every cluster has some objects that only matter for one vendor's API, such as Splunk's license groups (sets of
-//! stacks), or a *policy*, which is a setting that selects how one of these APIs behaves. They would confuse somebody
-//! who does not use that vendor, so they are hidden until they are in use.
+//! Every cluster has some objects that only matter for one vendor's API, such as Splunk's license groups, or a policy.
+//! They would confuse somebody who does not use that vendor, so they are hidden until they are in use.
 
 use quartermaster_core::domain::cluster::policy::Policy;
 use quartermaster_core::domain::license::Format;

@@ -1,7 +1,8 @@
 //! The replicated log. Any node accepts intents, and every node applies the committed ones, which produces records.
 //! This is the only crate that uses openraft and RocksDB.
 //!
-//! An *intent* is a command and who requested it. A *record* is its outcome, as it is stored in the journal.
+//! [`quartermaster_core::domain`] defines intents, batches, stamps and records, and says where the other terms of the
+//! rules are defined. This crate's own terms are defined in `apply`, `cluster`, `log`, `peers` and `store`.
 //!
 //! The modules form three layers:
 //!

@@ -1,8 +1,8 @@
 //! Checks for free space before backups, reports and exports are written.
 //!
-//! A node needs some free disk space for its own work, its *reserve*, plus room for its next *checkpoint*, a saved copy
-//! of its state. If the reserve is not free, it deletes usage history early. A command cannot know whether a node
-//! shares the file system, for example from another container, so it leaves that much space on every disk.
+//! A node needs its [reserve](crate::space) of free disk space, plus room for its next checkpoint. If the reserve is
+//! not free, it deletes usage history early. A command cannot know whether a node shares the file system, for example
+//! from another container, so it leaves that much space on every disk.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};

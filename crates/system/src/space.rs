@@ -1,10 +1,10 @@
 //! The size of a file system, and the space that a node keeps free on it.
 //!
-//! A *merge* compacts several of the journal's table files into one, and needs room for the new file while it runs.
+//! A merge of the journal's table files needs room for the new file while it runs.
 //!
-//! There are two thresholds. The *reserve* is what a node tries to keep free at all times. A merge may use part of it,
-//! but must leave the smaller *spare* space for the Raft log and RocksDB's other writes. On a 100 GB disk, the reserve
-//! is 512 MB, and a merge of 200 MB needs 200 + 20 + 64 MB to be free.
+//! There are two thresholds. The *reserve* is what a node tries to keep free at all times, because it needs that much
+//! under full load. A merge may use part of it, but must leave the smaller *spare* space for the Raft log and RocksDB's
+//! other writes. On a 100 GB disk, the reserve is 512 MB, and a merge of 200 MB needs 200 + 20 + 64 MB to be free.
 
 use std::io;
 use std::os::fd::AsFd;

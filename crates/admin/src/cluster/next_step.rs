@@ -1,8 +1,7 @@
 //! Builds the start command that is shown to the user after a new node's data directory or prepared file has been created.
 //!
 //! The node's public addresses determine the settings that it needs, such as where to listen. Those that differ from
-//! the defaults are shown as flags of `serve`, or as lines for the configuration of the systemd service. A *prepared
-//! file*, from `cluster prepare`, lets a node with an empty data directory create or join a cluster. *Plain* means
+//! the defaults are shown as flags of `serve`, or as lines for the configuration of the systemd service. *Plain* means
 //! without TLS.
 
 use std::fmt;

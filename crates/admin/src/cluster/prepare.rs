@@ -1,11 +1,10 @@
 //! `cluster prepare`: writes one file per node. The nodes use these files to form a cluster without a shared disk.
 //!
-//! Each file holds a *ticket*: the node's id and certificates, the members' addresses, and a secret that lets the node
-//! join. The first node of a new cluster also gets a `Bootstrap`, with the settings and the administrator to create it
-//! with. A file that only renews a member's certificates has an empty secret.
+//! Each file holds a ticket. The first node of a new cluster also gets a `Bootstrap`, with the settings and the
+//! administrator to create it with. A file that only renews a member's certificates has an empty secret.
 //!
-//! The *operator directory* holds the cluster's CA, and a record of the host names in the certificates that it has
-//! issued. If it has no CA yet, the command prepares a new cluster, offline. Otherwise it contacts the existing one.
+//! Besides the CA, the operator directory holds a record of the host names in the certificates that the CA has issued.
+//! If it has no CA yet, the command prepares a new cluster, offline. Otherwise it contacts the existing one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -238,7 +237,7 @@ impl Prepare {
         let cluster = status::cluster(&client).await.map_err(|failure| self.explain_existing_ca(failure))?;
 
         // A restore or rescue gives the cluster a new id, which this copy of the operator directory may not know. The
-        // id is added if the cluster has the same *site*, which is the hash of the CA's public key.
+        // id is added if the cluster has the same site.
         let site = hex(&quartermaster_system::identity::site(authority.certificate())?);
         if !authority.is_of(&cluster.cluster_id) && cluster.site == Some(site) {
             authority.add_cluster(&self.operator_dir, &cluster.cluster_id)?;

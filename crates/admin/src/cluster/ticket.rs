@@ -1,8 +1,7 @@
 //! `cluster ticket` and `cluster join`: the operator creates a ticket, and a new node joins the cluster with it.
 //!
-//! A *ticket* is a file with the new node's id, its certificates and keys, the members' addresses, and a secret that
-//! lets it join once. The cluster grants the id, and the certificates are signed locally, because only the operator has
-//! the CA's key.
+//! The cluster grants the node's id, and the certificates are signed locally, because only the operator has the CA's
+//! key.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -178,8 +177,8 @@ pub(super) fn check_trust<'a>(
     identity: &NodeIdentity,
     members: impl IntoIterator<Item = &'a Member>,
 ) -> Result<(), Failure> {
-    // A CA is identified by its *site*, the hash of its public key. The new node is described like a member, by the CA
-    // that has signed its certificates and those that it trusts, so that both directions can be checked alike.
+    // A CA is identified by its site. The new node is described like a member, by the CA that has signed its
+    // certificates and those that it trusts, so that both directions can be checked alike.
     let Some(issuer) = Signer::new(identity)?.authority().map(site).transpose()? else {
         return Err(Failure::usage("ca-key.pem in --operator-dir does not belong to any CA in ca.pem")
             .hint("copy both files from the same operator directory"));

@@ -1,7 +1,7 @@
 //! Asks the cluster for what the agent must know to date and to send old usage.
 //!
-//! Dividing usage among license days needs the cluster's time zone. A report for a day that is already closed can only
-//! be sent as *late usage*, which not every cluster accepts. Both facts come with the `headroom` response. Its main
+//! Dividing usage among license days needs the cluster's time zone. A report for a day that is already final can only
+//! be sent as late usage, which not every cluster accepts. Both facts come with the `headroom` response. Its main
 //! purpose is to return the quotas of some slaves, so it is requested here with an empty list.
 //!
 //! In the nested results, the outer error stops the agent, and the inner one is a failed request that can be retried.

@@ -1,8 +1,6 @@
 //! Tells the cluster that the agent is alive, what is wrong with it, and which gates it enforces.
 //!
-//! This message is a *check-in*. It is sent every minute, and whenever its content changes. A *gate* tells a log
-//! pipeline that a team is near or over its quota, and a *counter* is a Prometheus metric from which the agent reads
-//! usage.
+//! This check-in is sent every minute, and whenever its content changes.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Scrapes each counter once per scan interval.
 //!
-//! A *counter* is a configured Prometheus metric that counts bytes. Each scrape goes to the `Meter`, which stores the
-//! growth as usage in the agent's state file (the *spool*). The outcome is also saved for `agent status`.
+//! Each scrape goes to the `Meter`, which stores the growth as usage in the spool. The outcome is also saved for
+//! `agent status`.
 
 use std::time::Instant;
 

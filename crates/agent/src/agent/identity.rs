@@ -1,9 +1,9 @@
 //! Chooses the ids of the agent and of its own slave, and lets the slave's id follow a new host name.
 //!
 //! The slave's id is the name under which usage is reported, and can decide its pool. It is the `slave` setting, or
-//! else the host name at the first start, or else random. The agent's id tells agents apart when they *check in* to
-//! report their health. If the machine is later renamed or cloned, the agent asks the cluster whether the slave should
-//! keep its id or follow the host name.
+//! else the host name at the first start, or else random. The agent's id tells agents apart when they check in. If the
+//! machine is later renamed or cloned, the agent asks the cluster whether the slave should keep its id or follow the
+//! host name.
 
 use std::time::Duration;
 

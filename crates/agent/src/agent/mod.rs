@@ -1,9 +1,8 @@
 //! The agent's main loops, for measuring, reporting and checking quotas. Each can also be run for a single iteration.
 //!
-//! The loops share the `Meter`, which measures log files and Prometheus *counters*, and stores the usage in the agent's
-//! state file, the *spool*. The report loop *seals* that usage into numbered reports, and sends them until the cluster
-//! acknowledges them. Other loops update the *gate*, which tells a log pipeline who is over quota, send *check-ins*
-//! about the agent's health and *notices* about missing data, and read *sources*, which are other license servers.
+//! The loops share the `Meter`, which measures log files and counters, and stores the usage in the spool. The report
+//! loop seals that usage into numbered reports, and sends them until the cluster acknowledges them. Other loops update
+//! the gate, send check-ins and notices, and read sources.
 
 mod backlog;
 mod check_in;

@@ -1,5 +1,4 @@
-//! Sends the agent's *notices*, which tell the cluster that a slave's usage may be wrong, for example because a log is
-//! unreadable. A notice that no longer applies is sent again as *withdrawn*.
+//! Sends the agent's notices. A notice that no longer applies is sent again as withdrawn.
 //!
 //! A failure never stops the agent, because a cluster only accepts notices once it has been upgraded to rules version
 //! 11.

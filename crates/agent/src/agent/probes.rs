@@ -1,7 +1,6 @@
 //! The optional port for `/livez`, `/readyz` and `/metrics`. It needs no credentials, so it reveals no names.
 //!
-//! The agent is ready unless a *counter* (a Prometheus metric that it reads usage from) or its *gate* (the file and
-//! command that tell a log pipeline who is over quota) is failing.
+//! The agent is ready unless its gate or a counter is failing.
 
 use std::net::SocketAddr;
 use std::time::Duration;

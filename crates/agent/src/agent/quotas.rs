@@ -1,11 +1,10 @@
-//! Asks the cluster for the pools' usage, and keeps the gate up to date. The gate is a file and a command that tell a
-//! log pipeline which teams have used up their quota.
+//! Asks the cluster for the pools' usage, and keeps the gate up to date.
 //!
-//! The file and the command each have their own loop, so that neither an unresponsive cluster nor a hanging command
-//! delays the reopening at the end of the day.
+//! The gate's file and its command each have their own loop, so that neither an unresponsive cluster nor a hanging
+//! command delays the reopening at the end of the day.
 //!
-//! The cluster's response is called the *headroom*. It has the pool of each slave that was asked about, and the usage
-//! and quota of those pools. `Budget` derives the teams' states from it; this module only decides when things run.
+//! `Budget` derives the teams' states from the headroom that the cluster returns; this module only decides when things
+//! run.
 
 use std::time::Duration;
 

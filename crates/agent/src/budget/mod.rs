@@ -6,9 +6,9 @@
 //! A team's entry passes through three stages. It is computed from the `record` of the cluster's last response, is
 //! `published` once it is in the file, and is `confirmed` once the command has succeeded with it.
 //!
-//! That response is the *headroom*: the pool of each slave, and each pool's usage and quota. A team is reported as the
-//! slave `TEAM@HOST`. `record.announced` is the stored form of the last stage. It has `None` for a team from the start
-//! of the command until its success, so that the command runs again after a crash.
+//! That response is the headroom, with the pool of each slave, and each pool's usage and quota. `record.announced` is
+//! the stored form of the last stage. It has `None` for a team from the start of the command until its success, so that
+//! the command runs again after a crash.
 
 pub(crate) mod command;
 mod file;

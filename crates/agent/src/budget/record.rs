@@ -1,9 +1,9 @@
 //! What the agent knows about its pools' quotas. It is stored in the state directory, so that a restarted agent keeps
 //! its gates closed, and reopens them on time, without the cluster.
 //!
-//! A team's *gate* tells a log pipeline whether to accept the team's data. The agent writes the states to a file, and
-//! announces changes by running a command. For example, with a budget of 100 GB, `near_at` 90% and `close_at` 98%, the
-//! gate is near from 90 GB, and closed from 98 GB until the license day ends.
+//! The agent writes the states of the teams' gates to a file, and announces changes by running a command. For example,
+//! with a budget of 100 GB, `near_at` 90% and `close_at` 98%, the gate is near from 90 GB, and closed from 98 GB until
+//! the license day ends.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Settings for counters, which are Prometheus metrics that count bytes.
+//! Settings for counters.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

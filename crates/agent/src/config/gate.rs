@@ -1,4 +1,4 @@
-//! Settings for the gate, which tells a log pipeline which teams have used up their quota.
+//! Settings for the gate.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Settings for sources, which are other license servers that the agent monitors.
+//! Settings for sources.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,8 +1,7 @@
 //! Compares a scrape with the stored values to find the bytes that have not been counted yet.
 //!
-//! A *scrape* is one reading of a Prometheus counter of bytes. A *baseline* is a value that is stored without being
-//! counted, so that only growth beyond it counts. A series has a *conflict* if one response lists it twice with
-//! different values.
+//! A *baseline* is a value that is stored without being counted, so that only growth beyond it counts. A series has a
+//! *conflict* if one response lists it twice with different values.
 //!
 //! A series counts in full only with evidence that it began while the agent was watching: its process started later,
 //! its value fell, or it is new in a known process. Its absence from a response is no such evidence. For the

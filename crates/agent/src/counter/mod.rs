@@ -1,5 +1,8 @@
 //! Measures usage by scraping Prometheus counters of bytes.
 //!
+//! A *series* is one combination of a counter's labels, and a *scrape* reads all of its series once. One label can name
+//! a *team*, which is reported as its own slave, `TEAM@HOST`.
+//!
 //! A series' new value and its increase are written to the spool together, like a file's offset and its growth. Where
 //! two scrapes leave it unclear whether bytes were already counted, they are not counted.
 

@@ -1,7 +1,7 @@
 //! Selects a counter's series from a response in the Prometheus text format.
 //!
-//! A *counter* is a configured metric that counts bytes, with conditions on its labels. One label can name the *team*
-//! that the bytes are reported for. The start time of the exporting process is read too, because it reveals a restart.
+//! A counter is configured as a metric with conditions on its labels. The start time of the exporting process is read
+//! too, because it reveals a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,12 +2,10 @@
 //! time, and fingerprints of its first bytes and of the last counted bytes.
 //!
 //! As long as a file only grows, the agent reads little more than the fingerprinted bytes, and derives the amount of
-//! new data from the file's size and holes.
+//! new data from the file's size and holes. A *hole* is a range that was never written and reads as NUL bytes.
 //!
-//! A *fingerprint* is the hash of a range of bytes, and a *hole* is a range that was never written and reads as NUL
-//! bytes. A `Mark` combines the counted offset with the two fingerprints, the *head* and the *tail*. For example, a
-//! file with a mark at 5,000 now has 7,000 bytes. If both fingerprints still match, 2,000 bytes are new. Otherwise, the
-//! file was rewritten.
+//! For example, a file with a mark at 5,000 now has 7,000 bytes. If both fingerprints still match, 2,000 bytes are new.
+//! Otherwise, the file was rewritten.
 
 use std::fs::Metadata;
 use std::io;

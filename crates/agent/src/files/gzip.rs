@@ -1,9 +1,8 @@
 //! Measures the content of a gzip file in one pass, with constant memory.
 //!
-//! An archive often holds a log that was partly counted before it was compressed. A [`Mark`] describes such counted
-//! content by its length and by hashes of its first bytes (the *head*) and its last bytes (the *tail*). For example, if
-//! an archive unpacks to 7,000 bytes, and a mark's tail is found to end at byte 5,000, only 2,000 bytes are new. Long
-//! runs of NUL bytes were holes in the log, and do not count.
+//! An archive often holds a log that was partly counted before it was compressed. Such counted content is recognized by
+//! its [`Mark`]. For example, if an archive unpacks to 7,000 bytes, and a mark's tail is found to end at byte 5,000,
+//! only 2,000 bytes are new. Long runs of NUL bytes were holes in the log, and do not count.
 
 use std::cmp::Reverse;
 use std::io::{self, Read};

@@ -1,14 +1,13 @@
-//! Handles usage reports that have waited so long, for example during an outage, that their license day may be *final*:
-//! closed to ordinary reports. Such reports are the *backlog*.
+//! Handles the backlog when its reports have waited so long, for example during an outage, that their license day may
+//! be final.
 //!
-//! The cluster refuses an ordinary report for a final day as too old, but may accept it as *late usage* on a separate
+//! The cluster refuses an ordinary report for a final day as too old, but may accept it as late usage on a separate
 //! route. Before each request with such reports, the agent asks whether the cluster accepts late usage, because an
 //! upgrade or a restore can change that.
 //!
 //! The answer is part of the `Headroom` response, which also has the cluster's time zone. A report that is refused as
-//! too old is retried as late usage, *redated* (sent without its time, so that it counts today), *set aside* (given
-//! up), or *left out* (given up because its bytes are older than the agent's watch on their file). `handle_too_old`
-//! chooses.
+//! too old is retried as late usage, *redated* (sent without its time, so that it counts today), set aside, or *left
+//! out* (given up because its bytes are older than the agent's watch on their file). `handle_too_old` chooses.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,12 +1,10 @@
 //! Turns the growth of Prometheus counters into usage.
 //!
-//! A *counter* is a configured metric that counts bytes, and a *scrape* is one reading of all its series. A label of
-//! the series can name a *team*, which is reported as its own slave, `TEAM@HOST`. For example, if the series of the
-//! team `shop` was stored at 500 and is now at 800, the slave `shop@web-1` has used 300 bytes since the previous
-//! scrape.
+//! For example, if the series of the team `shop` was stored at 500 and is now at 800, the slave `shop@web-1` has used
+//! 300 bytes since the previous scrape.
 //!
-//! The new value and the usage go into the *spool*, the agent's state file, in one atomic write of several `Step`s. If
-//! that write fails or is skipped, the stored value stays at 500, and the next scrape finds those bytes again.
+//! The new value and the usage go into the spool in one atomic write of several `Step`s. If that write fails or is
+//! skipped, the stored value stays at 500, and the next scrape finds those bytes again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;

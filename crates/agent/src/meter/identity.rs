@@ -1,9 +1,9 @@
 //! Changes the id of the agent's own slave, after its host was cloned or renamed or its `slave` setting has changed.
 //!
-//! The former id stays in the *spool*, the agent's state file, until its reports are counted. It must then be retired,
-//! or the cluster would consider it a silent slave. Reports are numbered within a named *epoch*, and a name that begins
-//! with `EPOCH_PREFIX` tells the cluster not to expect regular reports. The former id therefore sends one last, empty
-//! report in such an epoch. If another machine still uses that id, its next report undoes this.
+//! The former id stays in the spool until its reports are counted. It must then be retired, or the cluster would
+//! consider it a silent slave. An epoch whose name begins with `EPOCH_PREFIX` tells the cluster not to expect regular
+//! reports. The former id therefore sends one last, empty report in such an epoch. If another machine still uses that
+//! id, its next report undoes this.
 
 use std::collections::BTreeSet;
 use std::io;

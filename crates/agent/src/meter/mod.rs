@@ -1,11 +1,9 @@
 //! Turns scans into reports: writes each scan's offsets and rows to the spool together, and batches the rows into
 //! reports.
 //!
-//! A *scan* is one pass over the files that the *watches* (configured paths or patterns) select. The *spool* is the
-//! agent's state file. A *row* is a number of bytes with a label, such as the file's path.
-//!
 //! Each slave has at most one *open* report, which collects rows. *Sealing* gives it a sequence number, after which it
-//! never changes and can be sent. Both happen through [`Step`]s, which take effect once the spool has stored them.
+//! never changes and can be sent. Both happen through [`Step`]s, which take effect once the spool has stored them. A
+//! report stays in the spool until it is counted, or *set aside* as refused for good.
 //!
 //! An agent can report for several slaves. An `owner` of `None` is the agent's own slave, and any other is a team or an
 //! indexer. The *weight* of a row or a report is an upper limit for its size in a request.

@@ -4,9 +4,9 @@
 //! A notice is saved before it is sent, so that it can be withdrawn after a restart. Sending one twice is harmless, and
 //! all of them are sent again to a cluster that was restored.
 //!
-//! Missing data is either an *unreadable* input, which may still be counted, or a *gap*, whose usage is lost. *Existing
-//! content* is what files already held when the agent's state directory was created. A notice is identified by its
-//! slave, subject and start time. When it no longer applies, it is *withdrawn* by sending it again with that flag.
+//! *Existing content* is what files already held when the agent's state directory was created. A notice is identified
+//! by its slave, subject and start time. When it no longer applies, it is *withdrawn* by sending it again with that
+//! flag.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

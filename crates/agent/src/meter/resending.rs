@@ -1,9 +1,9 @@
 //! Resends usage reports after the cluster has been restored from a backup and has lost its newest ones.
 //!
-//! The agent *keeps* each acknowledged report until a backup includes it, in numbered files called *segments* (see
-//! `spool/kept.rs`). A restored cluster responds with a new id and names the clusters that it came from. The agent then
-//! sends all kept reports again, one segment at a time. A report that the cluster still has is recognized as a
-//! `duplicate`, so it counts only once. One whose day is closed is sent as *late usage*, if the cluster supports that.
+//! The agent *keeps* each acknowledged report until a backup includes it, in segments (see `spool/kept.rs`). A restored
+//! cluster responds with a new id and names the clusters that it came from. The agent then sends all kept reports
+//! again, one segment at a time. A report that the cluster still has is recognized as a `duplicate`, so it counts only
+//! once. One whose day is final is sent as late usage, if the cluster supports that.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -1,8 +1,7 @@
 //! Selects the reports to send, and interprets the cluster's response to each.
 //!
-//! A report is identified by its slave, its *epoch* (a named run of sequence numbers) and its sequence number. It stays
-//! in the *spool*, the agent's state file, until it is counted or *set aside* as refused for good. Reports for a
-//! license day that is *final* (closed to ordinary reports) use a separate route, as *late usage*.
+//! A report is identified by its slave, its epoch and its sequence number. Reports for a final day use a separate
+//! route, as late usage.
 //!
 //! The spool records each report before it is first sent. If the cluster has already seen a report, then either we sent
 //! it and lost the response, or another copy of this state (a cloned machine or a restored snapshot) used its sequence

@@ -1,10 +1,8 @@
-//! Manages the slaves of teams. A Prometheus counter of bytes can have a label that names a *team*, and each team is
-//! reported as the slave `TEAM@HOST`. A team gets its slave with its first bytes, and loses it when it is idle and
-//! fully acknowledged.
+//! Manages the slaves of teams. A team gets its slave with its first bytes, and loses it when it is idle and fully
+//! acknowledged.
 //!
-//! A slave collects usage in an *open* report, which is *sealed* for sending by giving it the next sequence number of
-//! the slave's *epoch*, a named run of such numbers. The slaves of teams are *transient*: a prefix in the epoch's name
-//! tells the cluster not to expect regular reports from them.
+//! The slaves of teams are transient: a prefix in the epoch's name tells the cluster not to expect regular reports from
+//! them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

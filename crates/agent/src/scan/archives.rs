@@ -1,16 +1,13 @@
-//! Unpacks the *archives* (rotated logs in gzip format) that may hold uncounted bytes.
+//! Unpacks the gzip archives that may hold uncounted bytes.
 //!
-//! The agent remembers what it has counted as *marks*: a length, with hashes of the first bytes (the *head*) and of the
-//! last ones. A mark whose file is gone is called a *content*. An archive's *relatives* are the files and contents that
-//! begin like it. For example, `app.log` was counted up to byte 5,000, and was then rotated to `app.log.1.gz`, which
-//! unpacks to 7,000 bytes. The old log is a relative, and its last counted bytes are found to end at byte 5,000 of the
-//! archive, so 2,000 bytes count. An archive that cannot be unpacked may leave a *gap*, a time whose usage is reported
-//! as lost.
+//! An archive's *relatives* are the files and contents that begin like it. For example, `app.log` was counted up to
+//! byte 5,000, and was then rotated to `app.log.1.gz`, which unpacks to 7,000 bytes. The old log is a relative, and its
+//! last counted bytes are found to end at byte 5,000 of the archive, so 2,000 bytes count. An archive that cannot be
+//! unpacked may leave a gap.
 //!
 //! Each scan unpacks a limited amount after it has measured the other files, so an archive may take several scans. The
-//! queue therefore has its own file, which is written before the scan's result goes to the *spool*, the agent's main
-//! state file. The spool gets an archive's bytes together with an entry for its content, which keeps it from being
-//! counted twice.
+//! queue therefore has its own file, which is written before the scan's result goes to the spool. The spool gets an
+//! archive's bytes together with an entry for its content, which keeps it from being counted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

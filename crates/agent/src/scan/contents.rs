@@ -1,9 +1,8 @@
 //! An index of the counted contents, which finds the few that a new file has to be compared with.
 //!
-//! A *content* is the counted part of a file, which may have been truncated or deleted since. It is indexed by its
-//! *head* (the hash of its first kilobyte), by its *places* (its first path, its current path and the path of its log),
-//! and by the file names of those places. For example, the candidates for a new `app.log.1` are the contents with the
-//! same head, and those that were at `app.log`.
+//! The counted parts of files that still exist are treated as contents too. Each entry is indexed by its head, by its
+//! *places* (its first path, its current path and the path of its log), and by the file names of those places. For
+//! example, the candidates for a new `app.log.1` are the contents with the same head, and those that were at `app.log`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

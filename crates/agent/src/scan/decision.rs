@@ -2,8 +2,7 @@
 //! gathers its facts, and [`crate::scan::new_files`] applies it.
 //!
 //! A file that is new to the agent need not have new bytes: it may be a rotated, copied or edited form of a file that
-//! was already counted, its *original*. It may also be older than its *watch*, the configured path or pattern that
-//! selects it.
+//! was already counted. It may also be older than its watch.
 
 use crate::files::file::FileId;
 

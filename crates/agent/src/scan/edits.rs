@@ -4,11 +4,10 @@
 //! rotation does. The bytes must be those of the content that the file replaces, they must occur only once, and no
 //! rotated file may have appeared.
 //!
-//! For example, a log was counted up to byte 5,000. Its first 1,000 bytes are removed, and 300 are appended. The last
-//! counted bytes (the *tail*) now end at byte 4,000 of 4,300, so 300 bytes count.
+//! For example, a log was counted up to byte 5,000. Its first 1,000 bytes are removed, and 300 are appended. The tail
+//! now ends at byte 4,000 of 4,300, so 300 bytes count.
 //!
-//! The old bytes themselves are gone. What the agent has of such a *content* is its `Mark`: the counted length
-//! (`offset`), and the length and hash of the tail.
+//! The old bytes themselves are gone. The agent only has their `Mark`, with the length and hash of the tail.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,12 +1,12 @@
 //! Separates old content from the bytes that were written under a watch, in a file that is read for the first time.
 //!
-//! A *watch* is a configured path or pattern, and starts with its first scan. Its `existing` setting can skip old
-//! content, or count it toward the current day. Without the setting, old content counts toward the days on which it was
-//! written. If the agent has lost its state (`after_loss`), old content is skipped, because it may have been counted.
+//! A watch starts with its first scan. Its `existing` setting can skip old content, or count it toward the current day.
+//! Without the setting, old content counts toward the days on which it was written. If the agent has lost its state
+//! (`after_loss`), old content is skipped, because it may have been counted.
 //!
 //! Content from before a watch started follows the watch's `existing` setting, while later bytes always count. One file
 //! can have both. For example, a file of 4,000 bytes is unreadable when its watch starts, and has 5,000 bytes when it
-//! becomes readable. The 4,000 bytes are its *existing part*, and the other 1,000 are usage under the watch.
+//! becomes readable. The 4,000 bytes are its existing part, and the other 1,000 are usage under the watch.
 
 use std::io;
 use std::path::Path;

@@ -1,13 +1,11 @@
 //! Groups rotated files and archives by their log. Only the directories that have changed since the previous scan are
 //! read, so that old archives cost an idle scan nothing.
 //!
-//! For example, the *family* of `app.log` may have the *members* `app.log.1`, `app.log.2.gz` and `old/app.log.3.gz`.
+//! For example, the family of `app.log` may have the members `app.log.1`, `app.log.2.gz` and `old/app.log.3.gz`.
 //! Membership depends only on names. A member in a subdirectory, or with a name such as `app.1.log`, may also belong to
 //! another program, and is marked as ambiguous unless the watch selects it.
 //!
-//! An *archive* is a compressed rotated file, a *watch* is a configured path or pattern, and the *walk* is the listing
-//! of the watched files with which each scan begins. `rotations.rs` uses the families to find bytes that were rotated
-//! away before they were counted.
+//! `rotations.rs` uses the families to find bytes that were rotated away before they were counted.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};

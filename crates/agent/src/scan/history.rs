@@ -4,12 +4,11 @@
 //! read at 10:00 and becomes readable again at 12:00, its new bytes date from 10:00, although other files were scanned
 //! at 11:59. A time of `None` means that a path has never been read, and is less than any other in `min`.
 //!
-//! If a file is already unreadable when its *watch* (a configured path or pattern) starts, its size is recorded as its
-//! *existing part*. That later separates its old content from the usage under the watch.
+//! If a file is already unreadable when its watch starts, its size is recorded as its existing part. That later
+//! separates its old content from the usage under the watch.
 //!
-//! The counted offsets are in the *spool*, the agent's main state file. This record has its own file, which older
-//! versions ignore. If it is missing, or does not belong to those offsets, the spool's last write stands in for the
-//! last scan.
+//! The counted offsets are in the spool. This record has its own file, which older versions ignore. If it is missing,
+//! or does not belong to those offsets, the spool's last write stands in for the last scan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

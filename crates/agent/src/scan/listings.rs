@@ -1,11 +1,10 @@
-//! Searches nearby directories for files that rotation has put outside of every *watch* (a configured path or pattern),
-//! because they may end with bytes that are not counted yet. Each directory is read once per scan.
+//! Searches nearby directories for files that rotation has put outside of every watch, because they may end with bytes
+//! that are not counted yet. Each directory is read once per scan.
 //!
 //! For example, a watch selects only `app.log`. If that file is renamed to `old/saved`, it is found there by its inode.
 //! If it is copied there and then truncated, the copy is found by its content.
 //!
-//! The truncated log is only known by its *mark*: its counted length, with hashes of its first kilobyte (the *head*)
-//! and of its last counted bytes.
+//! The truncated log is only known by its mark.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -5,18 +5,16 @@
 //! location. A shorter match could be a coincidence, so it is only accepted if one file's name is derived from the
 //! other's.
 //!
-//! The new file is compared with each candidate for its *original*, and the longest match wins. An original that still
-//! exists is compared directly. Of any other, only its *mark* is left: its counted length, with hashes of its first
-//! kilobyte (the *head*) and of its last record. For example, a new file of 7,000 bytes matches two marks, of 2,000 and
-//! 5,000 bytes. The result is `UpTo(5000, …)`. If nothing matches, the file may still be an edited version of what was
-//! at its path.
+//! The new file is compared with each candidate for its original, and the longest match wins. An original that still
+//! exists is compared directly. Of any other, only its mark is left. For example, a new file of 7,000 bytes matches two
+//! marks, of 2,000 and 5,000 bytes. The result is `UpTo(5000, …)`. If nothing matches, the file may still be an edited
+//! version of what was at its path.
 //!
 //! A new file is compared with the candidates as they are known at that moment. If it begins like a vanished original
 //! but lacks that original's end, a better match may be among the other new files. The result is then `Later`, and the
 //! caller repeats the lookup in a *second pass*, after it has added those files.
 //!
-//! An entry's `path()` is where its file was last seen, and its `origin()` is the first path that it had. The two
-//! differ after a rename.
+//! An entry's `path()` is where its file was last seen, which differs from its `origin()` after a rename.
 
 use std::io;
 

@@ -1,7 +1,7 @@
 //! Keeps the list of log data that the agent knows it has not counted, for `agent status` and for the cluster.
 //!
-//! An *unreadable* path is listed for as long as scans fail to read it, and its bytes can still count later. A *gap* is
-//! a time whose bytes are lost for good. The list has its own file, which older versions ignore.
+//! An unreadable path is listed for as long as scans fail to read it. The list has its own file, which older versions
+//! ignore.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

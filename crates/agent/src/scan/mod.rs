@@ -1,8 +1,16 @@
-//! Finds new data in the watched files. A scan does not change the counted offsets itself. It returns state changes
-//! (*steps*), which take effect once they are in the agent's state file (the *spool*).
+//! Finds new data in the watched files. A scan does not change the counted offsets itself. It returns steps, which take
+//! effect once they are in the spool.
 //!
-//! Start with `tailer`, which runs a scan. `docs/contributing/agent.md` defines the terms, and follows one byte through
-//! the agent.
+//! Each scan begins with the *walk*, which lists the watched files. A *tracked* file has a [mark](crate::files). The
+//! mark of a file that was truncated or deleted is remembered as a *content*, so that its copies do not count again. A
+//! new file's *original* is the counted file or content that it shares bytes with, and to *look up* a file is to search
+//! for its original. A file's *origin* is the first path that it had, under which its bytes are reported even after a
+//! rename. Its *existing part* is what it held before its watch started.
+//!
+//! An *archive* is a compressed rotated file. The rotated files and archives that are named after a log are the
+//! *members* of its *family*.
+//!
+//! Start with `tailer`, which runs a scan. `docs/contributing/agent.md` follows one byte through the agent.
 
 pub(crate) mod archives;
 mod contents;

@@ -1,11 +1,4 @@
 //! Adds the files whose content has to be looked up: those that are new, were rewritten, or may be a growing copy.
-//!
-//! A file's *mark* is its counted length, with hashes that recognize those bytes. The mark of a truncated or deleted
-//! file is remembered as a *content*. A new file's *original* is the file or content that it shares bytes with, and its
-//! *origin* is the path under which its bytes are reported.
-//!
-//! To *look up* a file is to search the counted files and contents for its original. A *watch* is a configured path or
-//! pattern, and a *label* is the set of fields under which bytes appear in a usage report.
 
 use std::cmp::Reverse;
 use std::io;

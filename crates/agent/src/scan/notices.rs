@@ -1,5 +1,5 @@
-//! Logs warnings about files and watches (the configured paths or patterns). Scans repeat every few seconds, so this
-//! remembers what has been logged, and logs each warning only once. A watch is identified by its index.
+//! Logs warnings about files and watches. Scans repeat every few seconds, so this remembers what has been logged, and
+//! logs each warning only once. A watch is identified by its index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Derives from the times of a log's archives when the content of each one was written.
 //!
-//! An *archive* is a compressed rotated file. A log's *family* lists all of its rotated files (*members*), oldest
-//! first. The periods decide toward which license days the archives' bytes count.
+//! A log's family lists its members oldest first. The periods decide toward which license days the archives' bytes
+//! count.
 //!
 //! gzip and logrotate give an archive the modification time of its content, which is the end of its period. The period
 //! begins after that of the previous archive, at the rotation that separated them.

@@ -3,13 +3,12 @@
 //! The agent's state may only change once the change is on disk. A scan therefore writes to an overlay, and reads
 //! through that overlay to the state. At the end, `steps` turns the overlay into changes for the caller to store.
 //!
-//! Each entry in the table has a *mark*: the offset up to which a file is counted, with hashes that recognize those
-//! bytes. When a file is truncated or deleted, its mark is kept as a *content*, under an id that is derived from the
-//! hashes. For example, `app.log` is counted up to byte 5,000, and is then copied and emptied. The copy matches the
-//! content, so its first 5,000 bytes do not count again.
+//! Each entry in the table has a mark. A content is kept under an id that is derived from its hashes. For example,
+//! `app.log` is counted up to byte 5,000, and is then copied and emptied. The copy matches the content, so its first
+//! 5,000 bytes do not count again.
 //!
-//! New bytes become the *rows* of usage reports. A row's *weight* is its size in a request, as opposed to the usage
-//! that it reports. A scan ends early when its rows become too heavy, and the next scan finds the rest.
+//! New bytes become the rows of usage reports. A scan ends early when the [weight](crate::meter) of its rows becomes
+//! too large, and the next scan finds the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

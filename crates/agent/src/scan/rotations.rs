@@ -1,22 +1,20 @@
 //! Works out what rotation has done to a log since the previous scan, and which of its rotated files have to be
 //! counted.
 //!
-//! This runs early in each scan, after the *walk* has listed the watched files and their plain rotated files, such as
-//! `app.log.1`. It deals with the rest: *archives* (compressed files), files in subdirectories, and unusual names. All
-//! files that are named after a log are the *members* of its *family*. They are sorted from oldest to newest, and every
-//! `usize` below is an index into that list.
+//! This runs early in each scan, after the walk has listed the watched files and their plain rotated files, such as
+//! `app.log.1`. It deals with the rest: archives, files in subdirectories, and unusual names. The members of a family
+//! are sorted from oldest to newest, and every `usize` below is an index into that list.
 //!
 //! The method follows the file that was the log at the previous scan, the *previous log*, to its *successor*: the
-//! member that begins with its content. That content is recognized by its *mark*, which is its counted length with
-//! hashes of its first bytes (the *head*) and its last. Members that are older than the successor were counted before,
-//! and newer ones were never seen.
+//! member that begins with its content. That content is recognized by its mark. Members that are older than the
+//! successor were counted before, and newer ones were never seen.
 //!
 //! For example, `app.log` was counted up to byte 5,000 before three rotations. `app.log.3.gz` begins with those bytes,
 //! so the rest of it counts. `app.log.2.gz` is newer and counts in full, while `app.log.4.gz` is left alone. The walk
 //! finds `app.log.1` and the new `app.log` by itself.
 //!
 //! If the log was not read for over a minute, the agent was *away*. A newer member that cannot be unpacked, or a
-//! missing successor, is then reported as a *gap*: a time whose usage is lost.
+//! missing successor, is then reported as a gap.
 //!
 //! Some names are *ambiguous*: `app.1.log` may be a rotated file, or the live log of another worker process. This is
 //! decided for a whole *series*, the members in one directory whose names differ only in digits. An ambiguous series is

@@ -1,12 +1,5 @@
-//! Runs a *scan*: one pass over the files that the *watches* (configured paths or patterns) select, which finds the
-//! bytes that were written since the previous pass. `Tailer` holds what the agent remembers in between, and its other
-//! methods are in the neighboring modules.
-//!
-//! A *tracked* file has a *mark*: its counted length, with hashes that recognize those bytes. The mark of a truncated
-//! or deleted file is remembered as a *content*, so that its copies do not count again.
-//!
-//! A scan does not change the agent's state. It returns changes (*steps*), which are applied once they have been
-//! written to the state file (the *spool*).
+//! Runs a scan, which finds the bytes that were written since the previous one. `Tailer` holds what the agent remembers
+//! in between, and its other methods are in the neighboring modules.
 
 use std::io;
 use std::path::Path;

@@ -1,12 +1,8 @@
 //! Follows the files that are already tracked: counts their growth, and finds those that have left their watch.
 //!
-//! Each file has a *mark*: its counted length, with hashes of its first and its last counted bytes. For example, a file
-//! with a mark at 5,000 now has 7,000 bytes. If both hashes still match, 2,000 bytes count. Otherwise, it was
-//! rewritten. Its mark is then remembered, in case a copy turns up, and the file is *looked up*: compared with all
-//! counted content like a new one.
-//!
-//! A *watch* is a configured path or pattern. A file's *origin* is the first path that it had, under which its bytes
-//! are reported even after a rename. A remembered mark without a file is called a *content*.
+//! For example, a file with a mark at 5,000 now has 7,000 bytes. If its head and tail still match, 2,000 bytes count.
+//! Otherwise, it was rewritten. Its mark is then remembered, in case a copy turns up, and the file is looked up like a
+//! new one.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;

@@ -3,9 +3,9 @@
 //! Most hosts have a few private files and directories among their logs. Such a path only matters once something is
 //! written to it. Its size and times show that, and need no permission to read it.
 //!
-//! This runs at the end of each scan. A path that matters is listed as *unreadable*, and its bytes still count once it
-//! can be read. If it is deleted or truncated before that, it leaves a *gap*: a time whose usage is lost. To notice
-//! growth in a file that was never readable, its first size is recorded as its *existing part*.
+//! This runs at the end of each scan. A path that matters is listed as unreadable, and its bytes still count once it
+//! can be read. If it is deleted or truncated before that, it leaves a gap. To notice growth in a file that was never
+//! readable, its first size is recorded as its existing part.
 
 use std::collections::BTreeSet;
 use std::io;

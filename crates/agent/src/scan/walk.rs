@@ -1,8 +1,7 @@
 //! Finds the files that match the watch patterns, or did so before they were rotated.
 //!
-//! A *watch* is a configured path or pattern. Each scan begins with this *walk*, which matches every pattern one
-//! component at a time, starting at `/`. For example, `/var/log/*.log` finds `app.log`. It also finds `app.log.1` as a
-//! rotated form of that log, because its last bytes may not be counted yet.
+//! The walk matches every pattern one component at a time, starting at `/`. For example, `/var/log/*.log` finds
+//! `app.log`. It also finds `app.log.1` as a rotated form of that log, because its last bytes may not be counted yet.
 //!
 //! Symbolic links to files are followed. Links to directories could form a cycle, so they are only followed if a
 //! pattern names them. A file with several names is counted once, under the first name found.

@@ -1,4 +1,4 @@
-//! Fetches JSON from one address of a *source*, another license server that the agent polls.
+//! Fetches JSON from one address of a source.
 
 use quartermaster_types::api::SourceProblem as Problem;
 use reqwest::{StatusCode, Url};

@@ -1,4 +1,4 @@
-//! The data that is collected in one *reading* (poll) of a *source*, another license server that the agent monitors.
+//! The data that is collected in one reading of a source.
 
 use quartermaster_types::api::{
     Severity, SourceHolders, SourceLicense, SourceMessage, SourceMeter, SourceSurvey, SourceVerdict,

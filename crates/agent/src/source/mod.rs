@@ -1,9 +1,7 @@
 //! Reads other license servers through their documented APIs, using only GET requests, or with their status programs.
 //! It builds a vendor-neutral report for each server.
 //!
-//! Such a server is a *source*, and one poll of it is a *reading*. A reading has the source's licenses, its *meters*
-//! (quantities with a limit and a usage), and its *verdict* (the server's own violations, warnings and messages). A
-//! status program such as `lmstat` also yields a *survey* of who holds the seats.
+//! [`quartermaster_core::domain::source`] defines sources and the parts of a reading.
 //!
 //! Only known fields are copied. Response bodies are never logged, because some contain the license text.
 

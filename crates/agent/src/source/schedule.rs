@@ -1,9 +1,9 @@
-//! Decides when a *source*, another license server that the agent polls, is read before its interval has passed.
+//! Decides when a source is read before its interval has passed.
 //!
-//! The cluster can queue jobs for such a server's seats, and only learns which are free when the agent polls the server
-//! and sends that *reading*. While jobs wait for one, the cluster's response asks for the next reading to come early.
-//! For example, with an interval of 30 seconds, a reading that took 1 second is then repeated after 10, while one that
-//! took 4 seconds keeps the usual interval. If the former has started a job, it is repeated after 3.
+//! The cluster can queue jobs for a source's seats, and only learns which are free when the agent polls the server and
+//! sends that reading. While jobs wait for one, the cluster's response asks for the next reading to come early. For
+//! example, with an interval of 30 seconds, a reading that took 1 second is then repeated after 10, while one that took
+//! 4 seconds keeps the usual interval. If the former has started a job, it is also repeated after 3.
 //!
 //! The cluster judges by the reported interval when a reading is stale. The agent always reports the usual one, so that
 //! early readings do not become stale sooner.

@@ -3,8 +3,7 @@
 //! In Splunk, licenses of one type add up to a *stack*, whose quota is divided into *pools*. Only the stacks of the
 //! active *group* are in use. The indexers that draw on a pool are *peers*.
 //!
-//! Each stack and pool becomes a *meter*: a limit with its usage. The *verdict* is the server's own view of its state,
-//! with its violations, warning counts and messages.
+//! Each stack and pool becomes a meter. The verdict has the server's violations, warning counts and messages.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,5 @@
 //! Reads each source periodically and reports it to the cluster. Each reading replaces the previous one, so readings
 //! are never stored or resent.
-//!
-//! A *source* is another license server, and a *reading* is the result of polling it once. Besides licenses and usage,
-//! a reading can have a *verdict* (the server's own warnings) and a *survey* (who holds its seats).
 
 use std::time::Duration;
 

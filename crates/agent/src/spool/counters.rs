@@ -1,8 +1,7 @@
 //! The stored state of a counter: the value up to which each of its series has been counted.
 //!
-//! A *counter* is a Prometheus metric that counts bytes, and a *scrape* is one reading of it. The agent reports the
-//! difference between two scrapes as usage. It also stores when the exporting process started, because a restarted
-//! process counts from zero.
+//! The agent reports the difference between two scrapes as usage. It also stores when the exporting process started,
+//! because a restarted process counts from zero.
 
 use std::collections::BTreeMap;
 

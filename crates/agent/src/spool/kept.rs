@@ -11,9 +11,8 @@
 //! deleted once a backup is at 120 or later.
 //!
 //! Segments are numbered in order. After a restore, those up to `resend_to` have to be sent again, and their journal
-//! positions mean nothing in the new cluster. A *frame* is a record with a checksum. *Pending* reports are those that
-//! are not acknowledged yet; they are in the agent's state file (the *spool*), with which the segments share one size
-//! limit.
+//! positions mean nothing in the new cluster. *Pending* reports are those that are not acknowledged yet; they are in
+//! the spool, with which the segments share one size limit.
 
 use std::collections::VecDeque;
 use std::io;

@@ -3,7 +3,7 @@
 //! deletes the `cluster` file.
 //!
 //! A cluster gets a new id when it is restored from a backup. The retained reports are acknowledged ones that the
-//! backup may lack. They are stored in numbered files called *segments*; see `kept.rs`.
+//! backup may lack. They are stored in segments; see `kept.rs`.
 
 use std::io;
 use std::sync::Arc;

@@ -8,6 +8,9 @@
 //!
 //! A frame is appended and synced before the next one begins, so a crash leaves at most one incomplete frame at the end
 //! of the file. That frame is ignored. Any other error means that the file is damaged and the state is lost.
+//!
+//! Acknowledged reports that a backup may lack are stored beside the spool, in numbered files called *segments* (see
+//! `kept`).
 
 pub(crate) mod counters;
 pub(crate) mod disk;

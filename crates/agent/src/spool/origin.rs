@@ -1,7 +1,7 @@
 //! Records whether a usage report's bytes were written before or after the agent began to watch their file.
 //!
-//! That matters if the report's license day is *final*, which means that the cluster no longer accepts ordinary reports
-//! for it. Only bytes that were written under a watch may still be added to such a day, as *late usage*.
+//! That matters if the report's license day is final. Only bytes that were written under a watch may still be added to
+//! such a day, as late usage.
 //!
 //! A new field in the stored reports would make the agent's state unreadable for older versions. The origin is
 //! therefore stored as a *mark*: an extra row with zero bytes and a special source, which is not sent. A report without

@@ -2,10 +2,9 @@
 //! that have not been acknowledged. The state is only modified through steps, which are written to disk before they are
 //! applied.
 //!
-//! The file that holds the steps is the *spool*. Usage passes through it as follows. `Measured` adds bytes to a slave's
-//! *open* report. `Sealed` freezes that report, and gives it the next sequence number of the slave's *epoch*, a named
-//! run of numbers by which the cluster recognizes duplicates. `Sent` is written before the report leaves, and `Counted`
-//! or `SetAside` removes it. A *watch* is a configured path or pattern of files to measure.
+//! Usage passes through the spool as follows. `Measured` adds bytes to a slave's open report. `Sealed` freezes that
+//! report, and gives it the next sequence number of the slave's epoch. `Sent` is written before the report leaves, and
+//! `Counted` or `SetAside` removes it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::OsStr;

@@ -90,8 +90,8 @@ pub struct Caller {
     /// True if the token's session has logged out, but stays open for its jobs. Such a caller may only query their
     /// status.
     pub closing: bool,
-    /// True if the token has *lapsed*: it has expired, or the token that it was obtained with has ended, but it is
-    /// still accepted for its seats, so that a running job does not lose them.
+    /// True if the token has [lapsed](quartermaster_core::domain::account). It is accepted only so that a running job
+    /// does not lose its seats.
     pub is_lapsed: bool,
 }
 

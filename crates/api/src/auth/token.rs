@@ -18,8 +18,8 @@ pub fn fresh() -> Result<(String, Hash), Unavailable> {
     fresh_before_step(0)
 }
 
-/// Like [`fresh`], but for use while *cluster time*, the replicated clock, is `step_ms` behind the nodes' own clocks
-/// and is about to jump forward by that much.
+/// Like [`fresh`], but for use while cluster time is `step_ms` behind the nodes' own clocks and is about to jump
+/// forward by that much.
 ///
 /// Expiry is in cluster time, so a node that checks its own clock would see the token as already expired. The step is
 /// therefore appended to the token, so that every node can read it. The token's hash protects it from tampering.

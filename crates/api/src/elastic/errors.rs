@@ -1,7 +1,7 @@
 //! Errors in Elasticsearch's format: `{"error":{"root_cause":[…],"type","reason"},"status"}`.
 //!
-//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
-//! decision against a write: it is translated by the status that it has in the native API.
+//! A new kind of error does not compile until it is handled here. The exception is a refusal, which is translated by
+//! the status that it has in the native API.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,9 +1,7 @@
 //! Handlers for Elasticsearch's license API.
 //!
-//! A cluster has one Elasticsearch license at a time, the license *in force*. It is replaced by an uploaded license, or
-//! by a *grant*, which the cluster issues itself: the free basic license or the trial. The client must confirm some
-//! changes, such as those that lose features, with `acknowledge=true`. A *mode* is the feature tier of a license type,
-//! such as basic or gold.
+//! The license in force is replaced by an uploaded license, or by a built-in grant: the free basic license or the
+//! trial. The client must confirm some changes, such as those that lose features, with `acknowledge=true`.
 
 use ::metrics::counter;
 use hyper::{Method, StatusCode};

@@ -1,7 +1,6 @@
 //! Renders a license in Elasticsearch's format, with the fields of license version 5 but without the signature.
 //!
-//! A cluster has one such license at a time, the license *in force*. Its *mode* is the feature tier of its type, such
-//! as basic or gold, and its *levels* are its numeric limits, such as the number of nodes.
+//! Its numeric limits, such as the number of nodes, are stored as limits on levels.
 
 use chrono::{DateTime, SecondsFormat};
 use quartermaster_core::domain::license::in_force::{self, Mode};

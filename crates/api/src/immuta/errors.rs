@@ -1,8 +1,8 @@
 //! Errors in Immuta's format, which is that of Boom, the hapi web server's error library:
 //! `{"statusCode", "error", "message"}`.
 //!
-//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
-//! decision against a write, and has a message that the APIs share.
+//! A new kind of error does not compile until it is handled here. The exception is a refusal, which has a message that
+//! the APIs share.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

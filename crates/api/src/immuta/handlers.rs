@@ -1,7 +1,8 @@
 //! Handlers for Immuta's licenses and logins.
 //!
-//! Immuta licenses user accounts, so a *seat* here is an account and not a concurrent use. A *license key* is the text
-//! of a signed license. The API identifies a license by a number that the cluster assigns, and not by its hash.
+//! Immuta licenses user accounts, so the seats here are those of an
+//! [account license](quartermaster_core::domain::account::license). A *license key* is the text of a signed license.
+//! The API identifies a license by a number that the cluster assigns, and not by its hash.
 
 use quartermaster_core::domain::account::license::{installed, notices, seats};
 use quartermaster_core::domain::account::restricted::restricted_token;

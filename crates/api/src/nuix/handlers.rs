@@ -1,6 +1,6 @@
 //! Handlers for the Nuix routes that need no login: the health check, the license types and the server's description.
 //!
-//! Nuix's *license type* is a seat type, and its *workers* are the parallel tasks that the sessions share.
+//! Nuix's *license type* is a seat type.
 
 use hyper::StatusCode;
 use quartermaster_core::domain::state::State;
@@ -42,8 +42,8 @@ async fn optional_caller(call: &Call) -> Result<(View, Option<Caller>)> {
         Ok(credentials) => call.cx.access.authenticate(&credentials, &view.state, call.head.peer).await.ok(),
         Err(_) => None,
     };
-    // Two kinds of token still authenticate, but do not count as a login: a *closing* one has logged out and may only
-    // poll its Nuix jobs, and a *lapsed* one has ended and only lets a running job keep its seats.
+    // Two kinds of token still authenticate, but do not count as a login: a closing one has logged out and may only
+    // poll its Nuix jobs, and a lapsed one has ended and only lets a running job keep its seats.
     Ok((view, caller.filter(|caller| !caller.closing && !caller.is_lapsed)))
 }
 

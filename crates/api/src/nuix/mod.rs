@@ -1,5 +1,7 @@
-//! The licensing part of the Nuix RESTful Service, as documented: license types, login (which checks out a seat), logout
-//! (which returns it), and the functions that keep a session open.
+//! The licensing part of the Nuix RESTful Service, as documented: license types, login (which checks out a seat),
+//! logout (which returns it), and the functions that keep a session open.
+//!
+//! A session that still has jobs at logout is *closing*: it keeps its seat until they are done.
 //!
 //! `docs/dialects/nuix.md` lists every route and the differences from Nuix. A test keeps that list in sync.
 

@@ -1,7 +1,6 @@
 //! Login, which checks out a seat, and logout, which returns it.
 //!
-//! Nuix clients send no heartbeats, so their ordinary requests renew the lease. A session that still has jobs at logout
-//! is *closing*: it keeps its seat until they are done.
+//! Nuix clients send no heartbeats, so their ordinary requests renew the lease.
 
 use std::time::Duration;
 

@@ -1,8 +1,7 @@
 //! Errors in Redis Enterprise's format: `{"error_code","description","message"}`. The last two have the same text.
 //!
-//! A new kind of error does not compile until it is handled here. The exception is a *refusal*, which is the cluster's
-//! decision against a write: only some refusals of a license are translated, and all others keep the status and code
-//! that they have in the native API.
+//! A new kind of error does not compile until it is handled here. The exception is a refusal: only some refusals of a
+//! license are translated, and all others keep the status and code that they have in the native API.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

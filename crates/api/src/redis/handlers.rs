@@ -1,7 +1,7 @@
-//! Handlers that show and replace the Redis Enterprise license. A cluster has one at a time, the license *in force*.
+//! Handlers that show and replace the Redis Enterprise license in force.
 //!
-//! It limits the number of database shards, and the features that may be used. Slaves report both as *levels*, which
-//! are named current values such as `ram_shards = 3`. A new license is refused if it does not cover them.
+//! The license limits the number of database shards, and the features that may be used. Slaves report both as levels,
+//! such as `ram_shards = 3`. A new license is refused if it does not cover them.
 
 use std::sync::Arc;
 

@@ -1,8 +1,6 @@
 //! Handlers for Splunk's API. All routes enter through `handle`, which dispatches on the route's `Action`.
 //!
-//! A *collection* is a kind of object, such as `licenser/pools`. Splunk's API responds with a *feed*, which is a list
-//! of *entries*. Each entry describes one object, with metadata and a *content* of keys and values. The *mode* is the
-//! response's format, XML or JSON, which either the query or the form in the body can select.
+//! Either the query or the form in the body can select the response's `Mode`, XML or JSON.
 
 use hyper::{Method, StatusCode};
 use quartermaster_core::domain::account::user::Right;

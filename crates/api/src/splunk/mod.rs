@@ -1,5 +1,9 @@
 //! Splunk's licenser API, as documented for Splunk Enterprise 6.2: Atom and JSON under `/services` and `/servicesNS`.
 //!
+//! A *collection* is a kind of object, such as `licenser/pools`, and a *row* refers to one such object in the state.
+//! The API responds with a *feed*, which is a list of *entries*. Each entry describes one object, with metadata and a
+//! *content* of keys and values.
+//!
 //! `docs/dialects/splunk.md` describes each endpoint as the vendor documents it and as real clients use it, with every
 //! deviation.
 

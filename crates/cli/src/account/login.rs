@@ -1,12 +1,9 @@
 //! `login`, `logout` and `context`: manage saved logins and switch between clusters.
 //!
-//! `login` exchanges the user's credentials for a token, and saves it with the cluster's addresses and CA under a name.
-//! Such a saved login is called a *context*, and `Contexts` is the file that holds them all. The type `Context` is
-//! unrelated: it holds the options of the running command.
+//! `login` exchanges the user's credentials for a token, and saves it in a context. `Contexts` is the file that holds
+//! all contexts. The type `Context` is unrelated: it holds the options of the running command.
 //!
 //! A token is *private* if it exists only in that file, so that the next login can revoke it without breaking a script.
-//! A *restricted* token is one that may not create further credentials. *Discovery* means learning the addresses of the
-//! cluster's other nodes, in order to fail over to them.
 
 use std::io::IsTerminal as _;
 

@@ -1,11 +1,8 @@
 //! `oidc check`, and the commands that edit trust rules and group links.
 //!
-//! Jobs and people can sign in with an ID token from an OpenID Connect *provider*. A *trust rule* belongs to a user,
-//! and lets a job sign in as that user if its ID token has certain claims, such as `project_id=42`. A *group link*
-//! belongs to a user group, and makes the people in one of the provider's groups its members.
+//! A trust rule, such as `project_id=42`, belongs to a user, and a group link to a user group.
 //!
-//! A rule is *broad* if none of its claims identifies a project or another holder, so that it may admit strangers. It
-//! causes a warning, unless the user's `intended_trust` lists it as broad on purpose.
+//! A broad rule causes a warning, unless the user's `intended_trust` lists it as broad on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

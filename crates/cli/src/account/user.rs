@@ -1,7 +1,6 @@
 //! `user`: manages users and shows their permissions.
 //!
-//! A *right* is the API's word for a permission. A user who reports usage can be restricted to certain slaves, or to
-//! one *source*, which is another license server that an agent monitors.
+//! A user who reports usage can be restricted to certain slaves, or to one source.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -321,8 +320,8 @@ async fn show_rights(out: Output, client: &Client, name: Option<String>) -> Resu
     out.either(&reply.json, || format_rights(&reply, is_shown))
 }
 
-/// Returns a filter that accepts a *dialect*, which is one vendor's API, if that vendor's licenses are in use. A caller
-/// who may not list the licenses sees all dialects.
+/// Returns a filter that accepts a vendor's dialect if that vendor's licenses are in use. A caller who may not list the
+/// licenses sees all dialects.
 async fn shown_vendors(out: Output, client: &Client) -> impl Fn(&str) -> bool {
     let licenses = if out.is_table() { client.licenses().await.ok() } else { None };
     move |dialect: &str| licenses.as_ref().is_none_or(|licenses| vendors::is_used(dialect, licenses))

@@ -1,6 +1,4 @@
 //! `user-group`: manages groups of users. For license groups, see `group`.
-//!
-//! A *link* makes the people in a group of an OpenID Connect provider members of a user group.
 
 use clap::{Args, Subcommand};
 use quartermaster_client::types::{NewUserGroup, UserGroup, UserGroupChanges};

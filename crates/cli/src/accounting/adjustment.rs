@@ -1,9 +1,7 @@
 //! `usage adjust`: corrects the usage of a day.
 //!
-//! An *adjustment* adds bytes to a pool's reported usage, or subtracts them, in *statements*, which show who used how
-//! much. A statement also lists what its figures lack: *late usage* that arrived after the day had become final and was
-//! refused, and *missing data* that an agent could not count. An adjustment *settles* both for its day and pool, which
-//! means that the operator has accounted for them.
+//! An adjustment changes a pool's usage in statements. A statement also lists what its figures lack: late usage that
+//! was refused, and data that an agent could not count. An adjustment settles both for its day and pool.
 
 use clap::{ArgGroup, Args};
 use quartermaster_client::types::{Date, MissingReason, NewAdjustment, Statement, UsageAdjustment};

@@ -1,10 +1,9 @@
 //! `renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
 //!
-//! The cluster computes all figures, and this module only formats them. A *verdict* says whether an amount, such as
-//! what is left without a license, would have been enough for the period's usage.
+//! The cluster computes all figures, and this module only formats them.
 //!
-//! A monitored license server such as FlexNet has licenses for many *features* (kinds of seat). Those that expire on
-//! the same date are shown as one row, a *contract*. All other licenses (`separate_licenses`) are listed one by one.
+//! A monitored license server such as FlexNet has licenses for many features. They are shown as one row for each
+//! contract. All other licenses (`separate_licenses`) are listed one by one.
 
 use clap::Args;
 use quartermaster_client::Request;
@@ -145,9 +144,8 @@ fn stack_row(stack: &VolumeDemand) -> Vec<String> {
     row
 }
 
-/// Formats the demand for one seat type. A *true denial* is a request that never got a seat. Each *level* is a number
-/// of seats, with the time for which exactly that many were held, and the share of the time that so many seats would
-/// have covered.
+/// Formats the demand for one seat type. Each number of seats is shown with the time for which exactly that many were
+/// held, and the share of the time that so many seats would have covered.
 fn seat_type_section(seats: &SeatDemand) -> String {
     let SeatDemand { text, true_denials, served, .. } = seats;
     let levels = seats.levels.iter();

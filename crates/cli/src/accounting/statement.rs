@@ -1,8 +1,7 @@
 //! `statement`: who used how much in a period, and what each of them pays.
 //!
-//! The cluster computes the statement, and this module formats it. Volume is split by pool or by *index*, the
-//! destination that a usage report names. Seats are split by how long they were held, optionally weighted by their
-//! *workers*, the parallel tasks that a seat allows. An *adjustment* is a later correction of a day's usage.
+//! The cluster computes the statement, and this module formats it. Volume is split by pool or by index. Seats are split
+//! by how long they were held, optionally weighted by their workers.
 
 use clap::Args;
 use quartermaster_client::types::{

@@ -1,8 +1,7 @@
 //! `agent check`: shows what an agent's counters would count, without counting or storing anything.
 //!
-//! A *counter* is a metric of a log pipeline from which the agent reads how many bytes each team has sent. A *series*
-//! is one combination of that metric's labels, and is reported under its team's slave name. The command reads the
-//! counters once, and then asks the cluster which pool each of those slaves would count against.
+//! Each series of a counter is reported under its team's slave name. The command reads the counters once, and then asks
+//! the cluster which pool each of those slaves would count against.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -97,8 +96,8 @@ impl Check {
     }
 }
 
-/// Looks up the pool of each slave. It uses the request for remaining quota (*headroom*), which an agent's account may
-/// send, and which also works for slaves that have never reported.
+/// Looks up the pool of each slave. It uses the headroom request, which an agent's account may send, and which also
+/// works for slaves that have never reported.
 async fn placements(options: &ClientOptions, slaves: &[String]) -> Result<Placements, Failure> {
     let client = options.connect()?;
     let mut placements = Placements::new();

@@ -1,8 +1,6 @@
 //! `agent`: reports the growth of log files and the state of other license servers until it is stopped.
 //!
-//! The agent itself is in the `agent` crate. This module starts it, and prints its status. A *counter* is a metric of a
-//! log pipeline from which the agent reads each team's volume. A *gate* is a file in which it tells the pipeline which
-//! teams have used up their quota.
+//! The agent itself is in the `agent` crate. This module starts it, and prints its status.
 
 pub(super) mod check;
 

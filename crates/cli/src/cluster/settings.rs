@@ -1,7 +1,7 @@
 //! `settings`: shows and changes the cluster's settings.
 //!
 //! The flags and the output are generated from the table `SETTINGS`, which is why `Values` implements clap's traits by
-//! hand. A *policy* is a further setting that chooses between named behaviors of one vendor's API.
+//! hand. Policies are further settings, outside that table.
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use quartermaster_client::Request;

@@ -1,8 +1,7 @@
 //! `cluster time`: compares cluster time with the nodes' clocks, and can set it to match them.
 //!
-//! *Cluster time* is the time in the replicated state, by which licenses and leases expire. It normally follows the
-//! clocks of a majority of the nodes, but an operator has to accept a large jump. `clock_ahead_ms` is how far one
-//! node's clock is ahead of it, and `clocks_ahead_ms` is the same for the majority.
+//! Cluster time normally follows the clocks of a majority of the nodes, but an operator has to accept a large jump.
+//! `clock_ahead_ms` is how far one node's clock is ahead of it, and `clocks_ahead_ms` is the same for the majority.
 
 use clap::Args;
 use quartermaster_client::Request;

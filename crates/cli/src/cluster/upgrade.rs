@@ -1,8 +1,8 @@
 //! `cluster upgrade`: shows which version each node runs, and finalizes an upgrade. After that, older versions can no
 //! longer be members.
 //!
-//! The *rules* are the logic by which all nodes decide the outcome of a write. A new binary keeps using the cluster's
-//! active version of them, so that old and new nodes agree. Finalizing activates the latest version.
+//! A new binary keeps using the cluster's active rules version, so that old and new nodes agree. Finalizing activates
+//! the latest version.
 
 use clap::Args;
 use quartermaster_client::types::Cluster;

@@ -1,8 +1,6 @@
 //! Plans the changes to roles, users and user groups.
 //!
-//! `config apply` compares a file (`goal.wanted`) with the cluster (`goal.current`), and makes a *step*, which is one
-//! write, for each difference. A field that is `None` in the file stays unchanged. An object that the file omits is
-//! deleted only if its kind is *pruned*. A `Fault` is an error at a place in the file.
+//! A field that is `None` in the file stays unchanged.
 //!
 //! Besides its request, each step here has an `Effect`, which says whether it grants or revokes permissions, and a
 //! `command`. The command is never sent. The `order` module runs it on a copy of the accounts, to find an order in

@@ -1,9 +1,8 @@
 //! `config apply`: validates a file, prints the plan, and executes it.
 //!
-//! A *plan* is the list of writes, called *steps*, that make the cluster match the file. It runs in two stages.
-//! Settings, keys and licenses come first, because licenses provide the stacks and seat types. Accounts, pools and seat
-//! rules follow. A write carries the *etag*, or version, with which its object was read, so that it fails instead of
-//! overwriting a concurrent change.
+//! The plan runs in two stages. Settings, keys and licenses come first, because licenses provide the stacks and seat
+//! types. Accounts, pools and seat rules follow. A write carries the *etag*, or version, with which its object was
+//! read, so that it fails instead of overwriting a concurrent change.
 
 use std::path::PathBuf;
 

@@ -1,8 +1,4 @@
 //! Plans the changes to the bindings of seat types.
-//!
-//! A *binding* makes a seat type take its seats from a *feature*, or licensed product, of a *source*, which is another
-//! license server such as FlexNet. `spare` seats are left free for that server's other users. `config apply` compares
-//! the file (`goal.wanted`) with the cluster (`goal.current`), and makes a step for each binding that differs.
 
 use std::collections::BTreeMap;
 

@@ -272,7 +272,7 @@ impl ClusterState {
 }
 
 /// Returns the number of accounts that the valid licenses allow, or `None` if no license limits accounts. This includes
-/// the *soft* accounts, which a license tolerates beyond its licensed number.
+/// their soft seats.
 fn licensed_accounts(licenses: &[types::License]) -> Option<u64> {
     let grants = licenses.iter().flat_map(|license| {
         license.terms.iter().filter_map(|term| {

@@ -95,7 +95,7 @@ pub(super) struct Pool {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct SeatType {
-    /// The other license server whose `feature` provides the seats, if no license does. The type is then *bound*.
+    /// The other license server whose `feature` provides the seats, if no license does. The type is then bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) source: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,7 +1,7 @@
 //! Resolves the references in a configuration file: key, license and password files, and the labels of slaves.
 //!
 //! `config apply` does this before it changes anything. `wanted` is the file, `current` is the cluster, and paths are
-//! relative to `dir`. A `Step` is one planned write, and a `Fault` is an error at a place in the file.
+//! relative to `dir`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -137,7 +137,7 @@ pub(super) fn licenses(
 }
 
 /// Returns a name that this license shares with all licenses that it would replace, if there can be any. That is either
-/// a vendor's product that has only one license at a time, or a *series*, which is a license and its revisions.
+/// a vendor's product that has only one license at a time, or a series.
 fn exclusive_slot(license: &License) -> Option<String> {
     if let Some(format) = product_of(license) {
         return Some(signing::format_name(format).to_owned());

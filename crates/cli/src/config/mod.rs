@@ -1,4 +1,8 @@
 //! `config`: keeps the configuration of a cluster in one TOML file.
+//!
+//! `config apply` compares the file (`goal.wanted`) with the cluster (`goal.current`), and makes a *step*, which is one
+//! write, for each difference. The list of steps is the *plan*. An object that the file omits is deleted or reset only
+//! if its kind is *pruned*.
 
 mod accounts;
 mod apply;

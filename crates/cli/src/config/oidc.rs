@@ -1,13 +1,10 @@
-//! Plans the changes to trust rules and group links, for `config apply`. A *trust rule* lets a job sign in as a user if
-//! its OpenID Connect ID token has certain claims. A *group link* makes the people in a provider's group members of a
-//! user group.
+//! Plans the changes to trust rules and group links, for `config apply`.
 //!
 //! The accounts of people, and their membership of linked groups, come from their provider. A file neither lists nor
 //! removes them.
 //!
-//! Each difference between the file (`goal.wanted`) and the cluster (`goal.current`) becomes a *step*, which is one
-//! write. The `order` module sorts the steps by their `Effect`, grants before revocations, and simulates their commands
-//! on a copy of the accounts.
+//! The `order` module sorts the steps by their `Effect`, grants before revocations, and simulates their commands on a
+//! copy of the accounts.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Orders the writes, or *steps*, that `config apply` has planned, so that the caller is allowed to perform each one.
+//! Orders the steps that `config apply` has planned, so that the caller is allowed to perform each one.
 //!
 //! Whether a change to an account is accepted depends on the caller's rights at that moment, which earlier steps may
 //! have reduced. The steps are therefore simulated on a copy of the accounts, using the cluster's own rules.

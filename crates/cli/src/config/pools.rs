@@ -1,5 +1,4 @@
-//! Plans the writes, or *steps*, by which `config apply` turns the cluster's pools (`goal.current`) into those of a
-//! file (`goal.wanted`). Pools that the file omits are deleted only if pools are *pruned*.
+//! Plans the steps by which `config apply` turns the cluster's pools into those of a file.
 //!
 //! The cluster checks every step on its own. Within a stack, the quotas must fit into the stack's quota, a slave can be
 //! listed by only one pool, and only one pool can have the quota `MAX`. So everything is released before anything is
@@ -50,7 +49,7 @@ impl Pool {
         self.quota == Some(Quota::Max)
     }
 
-    /// Returns the settings of the pool's *gate*, through which agents stop a team's logs when the quota is used up.
+    /// Returns the settings of the pool's gate.
     fn policy(&self) -> PolicyChange {
         let [near_at, close_at] = [self.near_at, self.close_at].map(|percent| percent.map(|percent| percent.0));
         PolicyChange { near_at, close_at, warn_only: self.warn_only }

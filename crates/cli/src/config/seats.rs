@@ -1,11 +1,8 @@
 //! Plans the changes to seat types: their rules, limits, reservations and bindings.
 //!
-//! `config apply` compares a file (`goal.wanted`) with the cluster (`goal.current`), and makes a *step*, which is one
-//! write, for each difference. Types that the file omits are reset only if seats are *pruned*.
+//! Types that the file omits are reset only if seats are pruned.
 //!
-//! A *principal* is `user:NAME` or `group:NAME`. A *reservation* keeps seats free for a principal, and a *limit* caps
-//! the seats that it may hold, which the API calls tokens there. A *binding* makes a type take its seats from a
-//! `feature` of another license server, its `source`. Such a type is *bound*, and any other is *licensed*.
+//! A principal is written as `user:NAME` or `group:NAME`.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! The `[settings]` section of a configuration file, and the steps that apply it.
 //!
 //! The table `SETTINGS` describes each setting. Its *key* is its name in the file, and its *field* is its name in the
-//! API. A value from the file is parsed and formatted again before it is compared, so that `60s` equals `1m`. A
-//! *policy* chooses between named behaviors of one vendor's API, and is set by a request of its own.
+//! API. A value from the file is parsed and formatted again before it is compared, so that `60s` equals `1m`. A policy
+//! is set by a request of its own.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,4 @@
-//! The options and commands for a pool's gate.
-//!
-//! A *gate* is how agents tell a log pipeline that a team has used up its pool's daily quota. It is open at first,
-//! becomes *near* as a warning, and then *closes*, which tells the pipeline to stop the team's data. An *opening*
-//! (`pool open`) keeps it open for a while regardless.
+//! The options and commands for a pool's [gate](quartermaster_core::domain::gate).
 
 use clap::Args;
 use quartermaster_client::types::{GateOpening, Percent};

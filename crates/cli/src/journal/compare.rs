@@ -1,8 +1,7 @@
 //! `journal verify` on a running cluster: compares the members' journals and has each member verify its files.
 //!
-//! A *digest* is a hash of the journal up to a record, so nodes with the same digest at the same record have the same
-//! history. The command asks each node for its latest record, and compares the digests at the lowest of those: if the
-//! nodes are at 100, 100 and 98, it compares at 98.
+//! Nodes with the same digest at the same record have the same history. The command asks each node for its latest
+//! record, and compares the digests at the lowest of those: if the nodes are at 100, 100 and 98, it compares at 98.
 
 use std::time::Duration;
 

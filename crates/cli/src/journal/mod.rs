@@ -1,8 +1,4 @@
 //! `journal`: lists the recorded commands and verifies that they have not been altered.
-//!
-//! Records are linked by hashes in two chains. *Audit records*, such as edits and logins, are kept forever. *Usage
-//! records*, such as reports and heartbeats, are dropped after the retention period. The *digest* is a hash that covers
-//! both, and a *signed position* is a node's signed statement of the journal's length and hashes.
 
 pub(super) mod compare;
 pub(super) mod explain;

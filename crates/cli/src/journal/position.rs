@@ -1,9 +1,8 @@
 //! Signed positions: `journal checkpoint` prints one, and `journal verify --checkpoint` checks a journal against it.
 //!
-//! A *signed position* is a node's signed statement of the journal's length and hashes. If the journal later has the
-//! same hashes at that record, its history has not been rewritten. There are two hashes. `audit` covers the *audit
-//! records*, such as edits and logins, which are kept forever. The *digest* also covers the *usage records*, such as
-//! reports and heartbeats, and can only be compared until those of the position's day are deleted.
+//! If the journal later has the same hashes at the position's record, its history has not been rewritten. There are two
+//! hashes. `audit` covers the audit records. The digest also covers the bulk records, and can only be compared until
+//! those of the position's day are deleted.
 
 use std::path::Path;
 

@@ -1,8 +1,7 @@
 //! `journal tail`: lists and searches records.
 //!
-//! The journal has two classes of records. *Bulk records* are usage reports, heartbeats and the like, and are by far
-//! the most numerous. All others are *audit records*, and `--audit` lists only those. The client's `Journal` is a
-//! cursor that fetches the matching records page by page.
+//! Bulk records are by far the most numerous, and `--audit` leaves them out. The client's `Journal` is a cursor that
+//! fetches the matching records page by page.
 
 use clap::Args;
 use indicatif::ProgressBar;

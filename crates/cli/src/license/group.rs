@@ -1,6 +1,4 @@
 //! `group`: lists license groups and chooses the active one.
-//!
-//! A *license group*, such as Enterprise or Trial, is a set of stacks. Only the stacks of the active group are used.
 
 use clap::Subcommand;
 use quartermaster_client::Request;

@@ -4,8 +4,8 @@
 //! command again replaces that license, so the command sets an amount instead of adding to it.
 //!
 //! How the old license goes away depends on the cluster's version. A current cluster removes it in the write that
-//! installs the new one. An older cluster does so only if both are in the same *series*, which means that they have the
-//! same `id` claim and key, and the new one has a higher *issue number*. Otherwise, a second write removes it.
+//! installs the new one. An older cluster does so only if both have the same series and key, and the new one has a
+//! higher issue number. Otherwise, a second write removes it.
 
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File};

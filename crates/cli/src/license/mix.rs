@@ -3,8 +3,7 @@
 //! A program cannot choose which license its seat comes from. If one license of a seat type allows borrowing and
 //! another does not, for example, borrowing works for some seats only.
 //!
-//! A vendor's program only accepts licenses that are *bound to a site*, which means issued for particular clusters.
-//! *Borrowing* is taking a seat for offline use.
+//! A vendor's program only accepts licenses that are bound to a site.
 
 use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
 

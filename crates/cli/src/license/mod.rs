@@ -1,8 +1,6 @@
 //! `license`: signs and inspects licenses offline, and manages a cluster's installed licenses.
 //!
-//! *Claims* are the fields that an issuer writes into a license, and *terms* are what it grants, such as a daily volume
-//! or seats. A license and its revisions form a *series*: the field `issue` is the id of the series, and the *issue
-//! number* counts the revisions. A *replay* shows how a change would have affected recent days, without making it.
+//! The field `issue` is the id of a license's series, and the *issue number* counts its revisions.
 
 pub(super) mod group;
 pub(super) mod help;
@@ -309,8 +307,8 @@ fn print_license(
     Ok(())
 }
 
-/// Warns if a license has fewer *workers*, the parallel tasks that its seats share, than seats, because each seat needs
-/// one. The signed document is checked instead of the claims, whose names differ between formats.
+/// Warns if a license has fewer workers than seats, because each seat needs one. The signed document is checked instead
+/// of the claims, whose names differ between formats.
 fn warn_of_missing_workers(document: &str) {
     let Ok(license) = signing::inspect(document, &Map::new()).and_then(|verdict| verdict.license) else { return };
     for grant in license.seat_grants().filter(|grant| (1..grant.count).contains(&grant.workers)) {

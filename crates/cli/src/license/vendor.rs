@@ -1,8 +1,8 @@
 //! Handles third-party vendors' license files in `license inspect` and `license sign`.
 //!
 //! A cluster cannot verify a license that a vendor such as Splunk has signed, and so never accepts one. Its fields can
-//! often still be read. `license inspect` shows them, and `license sign` can use them as the *claims*, or contents, of
-//! a license that is signed with the operator's own key.
+//! often still be read. `license inspect` shows them, and `license sign` can use them as the claims of a license that
+//! is signed with the operator's own key.
 
 use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::time::Moment;

@@ -1,8 +1,6 @@
 //! `pool`: manages pools, which divide a stack's daily quota among slaves.
 //!
-//! A pool's *gate* is how agents tell a log pipeline to stop when the quota is used up. An *adjustment* is an
-//! operator's correction of the reported usage. Changes are sent through `Replay::send`, which with `--replay` only
-//! shows how they would have affected recent days.
+//! Changes are sent through `Replay::send`, which with `--replay` only shows how they would have affected recent days.
 
 mod selection;
 mod slaves;

@@ -1,8 +1,7 @@
 //! `seat bind` and `seat unbind`: tie a seat type to a feature of another license server.
 //!
-//! The other server, such as FlexNet, is the *source*, and a *feature* is a product that it licenses. An agent polls
-//! the server, and each result is a *reading*. Jobs queue in the cluster for the seats that the last reading found
-//! free, less some *spare* ones. A *reservation* here is one that is configured on that server.
+//! Jobs queue in the cluster for the seats that the last reading found free, less some spare ones. A *reservation* here
+//! is one that is configured on that server.
 //!
 //! This module also prints seat types for the other `seat` commands, because a binding adds fields to them.
 
@@ -41,9 +40,7 @@ const COLUMNS: [Field; 3] = [
     ("STALE", pointer!(SeatType.binding, SeatBinding.stale), Kind::Plain),
 ];
 
-/// The fields of a binding. *Outside* seats are in use without a session in the cluster, and *unmatched* ones have a
-/// session but are not listed by the server. *Withheld* seats look free, but the server may just have refused them to a
-/// job, so they are not granted again until the next reading.
+/// The fields of a binding. *Unmatched* seats have a session, but are not listed by the server.
 const FIELDS: [Field; 11] = [
     ("Source", pointer!(SeatType.binding, SeatBinding.source), Kind::Plain),
     ("Feature", pointer!(SeatType.binding, SeatBinding.feature), Kind::Plain),

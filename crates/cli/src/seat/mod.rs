@@ -1,9 +1,6 @@
 //! `seat`: lists, takes, returns, reserves and borrows floating seats, and runs programs that need them.
 //!
-//! A holder *returns* its own seat, whereas an operator *releases* somebody else's. To *borrow* a seat is to keep it
-//! for a fixed time without heartbeats, with a signed *proof* that can be checked offline. *Workers* are the parallel
-//! tasks that a seat allows. A *bound* seat type gets its seats from another license server instead of a license. A
-//! *seat token* is a credential for one session, and is unrelated to the tokens of `seat limit`, which count seats.
+//! [`quartermaster_core::domain::seat`] defines the terms that these commands use.
 
 pub(super) mod bind;
 mod change;

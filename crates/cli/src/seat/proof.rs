@@ -1,9 +1,8 @@
 //! Saves the proof of a borrowed seat, and verifies proofs offline (`seat verify`).
 //!
-//! A *proof* is a node's signed statement that someone holds a seat. There are two kinds. A *borrow proof*, from
-//! `seat borrow`, says that the seat may be used offline until a fixed time, and is verified with the cluster's CA. A
-//! proof from `seat proof` shows a vendor's program that the seat is covered by that vendor's licenses, and is verified
-//! with the vendor's key (`--issuer`).
+//! There are two kinds of proof. A *borrow proof*, from `seat borrow`, says that the seat may be used offline until a
+//! fixed time, and is verified with the cluster's CA. A proof from `seat proof` shows a vendor's program that the seat
+//! is covered by that vendor's licenses, and is verified with the vendor's key (`--issuer`).
 
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,4 @@
 //! `seat limit` and `seat cancel`: keep one user or group from taking all seats of a type.
-//!
-//! A limit is counted in *tokens*, which are not credentials. A job uses one for a seat from a license. If its seat
-//! type is *bound* to another license server, it uses one for each seat that it takes there.
 
 use std::collections::BTreeSet;
 

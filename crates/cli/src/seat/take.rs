@@ -1,8 +1,6 @@
 //! `seat take`: takes a seat, or waits in the queue for one. On failure, no seat is held.
 //!
-//! *Workers* are the parallel tasks that a seat allows, out of a total that the seats of a type share. A *bound* type
-//! gets its seats from another license server. The command exits while the seat is held, so its caller has to send the
-//! heartbeats and return the seat.
+//! The command exits while the seat is held, so its caller has to send the heartbeats and return the seat.
 
 use std::path::PathBuf;
 use std::time::Duration;

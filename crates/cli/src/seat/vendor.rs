@@ -1,8 +1,8 @@
 //! The options and output that `seat verify` and `seat run` share for checking a vendor's licenses.
 //!
-//! A vendor's program does not trust the customer's cluster. It asks for a *proof*, a signed statement that its seat is
-//! covered by the vendor's licenses, and checks it against the vendor's keys and its own release date. A `Program`
-//! holds these two values, and the options let the command line do the same check.
+//! A vendor's program does not trust the customer's cluster. It asks for a seat proof, and checks it against the
+//! vendor's keys and its own release date. A `Program` holds these two values, and the options let the command line do
+//! the same check.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,4 @@
 //! `source features` and `source holders`: who uses the seats of FlexNet, RLM and similar servers.
-//!
-//! A *source* is another license server that an agent polls, and a *reading* is the result of one poll. A *feature* is
-//! a product for which that server has seats.
 
 use clap::Args;
 use quartermaster_agent::CheckedSource;

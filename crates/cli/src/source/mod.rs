@@ -1,7 +1,4 @@
 //! `source`: shows the other license servers that agents monitor.
-//!
-//! Such a server is a *source*. Besides its licenses, it has *meters*, which are named amounts in use with an optional
-//! limit, and a *verdict*, which is what it says about its own licensing, such as warnings and messages.
 
 pub(super) mod feature;
 

@@ -1,8 +1,7 @@
 //! `usage history` and `usage changes`: daily usage, top consumers and week-over-week changes.
 //!
-//! A day's usage can change afterwards, through an operator's *adjustment* or through *late usage*, which arrives after
-//! the day has become final. Only the figures by pool or stack include those changes. The others list the affected days
-//! as *unadjusted*. A day is *closed* once it has ended, and *unknown* if its data is incomplete or missing.
+//! A day's usage can change afterwards, through an adjustment or through late usage. Only the figures by pool or stack
+//! include those changes. The others list the affected days as unadjusted.
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueEnum};

@@ -1,5 +1,5 @@
 //! Failover for the agent. A request goes to the nodes in the agent's configuration first. If none of them serves or
-//! refuses it, it goes to the other *members*, which are the nodes that the cluster has listed in earlier responses.
+//! refuses it, it goes to the other members.
 //!
 //! Unlike [`Client::with_discovery`], this uses the members even if the configured address is a load balancer, or if
 //! the cluster has been restored under a new id. Reports must arrive even if nobody updates the agent's configuration.

@@ -1,4 +1,4 @@
-//! Learns the cluster's members from its responses, so that a client outlives the nodes that it was given.
+//! *Discovery* learns the cluster's members from its responses, so that a client outlives the nodes that it was given.
 //!
 //! This module decides which members may be used. [`search`] finds those that can take over a request, and [`fallback`]
 //! is the agent's way of using them.

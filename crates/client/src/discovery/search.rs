@@ -1,5 +1,4 @@
-//! Finds the members that can take over one request when the nodes in the client's configuration fail. *Members* are
-//! the other nodes that the cluster has listed in earlier responses.
+//! Finds the members that can take over one request when the nodes in the client's configuration fail.
 //!
 //! A firewall may hide the members, and their addresses may belong to another cluster by now. Each member is therefore
 //! first asked for its cluster id. These probes run in the background, so that they take no time from the configured nodes.

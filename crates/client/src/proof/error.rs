@@ -1,8 +1,4 @@
 //! Errors from verifying a seat proof.
-//!
-//! A vendor's program checks a *proof* to learn that its seat is licensed. The proof consists of a node's signed
-//! description of the seat, and the vendor's signed licenses. Each license names the *sites*, or clusters, at which it
-//! is valid. A *borrowed* seat is used offline, with a saved proof.
 
 use std::fmt;
 

@@ -1,9 +1,7 @@
 //! Verifies the vendor's part of a proof: the licenses and their combined entitlements.
 //!
-//! A vendor's program checks a proof to learn that its seat is licensed. The proof has a *statement*, in which a node
-//! describes the seat and lists the licenses that it counts against, and a copy of those licenses. Each must be signed
-//! by the vendor, and must name the cluster's *site*, the hash of its CA's key. *Workers* are the tasks that a seat may
-//! run in parallel, and a *borrowed* seat is used offline, with a saved proof.
+//! The proof's statement lists the licenses that the seat counts against, and the proof has a copy of them. Each must
+//! be signed by the vendor, and must name the cluster's site.
 
 use std::collections::{BTreeMap, BTreeSet};
 

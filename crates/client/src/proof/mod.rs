@@ -1,12 +1,11 @@
 //! Verifies that a seat is held under licenses issued by the program's vendor.
 //!
 //! A proof has two parts: a *statement* about the seat, signed by a node, and the licenses, signed by the vendor. The
-//! *site* links them. It is the hash of the key of the CA that certified the node, and each license must name it.
+//! site links them: it identifies the CA that certified the node, and each license must name it.
 //! `docs/reference/proofs.md` describes the steps.
 //!
 //! A running program regularly requests a *fresh* proof, which repeats the random nonce of its request. A program that
-//! has *borrowed* a seat for offline use has a *saved* proof instead, without a nonce. A seat also has *workers*, the
-//! tasks that it may run in parallel.
+//! has borrowed a seat for offline use has a saved proof instead, without a nonce.
 
 mod error;
 mod licenses;

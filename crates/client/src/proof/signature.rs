@@ -1,8 +1,7 @@
 //! Verifies the node's part of a proof: the statement and its signature.
 //!
-//! A vendor's program checks a proof to learn that its seat is licensed. The *statement* in it describes the seat. This
-//! module checks that the attached node certificate has signed the statement, and that the attached CA has issued that
-//! certificate. It does not decide whether to trust the CA: the caller checks that the vendor's licenses name it.
+//! This module checks that the attached node certificate has signed the statement, and that the attached CA has issued
+//! that certificate. It does not decide whether to trust the CA: the caller checks that the vendor's licenses name it.
 
 use std::fmt::Write as _;
 use std::time::Duration;

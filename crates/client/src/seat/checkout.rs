@@ -1,12 +1,12 @@
 //! Checks out a seat. On failure, no seat or queue entry is left behind.
 //!
 //! A checkout has up to three stages. The first request returns a seat, or an entry in the queue. Heartbeats keep that
-//! entry alive until it turns into a seat. A last request *claims* that seat, to replace the entry's lease with a
-//! seat's *full lease*. Until the deadline, the client retries after an outage, after the expiry of its entry, and at a
-//! limit. If the deadline passes while seats are withheld, it asks once more without queueing.
+//! entry alive until it turns into a seat. A last request claims that seat, to replace the entry's lease with a seat's
+//! *full lease*. Until the deadline, the client retries after an outage, after the expiry of its entry, and at a limit.
+//! If the deadline passes while seats are withheld, it asks once more without queueing.
 //!
-//! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. The
-//! *supervisor* is a caller such as `seat run`, which may cancel a checkout and start another for the same job.
+//! A *limit* is a cap such as the seats per user. It has no queue, so the client polls until there is room. A
+//! supervisor such as `seat run` may cancel a checkout and start another for the same job.
 
 use std::time::Duration;
 

@@ -1,11 +1,10 @@
 //! Renews and returns a seat.
 //!
 //! Callers alternate between `wait_until_due` and `renew`, and finish with `release`. A renewal is a heartbeat. If the
-//! seat is for a vendor's licensed program, it also fetches and verifies a *proof*, the signed evidence that the
-//! vendor's licenses cover the seat. The results go into the `Term`, from which callers learn how long work may
-//! continue.
+//! seat is for a vendor's licensed program, it also fetches and verifies a proof. The results go into the `Term`, from
+//! which callers learn how long work may continue.
 //!
-//! Heartbeats use a token that belongs to the seat. If a node rejects it, the client *claims* the seat with the user's
+//! Heartbeats use a token that belongs to the seat. If a node rejects it, the client claims the seat with the user's
 //! own credential, which yields a new token. `End::Released` means that an operator has taken the seat away, whereas
 //! `release` returns it voluntarily.
 

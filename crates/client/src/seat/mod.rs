@@ -1,8 +1,7 @@
 //! Floating seats that renew themselves in the background.
 //!
 //! `Client::take_seat` checks out a seat, and spawns a task that sends its heartbeats. The caller works until it is
-//! done or the seat is *lost*. A seat may include *workers*, the tasks that the program may run in parallel. A vendor's
-//! program can also demand a *proof* with each renewal, the signed evidence that the vendor's licenses cover the seat.
+//! done or the seat is *lost*. A vendor's program can also demand a [proof](crate::proof) with each renewal.
 
 mod checkout;
 mod keep;

@@ -1,9 +1,8 @@
-//! Seats for `seat run`, the *supervisor* that runs a job as a child process.
+//! Seats for `seat run`, the supervisor that runs a job as a child process.
 //!
-//! A background task renews the seat until a node says that it has ended. After each attempt, it publishes the *term*,
-//! which says when the seat was last renewed and whether it has ended. Unlike `Client::take_seat`, it never gives up or
-//! replaces the seat: the supervisor decides what happens to the job. This module is not part of the crate's stable
-//! API.
+//! A background task renews the seat until a node says that it has ended. After each attempt, it publishes the seat's
+//! `Term`. Unlike `Client::take_seat`, it never gives up or replaces the seat: the supervisor decides what happens to
+//! the job. This module is not part of the crate's stable API.
 
 use std::future::pending;
 use std::sync::Arc;

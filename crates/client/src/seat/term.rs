@@ -2,7 +2,7 @@
 //!
 //! A *term* begins whenever a successful renewal was sent. Work may continue for the length of the lease plus a grace
 //! period, minus a safety margin. For example, a lease of 300 s with 60 s of grace allows 359 s. For a vendor's
-//! licensed program, the last *proof* (signed evidence that the seat is licensed) sets that time instead.
+//! licensed program, the last proof sets that time instead.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

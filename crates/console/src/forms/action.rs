@@ -1,7 +1,7 @@
 //! Console actions. An action is a form that results in one API request.
 //!
-//! Its *subject* is the object that it creates or changes, such as a pool. This module turns the submitted fields into
-//! the request. `actions.rs` lists all actions, and `draft.rs` takes a form through its steps.
+//! This module turns the submitted fields into the request. `actions.rs` lists all actions, and `draft.rs` takes a form
+//! through its steps.
 
 use hyper::Method;
 use quartermaster_api::Needs;

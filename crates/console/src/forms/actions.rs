@@ -3,9 +3,9 @@
 //! Each entry ends with `action(id, title, button, operation)`, where `operation` is the id of the API operation that
 //! the form calls. An input is declared as `field(name, label, kind, hint)`, with its name in the API.
 //!
-//! The `subject` is the object that the form changes, and supplies the initial values. `effect` is shown above the
-//! form, `confirm` asks for a preview or for the subject's name, and `replays` makes the preview test the change on
-//! recent usage. `body` overrides the request's body, and `then` says what follows a success.
+//! The `subject` supplies the initial values. `effect` is shown above the form, `confirm` asks for a preview or for the
+//! subject's name, and `replays` makes the preview test the change on recent usage. `body` overrides the request's
+//! body, and `then` says what follows a success.
 
 use quartermaster_presentation::fields::name;
 use quartermaster_presentation::settings;

@@ -2,8 +2,8 @@
 //!
 //! The server keeps nothing between the steps of a form. Hidden inputs carry its state:
 //!
-//! 1. [`Draft::open`] fills the fields from the *subject*, which is the object that the form changes. The form also
-//!    carries these initial values and the subject's version.
+//! 1. [`Draft::open`] fills the fields from the subject. The form also carries these initial values and the subject's
+//!    version.
 //! 2. If the action needs a preview, the first submission only shows a dry run. The form now carries a fingerprint of
 //!    the previewed request.
 //! 3. [`Draft::send`] performs the action if the request still has that fingerprint.

@@ -1,8 +1,8 @@
 //! Converts the two ways of granting access through OpenID Connect between JSON and editable lines of text.
 //!
-//! A *trust rule*, such as `gitlab: project_id=42 ref=main`, lets a job sign in if its ID token comes from that
-//! provider and has those claims. A *group link*, such as `corp: License Admins`, admits the people in a group of that
-//! provider. A word that contains a separator is written as a JSON string.
+//! A trust rule is written as its provider and claims, such as `gitlab: project_id=42 ref=main`. A group link is
+//! written as its provider and group, such as `corp: License Admins`. A word that contains a separator is written as a
+//! JSON string.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
 //! The forms under `/ui/do/`: opening, previewing, confirming and submitting. `actions.rs` lists all of them.
+//!
+//! A form's *subject* is the object that it creates or changes, such as a pool.
 
 mod action;
 mod actions;

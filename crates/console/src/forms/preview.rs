@@ -1,8 +1,6 @@
 //! Shows what a form would change, before the user confirms it.
 //!
-//! The form's request is sent as a *dry run*, which the API decides without applying it. For licenses and pools, the
-//! API can add a *replay*, which says which recent days would have been over quota if the change had already been in
-//! effect.
+//! The form's request is sent as a dry run. For licenses and pools, the API can add a replay of recent days.
 
 use std::cmp::Reverse;
 

@@ -1,7 +1,7 @@
 //! Slave lists in forms. Each line is `label / GUID`, or just one of the two; a GUID never contains a slash.
 //!
 //! The API identifies a slave by its GUID, but people know it by its label, so forms show both and accept either. A
-//! line can also be a *pattern* such as `web-*`, which matches all GUIDs that start that way.
+//! line can also be a pattern such as `web-*`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

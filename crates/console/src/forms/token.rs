@@ -1,7 +1,7 @@
 //! The form for a new token. The token is restricted unless the user enters their password.
 //!
 //! A restricted token cannot create other credentials, so an unattended browser is not enough to gain permanent access.
-//! People who sign in through an OpenID Connect *provider* have no password, and cannot lift the restriction. A cluster
+//! People who sign in through an OpenID Connect provider have no password, and cannot lift the restriction. A cluster
 //! has restricted tokens once it has been upgraded to rules version 8.
 
 use bytes::Bytes;

@@ -1,7 +1,6 @@
 //! The list of items that need attention, shown on the Today screen and in the header of every page.
 //!
-//! The API reports each problem, such as an expiring license, as an *item*, which may suggest a *remedy*. A `Digest`
-//! shortens the list: it groups related items into rows, and counts those that it leaves out.
+//! A `Digest` shortens the list: it groups related items into rows, and counts those that it leaves out.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::health::{self, Digest, Row};

@@ -1,7 +1,6 @@
 //! The Cluster screen: whether the cluster accepts writes, the state of each node, and how to recover from failures.
 //!
-//! A visit is *stale* if no leader has confirmed this node's state, which the screen treats as a lost majority. It is
-//! *historical* if the user is looking at an earlier time. *Voters* count toward the majority, and *learners* do not.
+//! The screen treats a stale visit as a lost majority.
 
 use quartermaster_presentation::health;
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Topic};

@@ -1,8 +1,6 @@
 //! The features of FlexNet, RLM and similar sources, and who holds them.
 //!
-//! A *source* is another license server that an agent polls, and a *feature* is a product for which it issues seats.
-//! The pages show the last poll, or *reading*, which has a *meter* with the usage of each feature. *Binding* a seat
-//! type to a feature lets jobs queue for its seats in this cluster.
+//! The pages show the last reading, which has a meter with the usage of each feature.
 
 use quartermaster_types::api::{self as api, Holding, Source, SourceFeature, SourceHolder};
 

@@ -1,7 +1,6 @@
 //! The Journal screen and the page of a single record, with its explanation.
 //!
-//! A *record* is one write, with the *events* (changes of state) that it caused or the reason for its refusal. Its
-//! *explanation* shows the rule and the figures that decided it.
+//! A record's *explanation* shows the rule and the figures that decided it.
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! The Licenses screen and the page of a single license, with license groups and issuer keys.
 //!
-//! A license consists of *terms*, each of which grants something, such as volume or seats. A *group* is a set of
-//! stacks, and only the volume of the active group counts. A license *lapses* if it expires without a renewal.
+//! A license *lapses* if it expires without a renewal.
 
 use std::collections::BTreeMap;
 

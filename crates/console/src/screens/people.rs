@@ -1,8 +1,7 @@
 //! The People screen and the page of a single user: users, groups, roles and tokens.
 //!
-//! Besides passwords, there are two ways to sign in, both through an OpenID Connect *provider*. A *person* is a user
-//! whose account belongs to an identity at the provider. A job signs in with an ID token that matches one of a user's
-//! *trust rules*.
+//! Besides passwords, there are two ways to sign in, both through an OpenID Connect provider: as a person, or as a job
+//! that matches one of a user's trust rules.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::vendors;

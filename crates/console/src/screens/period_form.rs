@@ -1,6 +1,6 @@
 //! The parts that the Statement and Renewals screens share: the choice of a period, and the notes on its coverage.
 //!
-//! The *coverage* says for how much of the period the cluster has data. There is one for volume and one for seats.
+//! There is one `PeriodCoverage` for volume and one for seats.
 
 use quartermaster_api::response::Response;
 use quartermaster_types::api::{Date, PeriodCoverage};

@@ -1,8 +1,6 @@
 //! The Pools screen and the pages of a single pool or slave.
 //!
-//! Too many warnings within a stack's *window* of days put a slave in *violation*. A pool with a log budget has a
-//! *gate*, which closes to stop its logs when the budget is spent. A pool lists its slaves by id, or by a *pattern*
-//! such as `web-*`. A `fixed` pool cannot be edited or deleted.
+//! A `fixed` pool cannot be edited or deleted.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;

@@ -1,9 +1,6 @@
 //! The Renewals screen: the licenses that expire soon, and how many seats and how much volume were needed.
 //!
-//! The API computes all figures. A *loss* is an entitlement that shrinks when a license expires, and a *verdict* says
-//! whether an amount would have been enough in the period. A *contract* groups the licenses of a *source* (another,
-//! monitored license server) that expire together. A *true denial* is a request that went without a seat for lack of
-//! capacity.
+//! The API computes all figures.
 
 use std::collections::BTreeMap;
 

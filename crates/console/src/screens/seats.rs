@@ -1,14 +1,4 @@
 //! The Seats screen and the page of a seat type: holders, queue, history and limits.
-//!
-//! A seat type may be *bound* to a feature of another license server. Its seats can then also be in use *outside*, by
-//! programs that did not go through this cluster's queue.
-//!
-//! An agent polls that server, the *source*, and each result is a *reading*. After the server has refused a job, the
-//! seats that seemed free are *withheld* until the next reading.
-//!
-//! *Workers* are the tasks that a seat may run in parallel. Limits for users and groups count *tokens*, which are
-//! licensed seats or, for a bound type, the other server's seats. A *true denial* is a request that went without a seat
-//! for lack of capacity.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::name;

@@ -1,7 +1,6 @@
 //! The Settings screen, which shows the cluster-wide settings.
 //!
-//! It also lists the *policies* that matter to this cluster. A policy selects how a vendor's API behaves where the
-//! vendor's product differs from its documentation.
+//! It also lists the policies that matter to this cluster.
 
 use quartermaster_api::native::default_settings;
 use quartermaster_core::domain::cluster::policy::Policy;

@@ -1,8 +1,6 @@
 //! The Sources screen: the licenses of other license servers, with their usage and expiry.
 //!
-//! A *source* is such a server, and a *reading* is the result of an agent polling it. A *meter* is a quantity that it
-//! measures, and its *verdict* is what it says about its own compliance. Servers such as FlexNet issue seats for many
-//! *features*, whose licenses are grouped by expiry date into *contracts*.
+//! Servers such as FlexNet have many features, whose licenses are shown by contract.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
 //! The Statement screen: who used how much in a period, and what each of them pays.
 //!
-//! The API computes all figures, with shares in parts per million (`ppm`). Volume is split by pool or by the *index*
-//! that the data was written to. Seats are split by the time for which they, or their *workers* (parallel tasks), were
-//! held. The *coverage* says which days have data, and an *adjustment* is a later correction of a day's usage.
+//! The API computes all figures, with shares in parts per million (`ppm`). Volume is split by pool or by index. Seats
+//! are split by the time for which they, or their workers, were held.
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_types::api::{

@@ -1,8 +1,7 @@
 //! The Usage screen, and the volume charts that other pages embed.
 //!
-//! Usage is split by a *dimension* (`by`), such as the pool or the host. For each day, the API returns a row for each
-//! *name* in that dimension, such as the host `web-1`. A day is *adjusted* if its usage was corrected afterwards. Not
-//! every dimension reflects such corrections, and a note then lists the *unadjusted* days.
+//! `by` selects how usage is grouped, for example by pool or by host. For each day, the API returns a row for each
+//! name, such as the host `web-1`. Not every grouping reflects adjustments, and a note then lists the unadjusted days.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,8 +1,8 @@
 //! The limits that depend on the rules version. Each subject defines and explains its current limits, and this file has
 //! their earlier values.
 //!
-//! The *rules version* selects the logic with which all nodes decide writes. An old log entry must always get the same
-//! outcome, so a limit that was changed keeps its old value until the cluster has adopted the newer version.
+//! An old log entry must always get the same outcome, so a limit that was changed keeps its old value until the cluster
+//! has adopted the newer version.
 
 use super::engine::deduplication;
 use super::rules::Rules;

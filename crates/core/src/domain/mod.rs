@@ -2,14 +2,32 @@
 //! The [`engine`] calls them, [`command`] describes what can be requested, and [`stored`] has the layouts on disk. The
 //! other directories each hold one subject.
 //!
-//! An *intent* is a command together with its sender, as stored in the Raft log. A *stamp* is the time that the leader
-//! has put on its log entry. The outcome of each intent becomes a *record* in the journal.
+//! An *intent* is a command together with a unique id and its sender, the *actor*. An entry of the Raft log is a
+//! *batch* of intents, and its *stamp* is the time that the leader has put on it. The outcome of each intent becomes a
+//! *record* in the journal. A *refusal* is the decision not to carry out a command.
 //!
 //! The rules are deterministic: no clock, randomness, I/O, async, floats, hash-map order or vendor terms. The same log
 //! gives the same state on every node, even when it is replayed years later.
 //!
+//! The *rules version* (`state.rules`) selects the logic with which all nodes decide writes. An upgrade raises it only
+//! once all members support the new version, so it may be older than the latest that this build knows.
+//!
 //! By convention, a function named after a command, such as `pool::create`, decides that command. Its past-tense
 //! counterpart, `pool::created`, applies the resulting event. Usage reports are counted in `usage`.
+//!
+//! Each module defines the terms of its subject, which the other modules and crates use without explanation:
+//!
+//! - [`account`]: logins, tokens and rights, and in [`account::oidc`], providers, people and trust rules;
+//! - [`accounting`]: statements, adjustments and notices;
+//! - [`engine`]: audit and bulk records, their hash chains, and idempotency keys;
+//! - [`gate`]: gates, counters and check-ins;
+//! - [`license`]: terms, series, groups, sites and violations;
+//! - [`pool`]: patterns and orphans;
+//! - [`seat`]: workers, bound types, principals and the tokens of limits, and in [`seat::cover`], seat proofs;
+//! - [`slave`]: GUIDs, epochs and the parts of a usage report;
+//! - [`source`]: sources, meters, features, readings and verdicts;
+//! - [`stored`]: checkpoints of the state;
+//! - [`usage`]: closed and final days, and late usage.
 
 // Adding an enum variant must cause a compile error everywhere that it needs to be handled.
 #![warn(clippy::wildcard_enum_match_arm)]

@@ -117,7 +117,7 @@ predicates! {
     }
     RULES_8 {
         /// If a seat type's licenses are restricted to sites, each session is assigned to specific licenses (its
-        /// *cover*), which its signed proof lists.
+        /// cover), which its signed proof lists.
         has_covers,
         /// A borrow ends at the first license expiry that leaves too few seats or workers for it.
         checks_borrows_at_each_expiry,

@@ -46,9 +46,7 @@ pub const RULES_12: u32 = 12;
 /// The latest rules that this build supports.
 pub const NEWEST_RULES: u32 = RULES_12;
 
-/// The latest hashes of the journal's two hash chains, and the position that they reach. The *audit* chain has the
-/// records that are kept forever, and the *bulk* chain has frequent ones, such as usage reports, that are deleted
-/// later.
+/// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Heads {
     /// The last record's position; 0 before the first.

@@ -2,9 +2,6 @@
 //!
 //! Nothing here reads a clock or deals with time zones. Instead, the leader stamps every batch with the current time
 //! and the boundaries of the surrounding license days.
-//!
-//! A *batch* is an entry of the Raft log. A day is *closed* once it has ended, but accepts *late* usage reports for a
-//! few more days.
 
 use std::fmt;
 

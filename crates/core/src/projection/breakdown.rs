@@ -1,12 +1,10 @@
 //! A day's usage by pool, stack, slave or dimension, and comparisons between days.
 //!
 //! The figures come from two places. Days within the retention period are *retained* with all their details. Older days
-//! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks also include *adjustments*, which
-//! correct a day's usage after it was reported.
+//! are *archived*, and can only be grouped by pool, stack or index. Pools and stacks also include adjustments.
 //!
-//! A *dimension* is a field by which slaves itemize their usage: sourcetype (the kind of data), host, source or index.
-//! Only a limited number of names is kept for a day, and the rest share one row, [`OTHER`]. A pool's `uid` is a number
-//! that is never reused, so one pool name has several if the pool was deleted and created again.
+//! In each dimension, only a limited number of names is kept for a day, and the rest share one row, [`OTHER`]. A pool's
+//! `uid` is a number that is never reused, so one pool name has several if the pool was deleted and created again.
 //!
 //! Callers first get a day's [`Breakdown::totals`], and then pass them to [`Breakdown::rows`].
 

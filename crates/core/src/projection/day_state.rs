@@ -1,8 +1,7 @@
 //! Decides how far the figures of a license day can be relied on.
 //!
-//! A day is *unknown* if some or all of its data is missing, for example because a restore or a long outage lost it.
-//! Otherwise it is *provisional* while its figures can still grow, and then *final*. Most figures are final at
-//! midnight, but volume stays provisional for three more days, in which slaves may still report it.
+//! For example, a day is unknown if a restore or a long outage lost its data. Most figures are final at midnight, but
+//! volume stays provisional for three more days, in which slaves may still report it.
 
 use quartermaster_types::api::DayState;
 

@@ -3,9 +3,6 @@
 //! [`PastDemand`] gathers the daily volume of each stack and the daily use of each seat type, from which the `verdict`
 //! module decides whether an amount would have been enough. Use alone understates demand, so the cluster also stores a
 //! `DayDemand` for each day, with facts such as reserved seats and denied users. [`Records`] holds those.
-//!
-//! An *adjustment* is a later correction of a day's reported volume. The *active group* is the set of stacks that are
-//! in use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

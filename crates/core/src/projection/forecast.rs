@@ -3,8 +3,8 @@
 //!
 //! A quota runs out when the rate of the current and the previous hour would use up the rest of it before midnight. For
 //! example, with 70 of 100 GB used at 10 GB an hour, it runs out in three hours. A pool runs out of warnings when it
-//! gets as many as its stack allows within a window of days, which is called a *violation*. Seats run out when their
-//! weekly peak grows to the licensed number, and a license when it expires without a replacement.
+//! gets enough of them to be in violation. Seats run out when their weekly peak grows to the licensed number, and a
+//! license when it expires without a replacement.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,5 +1,4 @@
-//! Views of license groups. A license group is a set of stacks. Every cluster has the same groups, and only the stacks
-//! of the one *active* group are used.
+//! Views of license groups. Every cluster has the same groups.
 
 use crate::domain::license::stack::{GROUPS, find_group};
 use crate::domain::name::Name;

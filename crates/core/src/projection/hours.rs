@@ -4,7 +4,7 @@
 //! For example, if the day's counter stood at 40 GB before the first record after 10:00, and at 55 GB before the first
 //! record after 11:00, the hour from 10:00 had 15 GB.
 //!
-//! A record is one entry of the journal. There is no timer: the first record of a new hour or day triggers the sample.
+//! There is no timer: the first journal record of a new hour or day triggers the sample.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,9 +2,9 @@
 //! name the same ones.
 //!
 //! There are two causes. A *loss* is known from a [notice], in which an agent says that it could not count an input on
-//! certain days. Such a day is listed until it is *settled*, which means that an operator has corrected the usage of the
-//! slave's pool for that day. *Silence* only means that data may be missing, because a slave or its agent may have been
-//! switched off on purpose. It is no longer listed once they report again.
+//! certain days. Such a day is listed until an operator settles it for the slave's pool. *Silence* only means that data
+//! may be missing, because a slave or its agent may have been switched off on purpose. It is no longer listed once they
+//! report again.
 //!
 //! Every list has the losses first, and then the newest silence, so that retired hosts cannot displace a fault.
 

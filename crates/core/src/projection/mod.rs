@@ -1,5 +1,14 @@
 //! Read-only views, implemented as pure functions of a frozen state. They never change the state, and store nothing
 //! except the usage history, which is built from records.
+//!
+//! A day is *observed* if the cluster has all of its data, and *unknown* if some or all of it is missing. An observed
+//! day is *provisional* while its figures can still grow.
+//!
+//! A *replay* shows how past usage would have fared after a change, and a *forecast* extends current trends into the
+//! future. For renewals, a *verdict* says whether an amount would have been enough for the demand of a past period. It
+//! is unrelated to the verdict of a source. The module `expiry` explains losses, and `source_sharing` contracts.
+//!
+//! [`crate::domain`] says where the other terms are defined.
 
 pub mod about;
 pub mod allowance;

@@ -4,10 +4,9 @@
 //! Small entries are dropped to limit memory use. Their combined usage can still be computed by subtracting the
 //! remaining entries from the pool's total.
 //!
-//! A sourcetype is a kind of data, such as `nginx`, and a *name* here is a sourcetype or a slave's id. The current day
-//! is *open*, and sums up sourcetypes as reports arrive. At midnight it is *closed*: the largest sourcetypes are kept,
-//! and the largest slaves are copied from their own counters. *Late* reports can add to a closed day for three more
-//! days.
+//! A *name* here is a sourcetype or a slave's id. The open day sums up sourcetypes as reports arrive. When it is
+//! closed, the largest sourcetypes are kept, and the largest slaves are copied from their own counters. Late reports
+//! can add to a closed day for three more days.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,7 +1,4 @@
 //! Views of pools: their quotas, their usage, and the slaves that use them.
-//!
-//! A pool is *in violation* if it was over its quota on too many days within its stack's *window*, by default 5 of the
-//! last 30. The *active group* is the set of stacks that are in use, and a GUID is a slave's id.
 
 use std::cmp::Reverse;
 use std::ops::Bound;

@@ -1,8 +1,4 @@
 //! Views of seat types, sessions and queues. All data in one response comes from one state.
-//!
-//! Most types get their seats from licenses. A session then holds one seat, and possibly some *workers*, which are
-//! tasks that it may run in parallel. A *bound* type instead queues jobs for the seats of another license server, which
-//! an agent reads periodically. There, a session's `workers` is the number of that server's seats that it needs.
 
 use super::statement::Period;
 use crate::domain::license::entitlement::Entitlement;

@@ -1,13 +1,7 @@
 //! Finds slaves by pool, status and name.
 //!
-//! A slave is an instance that reports usage, and its id is called a GUID. A pool lists its members by GUID or by a
-//! pattern such as `web-*`. A catch-all pool (`members.all`) takes the slaves that no other pool of its stack lists.
-//!
 //! A search may visit all slaves, so it avoids lookups per slave. It walks them in GUID order, which lets it step
 //! through other sorted maps alongside, and it computes warnings once for all slaves with the same history of pools.
-//!
-//! A slave is *silent* if it has stopped reporting, an *orphan* if no pool of a stack in use takes it, and *violating*
-//! if it has too many warnings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

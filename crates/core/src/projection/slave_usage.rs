@@ -1,8 +1,7 @@
 //! Per-slave usage for closed days. A slave stores only its most recent day's usage, so that value is copied here when
 //! the day closes. The state machine never reads the copy.
 //!
-//! A day *closes* at midnight, but accepts *late* reports for three more days. A day is either kept with all of its
-//! bytes or not at all, because a partial list would look complete.
+//! A day is either kept with all of its bytes or not at all, because a partial list would look complete.
 
 use std::cmp::Reverse;
 

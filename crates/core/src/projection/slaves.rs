@@ -1,9 +1,8 @@
 //! Slaves: their usage, pools, warnings and features.
 //!
-//! A slave's id is called a GUID. It can have a pool in every stack, but its usage only counts in the *active group*,
-//! the set of stacks that are in use. Its *features* are the product functions that its licenses enable. Searching is
-//! turned off while it is *in violation*, which means that it has too many warnings. The *license master* is the
-//! cluster itself, which one vendor's API lists as a slave.
+//! A slave can have a pool in every stack, but its usage only counts in the active group. Its *features* are the
+//! product functions that its licenses enable. Searching is turned off while it is in violation. The *license master*
+//! is the cluster itself, which one vendor's API lists as a slave.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

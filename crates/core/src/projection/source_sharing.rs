@@ -1,13 +1,11 @@
 //! Licenses that several sources share, so that their combined usage counts against one limit.
 //!
-//! A source is another vendor's license server that an agent reads, and a meter is one of the quantities that it
-//! limits. If one license is installed on several servers, each of them reports a *copy* of it. For example, two
-//! servers that use 6 and 7 nodes of the same license for 10 each appear to be within the limit, but together they
-//! exceed it.
+//! If one license is installed on several servers, each of them reports a *copy* of it. For example, two servers that
+//! use 6 and 7 nodes of the same license for 10 each appear to be within the limit, but together they exceed it.
 //!
-//! Some sources instead have a license for each of thousands of *features* (licensed programs). Those that expire on
-//! the same date are taken to be one *contract*. Copies and contracts are both marked in the list of expiries, so that
-//! one expiry causes only one alert.
+//! Some sources instead have a license for each of thousands of features. Those that expire on the same date are taken
+//! to be one *contract*. Copies and contracts are both marked in the list of expiries, so that one expiry causes only
+//! one alert.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,6 @@
 //! The status of sources: whether agents are polling them, which values are up to date, and when their licenses expire.
 //!
-//! A source is another vendor's license server that an agent reads. A meter is one of its measured quantities, such as
-//! the volume of a stack or the seats of a feature. Each license adds to the limit of one meter.
-//!
-//! A *reading* is the result of one poll. It includes the source's *verdict*, which is what the server says about
-//! itself: whether it is unlicensed, or in violation of its license.
+//! Each license of a source adds to the limit of one meter.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,7 @@
 //! Sums up who used how much in a period of license days, for statements that split a cost.
 //!
-//! Volume is summed by pool or by index (the destination that a usage report names). It is given both as reported and
-//! with *adjustments*, which are later corrections. *Seat time* is the number of seats multiplied by how long they were
-//! held, and is summed by user and by user group. *Worker time* is the same for a session's parallel tasks.
-//!
-//! A day is *observed* if the cluster has all of its data. A seat type is *bound* if its seats belong to another
-//! license server.
+//! Volume is summed by pool or by index. It is given both as reported and with adjustments. Seat time and worker time
+//! are summed by user and by user group.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,8 +1,7 @@
-//! Rebuilds a past state by replaying the journal's *audit records*, such as edits, logins and checkouts. These are
-//! kept forever, so this works for any day in the past.
+//! Rebuilds a past state by replaying the journal's audit records. These are kept forever, so this works for any day in
+//! the past.
 //!
-//! The journal's other records are *bulk records*, such as usage reports and lease renewals. They are deleted after a
-//! while, so whatever depends on them is left out here.
+//! Bulk records are deleted after a while, so whatever depends on them is left out here.
 
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;

@@ -4,9 +4,8 @@
 //! Updating the history's persistent maps for every row of every report would be slow. The rows of the records that are
 //! applied together are therefore collected in [`Sums`] first, which is then added to the history.
 //!
-//! A usage report consists of *rows*, each with a number of bytes and a *name* in each of the four dimensions, such as
-//! the sourcetype (kind of data) `nginx`. A journal record stores each name once, in a dictionary, and its rows refer
-//! to the name by number. The current day is *open*. Earlier days are *closed*, but late reports can still add to them.
+//! A journal record stores each name of a dimension once, in a dictionary, and its rows refer to the name by number.
+//! Late reports can still add to closed days.
 //!
 //! For each record, a node calls [`UsageHistory::fold_record`] and then [`UsageHistory::read_counters`]. After the last
 //! record of a batch, it calls [`UsageHistory::add`].

@@ -4,11 +4,10 @@
 //! *enough* only if every day was observed, and nothing suggests that demand was held back.
 //!
 //! Anything that does suggest it is called a *doubt*, and turns "enough" into "unknown". Examples are a job that had to
-//! wait, or a closed *gate*, with which agents stop the logs of a pool that has spent its budget. With a peak of 80 GB,
-//! a quota of 70 GB is short. One of 100 GB is enough, unless there is a doubt or a day lacks data.
+//! wait, or a closed gate. With a peak of 80 GB, a quota of 70 GB is short. One of 100 GB is enough, unless there is a
+//! doubt or a day lacks data.
 //!
-//! Three kinds of amounts are judged: a stack's quota, a type's seats and workers (parallel tasks), and the limit of a
-//! *meter*, which is a quantity measured by another license server (a *source*).
+//! Three kinds of amounts are judged: a stack's quota, a type's seats and workers, and the limit of a source's meter.
 
 use std::cmp::Reverse;
 

@@ -1,8 +1,8 @@
 //! Parses the claims of a license field by field, so that errors can name the field. Unknown claims are rejected, so
 //! that a misspelled limit never results in an unlimited license.
 //!
-//! A *claim* is a field of a license, such as `quota` or `expires`. An issuer writes them in a [`ClaimsFile`], and
-//! every method of [`Fields`] that returns an `Option` returns `None` for a claim that is absent.
+//! An issuer writes the claims in a [`ClaimsFile`], and every method of [`Fields`] that returns an `Option` returns
+//! `None` for a claim that is absent.
 
 use quartermaster_types::{quantity, text};
 use serde_json::{Map, Value};

@@ -1,7 +1,7 @@
 //! The fields of an Elasticsearch license. They are parsed and validated the same way as in Elasticsearch, and written
 //! in a canonical form for signing.
 //!
-//! "The product" is Elasticsearch. Fields come either from a signed document, or from the *claims* that an issuer wants
+//! "The product" is Elasticsearch. Fields come either from a signed document, or from the claims that an issuer wants
 //! to sign, which are checked more strictly. The format has several versions, and later ones sign more fields.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime};

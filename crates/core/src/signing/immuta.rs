@@ -1,7 +1,6 @@
 //! Immuta license keys, which grant account seats and features and can carry notices. Claim names match Immuta's.
 //!
-//! A claim is a field of the license. A seat here is the right to one user account, and *soft* seats are extra accounts
-//! that are tolerated. This module converts the claims, and `compact` encodes and signs them.
+//! This module converts the claims, and `compact` encodes and signs them.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,5 @@
-//! License documents, which the issuer signs offline and nodes parse and verify.
+//! License documents, which the issuer signs offline and nodes parse and verify. A *claim* is a field of a license,
+//! such as `quota` or `expires`.
 //!
 //! The claims of a document are used only after the signature over exactly those bytes has been verified with a key
 //! that the operator trusts. The signature algorithm comes from the trusted key, never from the document.

@@ -12,9 +12,8 @@
 //! The payload is a JSON object of claims. The Ed25519 signature covers the payload's bytes exactly as received. Only
 //! those bytes are parsed, and only after they have been verified.
 //!
-//! A *claim* is a field of the license. Parsing turns the claims into *terms*, which are what the license grants or
-//! restricts: a daily volume (`Meter`), seats or features. Licenses with the same `id` claim form a *series*, in which
-//! the `issue` claim numbers the revisions, and a later revision replaces the earlier ones.
+//! Parsing turns the claims into terms: a daily volume (`Meter`), seats or features. The `id` claim names the license's
+//! series, and the `issue` claim numbers its revisions.
 
 use std::sync::Arc;
 

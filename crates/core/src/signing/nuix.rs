@@ -1,8 +1,7 @@
 //! Nuix licenses, which grant seats of one type along with workers and usage limits. The claims use the product's own
 //! names. `expiry` is either milliseconds since 1970, as in the product's API, or an RFC 3339 timestamp.
 //!
-//! A claim is a field of the license. Workers are the tasks that sessions may run in parallel, and a legal hold is a
-//! kind of job with a limit of its own. This module converts the claims, and `compact` encodes and signs them.
+//! This module converts the claims, and `compact` encodes and signs them.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! Parses and writes the claims (license fields) with which a vendor restricts the use of its own program.
+//! Parses and writes the claims with which a vendor restricts the use of its own program.
 //!
 //! `sites` lists the clusters that may install the license, each by the hash of its CA's public key. The other claims
 //! require it. `releases_until` is the latest release date that the license covers, `grace` is how long the program may

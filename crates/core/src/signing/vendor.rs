@@ -2,7 +2,7 @@
 //! show their terms and tell the user what to do.
 //!
 //! Our own licenses imitate the vendors' formats, so the two are told apart by their signatures. An operator can also
-//! convert a vendor's license to *claims*, the input of `license sign`, and sign the same terms with their own key.
+//! convert a vendor's license to claims, the input of `license sign`, and sign the same terms with their own key.
 
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};

@@ -1,8 +1,6 @@
 //! Recomputes the audit chain from the bytes of its records.
 //!
-//! *Audit records* are the journal records that are kept forever, such as edits and logins. Each is hashed together
-//! with the previous hash, so the latest hash, the *head* of the chain, changes if any of them is altered. The exact
-//! formula depends on the *rules version*, the version of the cluster's logic, which an upgrade raises.
+//! The head of the chain changes if any of them is altered. The exact formula depends on the rules version.
 
 use quartermaster_core::codec::sha256::Hash;
 use quartermaster_core::domain::command::Class;

@@ -1,5 +1,9 @@
-//! Evidence for auditors: signed journal positions and true-up reports. A node signs them, and anyone with the cluster's
-//! CA certificate can verify them.
+//! Evidence for auditors: signed journal positions and true-up reports. A node signs them, and anyone with the
+//! cluster's CA certificate can verify them.
+//!
+//! A *signed position* is a node's signed statement of the journal's length and hashes. Anyone who keeps it can later
+//! detect whether the records up to that point were rewritten. A *true-up report* is a signed summary of a period's
+//! licenses and usage, which a customer gives to a vendor.
 
 mod chain;
 mod note;

@@ -1,9 +1,7 @@
-//! Signed positions. A node signs the current head of the journal, and anyone who keeps the signature can later detect
-//! whether the records up to that point were rewritten.
+//! Signed positions of the journal.
 //!
-//! A position has two hashes. The head of the *audit chain* covers the records that are kept forever, such as edits and
-//! logins. The *digest* also covers usage records, which are deleted after a while. The text is a `Note`: lines of
-//! names and values, followed by the node's signature and certificate.
+//! A position has two hashes: the head of the audit chain, and the digest, which also covers the bulk records. The text
+//! is a `Note`: lines of names and values, followed by the node's signature and certificate.
 
 use chrono::{DateTime, Utc};
 use quartermaster_core::codec::sha256::Hash;

@@ -1,9 +1,7 @@
 //! Attention items about a cluster's nodes and backups, each with a next step.
 //!
-//! An *attention item* is a problem as `status` and the console list it. All items here are derived from the status
-//! response of one node, the *responding node*. A *voter* is a member that counts toward the majority, and a *learner*
-//! is one that does not. A node is *rejected* if it has a valid certificate, but cannot be the member that it claims to
-//! be.
+//! All items here are derived from the status response of one node, the *responding node*. A node is *rejected* if it
+//! has a valid certificate, but cannot be the member that it claims to be.
 
 use quartermaster_types::api::{AttentionItem, Cluster, Member, MemberRole, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration::{self, DAY_MS};

@@ -1,6 +1,4 @@
 //! Judges whether the nodes' certificates still allow new connections, and builds the attention items about them.
-//!
-//! A *site* identifies a certificate authority (CA). It is the hash of the CA's public key.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
 //! Builds the warnings about a node's disk that `status` and the console show. Each has a next step and a suggested
 //! command.
 //!
-//! The journal has *usage records*, such as reports and heartbeats, and *audit records*, such as edits. Usage records
-//! are deleted after the *retention period*, or earlier if the journal reaches its size limit or the disk fills up.
-//! Audit records are kept forever.
+//! Usage records are deleted after the *retention period*, or earlier if the journal reaches its size limit or the disk
+//! fills up.
 
 use quartermaster_types::api::{AttentionItem, Member, Remedy, Severity, Timestamp, Topic};
 use quartermaster_types::duration::DAY_MS;

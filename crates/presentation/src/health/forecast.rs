@@ -1,8 +1,8 @@
 //! Selects the part of the forecast that belongs in an overview.
 //!
-//! An overview shows two lists: the *attention items*, which are current problems, and the forecast of what will run
-//! out. Something that runs out soon can be in both, and is then dropped from the forecast. An attention item either
-//! names one object, or has no name and summarizes several of its kind.
+//! An overview shows two lists: the attention items, and the forecast of what will run out. Something that runs out
+//! soon can be in both, and is then dropped from the forecast. An attention item either names one object, or has no
+//! name and summarizes several of its kind.
 
 use quartermaster_core::projection::messages::EXPIRY_DAYS;
 use quartermaster_types::api::{AttentionItem, ForecastItem, ForecastKind, Timestamp};

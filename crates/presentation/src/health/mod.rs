@@ -1,8 +1,7 @@
 //! Derives a cluster's health from its status response. The API, the `status` command and the console share this code.
 //!
-//! A *voter* is a member that counts toward the majority, and a *learner* is one that does not. *Cluster time* is the
-//! time that all nodes agree on, which can differ from their own clocks. An *attention item* is a problem with a
-//! recommended next step.
+//! An *attention item* is a problem as `status` and the console list it, with a recommended next step. It may have a
+//! *remedy*, which is the action that the console offers.
 
 mod attention;
 mod certificates;

@@ -1,8 +1,8 @@
 //! Ranks attention items by how soon and how much they hurt, and selects those that an overview shows.
 //!
-//! An *attention item* is a problem as `status` and the console list it. Items are sorted by `Urgency`, and then by
-//! deadline. The overview (`Digest`) puts the items about one object, such as a pool, into one row. It stops at
-//! `MAX_ROWS` rows, but always has room for errors and for warnings that are due soon.
+//! Items are sorted by `Urgency`, and then by deadline. The overview (`Digest`) puts the items about one object, such
+//! as a pool, into one row. It stops at `MAX_ROWS` rows, but always has room for errors and for warnings that are due
+//! soon.
 
 use quartermaster_core::projection::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};

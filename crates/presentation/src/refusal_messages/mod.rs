@@ -5,8 +5,7 @@
 //! not compile until it has a code and a message. A dialect has its own error format, and overrides the status or the
 //! message where its vendor's product differs.
 //!
-//! A *refusal* is the cluster's decision not to carry out a write, for example because no seat is free. `Refusal` is
-//! its form in the journal, and `Wire` its public form in responses. A *dialect* is one of the vendors' APIs.
+//! `Refusal` is the form of a refusal in the journal, and `Wire` its public form in responses.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

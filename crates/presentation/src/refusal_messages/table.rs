@@ -1,8 +1,8 @@
 //! The table of refusals: status, message, hint and suggested command.
 //!
-//! A refusal is the cluster's decision not to carry out a write. Each entry gives the HTTP status, the message and a
-//! hint for API clients. `.command` adds a command to suggest on the command line, and `.cli` also replaces the hint
-//! there. `docs/reference/glossary.md` defines the terms in the messages.
+//! Each entry gives the HTTP status, the message and a hint for API clients. `.command` adds a command to suggest on
+//! the command line, and `.cli` also replaces the hint there. `docs/reference/glossary.md` defines the terms in the
+//! messages.
 
 use hyper::StatusCode;
 use quartermaster_types::api::Refusal;

@@ -1,7 +1,6 @@
 //! Converts a refusal from its stored form in the journal to its public form: a code, with numbers and names.
 //!
-//! A refusal is the cluster's decision not to carry out a write. Nearly every variant maps to the public one of the
-//! same meaning.
+//! Nearly every variant maps to the public one of the same meaning.
 
 use quartermaster_core::domain::account::oidc::OidcRefusal;
 use quartermaster_core::domain::name::hex;

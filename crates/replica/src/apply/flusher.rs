@@ -1,9 +1,8 @@
 //! The flusher: a thread that writes applied records to the state database many times a second, flushes it every few
 //! seconds, and makes checkpoints and snapshots. After a crash, the log is replayed starting at the last flush.
 //!
-//! New records wait in memory, in the journal's *tail*. A *write* moves them to the database, and a *flush* makes them
-//! durable. A *snapshot* is a copy of the whole database. A *checkpoint* is a file with the state as of one record,
-//! from which later records can be replayed. There are three occasions for one:
+//! A *write* moves the journal's tail to the database, and a *flush* makes it durable. There are three occasions for a
+//! checkpoint:
 //!
 //! - Regular checkpoints limit the replay after a restart.
 //! - Extra checkpoints of a small state speed up as-of queries, which rebuild an earlier state.

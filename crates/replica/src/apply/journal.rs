@@ -1,8 +1,7 @@
 //! The journal: the records in the database, followed by a tail of newer records that are only in memory.
 //!
 //! A record's position in the journal is its `seq`, which differs from the index of the Raft log entry that produced
-//! it. A *row* is a record as the database stores it. A record's *class* is either audit (kept forever) or bulk (for
-//! example, usage reports). Old bulk records are dropped, which leaves gaps between the positions.
+//! it. Old bulk records are dropped, which leaves gaps between the positions.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

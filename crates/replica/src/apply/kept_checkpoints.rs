@@ -1,6 +1,5 @@
-//! Decides which checkpoints to keep. A checkpoint is a file with the state as of one journal position, and any later
-//! state can be rebuilt from it by replaying records. A restart needs the newest one and a fallback. Queries about the
-//! past (as-of queries) need older ones, for as long as the records after them are retained:
+//! Decides which checkpoints to keep. A restart needs the newest one and a fallback. Queries about the past (as-of
+//! queries) need older ones, for as long as the records after them are retained:
 //!
 //! - the first checkpoint of each license day, because history starts there once the earlier days are dropped;
 //! - one each time the journal grows by the size of a checkpoint. These take no more space than the journal, and

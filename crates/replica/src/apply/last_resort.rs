@@ -1,10 +1,9 @@
 //! Frees space on a nearly full disk by dropping the oldest days of usage records early. This only needs the state
 //! database, so a starting node can do it before it opens its log.
 //!
-//! The *reserve* is the free space that a node needs under full load. The *ballast* is a placeholder file whose space
-//! is lent to a deletion, because deleting requires writing first. Some dropped records only free their space in a
-//! *merge*, which rewrites database files. A *checkpoint* is a saved copy of the state, and records can only be dropped
-//! once there is one after them.
+//! The node tries to regain its [reserve](quartermaster_system::space). Deleting requires writing first, so the ballast
+//! lends its space to a deletion. Some dropped records only free their space in a merge. Records can only be dropped
+//! once there is a checkpoint after them.
 //!
 //! The node estimates its free space after dropping 0, 1, 2 or more days, and picks the highest [`Goal`] that any of
 //! these reaches. For example, suppose that it needs 512 MB for its reserve and 32 MB to run:

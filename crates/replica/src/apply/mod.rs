@@ -1,5 +1,8 @@
 //! The apply path: turns committed entries into journal records and a new state, then flushes, expires and verifies
 //! those records.
+//!
+//! New records wait in memory, in the journal's *tail*, until they are written to the database. To *drop* a day is to
+//! delete its bulk records. A day is identified by its *end*, the journal position at which it was closed.
 
 pub(crate) mod backup;
 pub(crate) mod delta;

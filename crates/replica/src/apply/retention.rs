@@ -1,10 +1,8 @@
-//! Drops (deletes) old records from the journal. *Bulk* records, such as usage reports and heartbeats, are dropped in
-//! whole days once they exceed the configured age or size. *Audit* records are kept forever. They include the final
-//! hash of each day's bulk records (its chain head), so a copy of a dropped day can still be verified.
+//! Drops old records from the journal. Bulk records are dropped in whole days once they exceed the configured age or
+//! size. The audit records include the head of each day's bulk chain, so a copy of a dropped day can still be verified.
 //!
-//! A day's *end* is the journal position at which it was closed, and `dropped` is the end of the last dropped day. For
-//! example, if days ended at 100, 250 and 400 and `dropped` is 100, the next drop goes up to 250. It has to wait until
-//! there is a checkpoint (a saved copy of the state) at 250 or later.
+//! `dropped` is the end of the last dropped day. For example, if days ended at 100, 250 and 400 and `dropped` is 100,
+//! the next drop goes up to 250. It has to wait until there is a checkpoint at 250 or later.
 
 use quartermaster_core::domain::cluster::settings::Settings;
 use quartermaster_core::domain::time::Day;

@@ -1,9 +1,8 @@
 //! Keeps the disk from filling up. Warns if the retention settings require more space than the disk has, and as a last
 //! resort drops the oldest days of usage records early. Each node does this independently for its own disk.
 //!
-//! Usage (or bulk) records are dropped a day at a time, whereas audit records are kept forever. The disk is *nearly
-//! full* when it lacks the *reserve*, the free space that a node needs under full load. The *ballast* is a placeholder
-//! file that holds the space which a deletion needs. `last_resort` decides how many days to drop.
+//! The disk is *nearly full* when it lacks the [reserve](quartermaster_system::space). `last_resort` decides how many
+//! days to drop.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Marks the data directory with the rules version that its records need, so that an older binary refuses to open it.
 //!
-//! The rules version is the version of the logic that decides writes, and an upgrade raises it. Applying a record must
-//! not block on the disk, so there are two steps: `require` notes the version in memory, and `store` writes it later.
+//! Applying a record must not block on the disk, so there are two steps: `require` notes the version in memory, and
+//! `store` writes it later.
 
 use std::io;
 use std::sync::Arc;

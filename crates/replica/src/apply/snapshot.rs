@@ -1,8 +1,8 @@
 //! Raft snapshots. A snapshot is a hard-linked copy of the state database, and is installed by swapping directories.
 //!
-//! openraft requests a snapshot before it purges (deletes) old log entries, and sends one to a follower that needs
-//! purged entries. Only the snapshot's log index has to be remembered, so the files are soon removed, and a new
-//! snapshot is taken when a follower needs one.
+//! openraft requests a snapshot before it purges old log entries, and sends one to a follower that needs purged
+//! entries. Only the snapshot's log index has to be remembered, so the files are soon removed, and a new snapshot is
+//! taken when a follower needs one.
 
 use std::io;
 use std::path::{Path, PathBuf};

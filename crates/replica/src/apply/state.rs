@@ -1,9 +1,9 @@
 //! The applied state, which consists of the ledger and its projections. They are updated, checkpointed and loaded
 //! together.
 //!
-//! The *ledger* holds the replicated state, and turns each *intent* (a command and who requested it) into a journal
-//! record. The *projections* are usage totals that are derived from those records. A *checkpoint* saves both as a
-//! series of chunks, each of which begins with a tag byte. Loading reads a checkpoint and replays the later records.
+//! The ledger holds the replicated state, and turns each intent into a journal record. The *projections* are usage
+//! totals that are derived from those records. A checkpoint saves both as a series of chunks, each of which begins with
+//! a tag byte. Loading reads a checkpoint and replays the later records.
 //!
 //! For speed, usage is first collected in `Sums`, and added to the projections once for many records.
 

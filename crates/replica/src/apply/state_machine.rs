@@ -1,8 +1,8 @@
 //! The openraft state machine: applies log entries in order, publishes the new state and wakes the waiting callers.
 //!
-//! A log entry holds a batch of *intents* (commands and who requested them) and a *stamp* (the leader's time). The
-//! ledger decides each intent, which produces a journal *record*. The results of several entries are collected and then
-//! *published* together: the records enter the journal, and readers get an immutable copy of the new state.
+//! The ledger decides each intent of an entry, which produces a journal record. The results of several entries are
+//! collected and then *published* together: the records enter the journal, and readers get an immutable copy of the new
+//! state.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! The task that frees disk space. It checks the free space every two seconds. Once a minute it also *sweeps*: it
-//! deletes expired bulk records (such as usage reports), the files of the last Raft snapshot, and unused states that
-//! were cached for queries about the past (as-of queries).
+//! deletes expired bulk records, the files of the last Raft snapshot, and unused states that were cached for queries
+//! about the past (as-of queries).
 
 use std::sync::Arc;
 use std::time::Duration;

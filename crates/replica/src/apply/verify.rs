@@ -1,13 +1,10 @@
 //! Verifies a stopped node's journal: recomputes both hash chains from the stored bytes, and compares them with the
 //! stored digests and with the chain head recorded at the end of each day.
 //!
-//! In a hash chain, each record is hashed together with the previous hash, and the latest hash is the chain's *head*.
-//! *Audit* records are kept forever, whereas *bulk* records, such as usage reports, are dropped after some days.
-//!
 //! Audit records form one chain that never ends. Bulk records form another, which starts again each day, and the audit
-//! record that closes a day contains its head. The journal's digest combines both heads. For example, if the bulk
-//! records 2 to 4 were dropped and record 6 closes their day, the digest of audit record 5 cannot be checked. But
-//! record 5 still extends the audit chain, so a change to it shows at record 6, where both heads are known again.
+//! record that closes a day contains its head. For example, if the bulk records 2 to 4 were dropped and record 6 closes
+//! their day, the digest of audit record 5 cannot be checked. But record 5 still extends the audit chain, so a change
+//! to it shows at record 6, where both heads are known again.
 //!
 //! Anyone who can write the files can also compute matching chains. To prove that the journal is unchanged, compare its
 //! last digest with another node's digest at the same position, or with a digest that was recorded elsewhere.

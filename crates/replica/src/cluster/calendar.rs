@@ -1,9 +1,9 @@
 //! Computes the boundaries of license days in the cluster's time zone. The leader writes them into each log entry along
 //! with the time, so the code that applies entries never deals with time zones.
 //!
-//! A `Calendar` has the current (or *open*) day, its end, and the starts of that day and of the few earlier ones for
-//! which late usage reports are accepted. The open day can be ahead of the local date. For example, if the zone changes
-//! from Tokyo to New York early on Tuesday, it is Monday again, but Tuesday stays open until it ends in New York.
+//! A `Calendar` has the open day, its end, and the starts of that day and of the few earlier ones for which late
+//! reports are accepted. The open day can be ahead of the local date. For example, if the zone changes from Tokyo to
+//! New York early on Tuesday, it is Monday again, but Tuesday stays open until it ends in New York.
 
 use jiff::civil::Date;
 use jiff::tz::{AmbiguousOffset, TimeZone};

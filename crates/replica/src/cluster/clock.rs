@@ -2,8 +2,7 @@
 //! wall clock. It never goes backward, and only takes a large step forward if a majority of the voters' clocks agree.
 //! Only this file reads the wall clock.
 //!
-//! A *stamp* is the time that the leader writes into a log entry (a batch of writes). To *slew* is to correct the time
-//! gradually by running faster or slower, and to *step* is to jump. `clock_sync` polls the voters' clocks.
+//! `clock_sync` polls the voters' clocks.
 //!
 //! Each stamp starts from the *natural* time, which is the last stamp plus the monotonic time since then, and moves
 //! toward the wall clock. For example, one second after a stamp of 100 s:

@@ -1,9 +1,8 @@
 //! Synchronizes cluster time with the voters' wall clocks before requests depend on it. Every node polls the clocks
 //! itself, because its leader may run an earlier release that serves requests before it corrects cluster time.
 //!
-//! Cluster time is the time that the leader writes into each log entry (its *stamp*). If it is far behind a majority's
-//! clocks, as after a long shutdown, requests wait until it has jumped forward (a *step*). Only a new stamp can do
-//! that, so a leader proposes an empty entry (a *tick*), and a follower asks the leader to write a record.
+//! If cluster time is far behind a majority's clocks, as after a long shutdown, requests wait for a step. Only a new
+//! stamp can make one, so a leader proposes a tick, and a follower asks the leader to write a record.
 
 use std::sync::Arc;
 use std::time::Duration;

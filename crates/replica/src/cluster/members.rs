@@ -1,9 +1,8 @@
 //! Membership changes: adding a learner, promoting it to a voter, removing a node, and transferring leadership.
 //! Any node accepts such a request, and the leader carries it out.
 //!
-//! A *voter* counts toward majorities, whereas a *learner* only receives the log. A new node joins as a learner with a
-//! *ticket*, a secret that was issued for its id. Members are recorded twice: in openraft's membership, and in the
-//! replicated state, which also remembers tickets and removed ids.
+//! A new node joins as a learner, with the secret of the ticket that was issued for its id. Members are recorded twice:
+//! in openraft's membership, and in the replicated state, which also remembers tickets and removed ids.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

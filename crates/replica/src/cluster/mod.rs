@@ -1,4 +1,10 @@
 //! Coordination between nodes: bootstrap, membership, elections, the peers' reports, cluster time and the calendar.
+//!
+//! A *voter* is a member that counts toward majorities, whereas a *learner* only receives the log.
+//!
+//! *Cluster time* is the time that the leader writes into the stamps, and by which licenses and leases expire. It can
+//! differ from the nodes' own clocks. To *slew* it is to correct it gradually by running faster or slower, and a *step*
+//! is a jump forward. A *tick* is an empty batch that only carries a stamp.
 
 pub(crate) mod bootstrap;
 pub(crate) mod calendar;

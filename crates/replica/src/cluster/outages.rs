@@ -2,8 +2,8 @@
 //! because any node may become the next leader. A restart counts as an outage, since the node cannot know whether the
 //! others kept running.
 //!
-//! Clients cannot send heartbeats during an outage, so the flag on that batch (a log entry) extends the leases of their
-//! seats. An outage is *unrecorded* until such an entry is committed, and is identified by the time of its detection.
+//! Clients cannot send heartbeats during an outage, so the flag on that batch extends the leases of their seats. An
+//! outage is *unrecorded* until such a batch is committed, and is identified by the time of its detection.
 
 use std::time::Duration;
 

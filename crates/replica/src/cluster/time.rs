@@ -1,7 +1,7 @@
 //! Compares cluster time with the nodes' wall clocks, and computes the new time for an administrator to accept.
 //!
-//! Cluster time is the time that the leader writes into the log. It corrects small errors gradually, and larger lags by
-//! jumping forward (a *step*). Beyond the limits in `must_be_set`, an administrator has to approve the correction.
+//! Cluster time corrects small errors gradually, and larger lags by a step. Beyond the limits in `must_be_set`, an
+//! administrator has to approve the correction.
 
 use quartermaster_core::domain::cluster::time::SetTime;
 use quartermaster_core::domain::rules::Rules;

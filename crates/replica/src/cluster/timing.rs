@@ -1,7 +1,6 @@
 //! Election timers, and the timeouts that are derived from those timers and from measured latencies.
 //!
-//! A *lease* here is the short time after a leader's message during which a follower votes for nobody else. A *read
-//! barrier* is the exchange in which a majority confirms the leader before a linearizable read.
+//! The leases here are those of the `election` module, and `read::linearizable` explains read barriers.
 
 use std::sync::Arc;
 use std::time::Duration;

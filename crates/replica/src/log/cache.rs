@@ -3,7 +3,7 @@
 //! decoding.
 //!
 //! New entries are written to the write-ahead log (WAL), which is only read at startup. Later they are either moved to
-//! the log database or *purged* (deleted, because a snapshot covers them). Only then may they be evicted.
+//! the log database or purged. Only then may they be evicted.
 
 use std::collections::VecDeque;
 

@@ -9,6 +9,9 @@
 //! - **Reads** (`reader.rs`): new entries are served from the cache immediately, older ones from the database.
 //!
 //! After a failed write or sync, all further writes fail.
+//!
+//! *Purging* removes the oldest entries once a snapshot covers them, and *truncating* removes the newest ones when they
+//! conflict with the leader's.
 
 mod cache;
 mod reader;

@@ -1,8 +1,8 @@
 //! Recovery at startup: reads the write-ahead log (WAL) and checks that the log holds everything this node
 //! acknowledged. The node may vote only after this check.
 //!
-//! For example, if the entries up to 10 were purged (deleted, because a snapshot covers them) and the WAL holds 51 to
-//! 60, the database must hold 11 to 50. The result is a `View`, the log's state in memory.
+//! For example, if the entries up to 10 were purged and the WAL holds 51 to 60, the database must hold 11 to 50. The
+//! result is a `View`, the log's state in memory.
 //!
 //! The newest entries exist only in the WAL, and are loaded back into the cache. The database must hold all earlier
 //! entries.

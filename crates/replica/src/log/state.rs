@@ -1,8 +1,7 @@
 //! State that the log store, its readers and the log writer share: the database, and an in-memory view of the log.
 //!
-//! *Purging* removes the oldest entries once a snapshot covers them, and *truncating* removes the newest ones when they
-//! conflict with the leader's. Besides entries, the database stores a few named values under the keys below. The newest
-//! entries are only in the write-ahead log (WAL) and the cache.
+//! Besides entries, the database stores a few named values under the keys below. The newest entries are only in the
+//! write-ahead log (WAL) and the cache.
 
 use std::io;
 use std::sync::{Arc, OnceLock};

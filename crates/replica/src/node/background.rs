@@ -1,8 +1,8 @@
 //! A node's background tasks, which track the leader, advance cluster time and give up leadership.
 //!
 //! Cluster time only advances with log entries. When a deadline such as the end of a lease passes in an idle cluster,
-//! the leader therefore proposes a *tick*: an empty batch of writes that only carries the time. The first entry after
-//! an outage also extends the seats' leases, which clients could not renew meanwhile.
+//! the leader therefore proposes a tick. The first entry after an outage also extends the seats' leases, which clients
+//! could not renew meanwhile.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,7 +1,7 @@
 //! A replica's counters, and the sizes of recent log entries.
 //!
-//! An *intent* is a submitted command, and a *record* is its outcome in the journal. An *apply* is a group of log
-//! entries that were applied together. Their sizes tell how many old entries can be purged (deleted) from the log.
+//! An *apply* is a group of log entries that were applied together. Their sizes tell how many old entries can be purged
+//! from the log.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

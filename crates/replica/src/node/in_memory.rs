@@ -1,8 +1,7 @@
 //! A replica without peers or a disk, for API tests. The caller sets the clock, and ids are predictable.
 //!
-//! The `Ledger` holds the state and decides each *intent* (a command and who requested it), as on a real node. The
-//! clock is a `Stamp`, the time and calendar that a leader would write into a log entry. Tests can also save
-//! checkpoints (copies of the state) and drop bulk records (such as usage reports), to exercise queries about the past.
+//! The `Ledger` holds the state and decides each intent, as on a real node. The clock is a `Stamp`. Tests can also save
+//! checkpoints and drop bulk records, to exercise queries about the past.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

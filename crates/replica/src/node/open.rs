@@ -1,7 +1,7 @@
 //! Opens the files in a node's data directory, and checks that they belong to this node.
 //!
-//! The state is loaded from a checkpoint (a saved copy), and the journal's later records are replayed. This must also
-//! work on a full disk, so space is freed before the Raft log is opened.
+//! The state is loaded from a checkpoint, and the journal's later records are replayed. This must also work on a full
+//! disk, so space is freed before the Raft log is opened.
 
 use std::sync::Arc;
 

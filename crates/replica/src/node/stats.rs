@@ -1,7 +1,6 @@
 //! Collects the values for a replica's metrics.
 //!
-//! An *intent* is a submitted command. A Raft log *entry* holds a batch of them, and applying it produces the journal's
-//! *records*. This module also decides whether the node has lost its quorum.
+//! This module also decides whether the node has lost its quorum.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

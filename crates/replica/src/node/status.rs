@@ -1,7 +1,4 @@
 //! The status of a node and its cluster, as seen by this node.
-//!
-//! The *rules version* is the version of the logic that decides writes. It can only be raised once all members support
-//! it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,8 +1,7 @@
 //! The sending side of append streams. Requests are pipelined, responses arrive in order, and one connection serves
 //! many sessions. Each heartbeat is a session with a single request, so starting a session must be cheap.
 //!
-//! An append request carries Raft log entries from the leader to a follower. A *session* is one stream of such requests
-//! from openraft. It can end before all responses have arrived, so each message has its session's number.
+//! A session can end before all responses have arrived, so each message has its session's number.
 //!
 //! There are two kinds of conflict. `AppendError::Conflict` is Raft's normal response if the follower lacks the
 //! preceding entry. `LinkError::Conflict` means that a node has lost or changed its data, and closes the connection.

@@ -1,8 +1,7 @@
 //! The RPC connection to a peer. Requests are multiplexed, and responses may arrive in any order. The connection is
 //! opened on demand and reopened after a failure. Pings detect a dead peer and measure the round-trip time.
 //!
-//! A *message set* is a version of the peer protocol, on which both sides agree when they connect. A request from a
-//! newer set fails without being sent.
+//! A request from a newer message set than the connection's fails without being sent.
 
 use std::collections::HashMap;
 use std::sync::Arc;

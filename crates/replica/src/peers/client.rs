@@ -1,9 +1,7 @@
 //! The client side of the peer transport: per-peer state and outgoing connections.
 //!
-//! Each peer has one connection for *calls* (small requests), and others for log entries and snapshots. A connection
-//! begins with a *greeting*, in which the nodes agree on a *message set* (a protocol version) and compare their
-//! *histories* (what they have applied) to detect a rolled-back disk. A peer's *announced* address is the one in the
-//! membership. The peer may still be listening at an earlier one.
+//! Each peer has one connection for calls, and others for log entries and snapshots. A peer's *announced* address is
+//! the one in the membership. The peer may still be listening at an earlier one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};

@@ -1,8 +1,8 @@
 //! Exchanges reports with versions 0.1 to 0.5, which need a separate call for each part. The layouts here are released,
 //! and must not change.
 //!
-//! A report describes a node's version, position and health. A *message set* is a version of the peer protocol. Each of
-//! the sets 1 to 5 added one part, so a peer with set 3 answers the first three calls.
+//! A report describes a node's version, position and health. Each of the message sets 1 to 5 added one part, so a peer
+//! with set 3 answers the first three calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! Opens a connection to a peer: resolves its name, then runs the TCP, TLS and greeting handshakes at each of its
 //! addresses until one succeeds.
 //!
-//! The *greeting* is the first exchange on a connection. It names the cluster, both nodes and the protocol version.
 //! Attempts overlap at two levels: `connect_any` tries each `host:port` that is known for the peer, and `connect` tries
 //! each IP address of one host.
 

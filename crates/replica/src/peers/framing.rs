@@ -1,8 +1,5 @@
 //! Message framing. A frame consists of a length, a format number and one value. An oversized or malformed frame closes
 //! only its own connection.
-//!
-//! The *greeting* is the first exchange on a connection. It identifies the peer and selects the *message set*, which is
-//! the version of the protocol.
 
 use std::pin::Pin;
 use std::sync::Arc;

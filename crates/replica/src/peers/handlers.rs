@@ -2,8 +2,8 @@
 //! sent as soon as they are ready.
 //!
 //! An append connection carries Raft log entries, which are passed to openraft as a stream. The leader sends requests
-//! without waiting, and labels each series with a *session* number. Once a request fails, the rest of its session is
-//! answered with errors, and the next session gets a new stream. A *call* is any small request, such as a vote.
+//! without waiting, and labels each with the number of its session. Once a request fails, the rest of its session is
+//! answered with errors, and the next session gets a new stream.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! The messages that peers exchange, one per frame. The encoding is positional, so variants and fields may only be
 //! added at the end, and a change in meaning requires a new [`WIRE_FORMAT`].
 //!
-//! A connection begins with the *greeting*: a `Hello` and a `Welcome`. They select the *message set* (the version of
-//! the protocol) and the connection's `Purpose`, which determines the messages that follow.
+//! The greeting consists of a `Hello` and a `Welcome`. They select the message set and the connection's `Purpose`,
+//! which determines the messages that follow.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,8 +1,14 @@
 //! The transport between peers: authentication, requests and responses, and per-peer state.
 //!
 //! There are two main kinds of connection to a peer: append streams (one for entries, one for heartbeats), whose
-//! responses arrive in order, and one RPC connection for all small requests, so that a large append never delays a
-//! vote. Each snapshot gets its own connection.
+//! responses arrive in order, and one RPC connection for all small requests (*calls*), so that a large append never
+//! delays a vote. Each snapshot gets its own connection.
+//!
+//! A connection begins with the *greeting*, which names the cluster and both nodes. In it, the nodes agree on a
+//! *message set*, which is a version of the peer protocol, and compare their histories to detect a rolled-back disk.
+//!
+//! An append request carries Raft log entries from the leader to a follower. A *session* is one stream of such requests
+//! from openraft.
 
 pub(crate) mod raft_network;
 

@@ -1,9 +1,9 @@
 //! Receives snapshots. Each snapshot is written to a new directory, which is verified and synced before use, or removed
 //! if the transfer does not complete.
 //!
-//! A full snapshot consists of all files of the leader's state database. An incremental one (a *delta*) has only what
-//! follows the *base*, the end of this node's journal. The receiver sends its base, receives either kind, installs it,
-//! and sends the result. Meanwhile it sends `Working` every second, so that the sender does not time out.
+//! A full snapshot consists of all files of the leader's state database. `apply::delta` explains the incremental ones.
+//! The receiver sends its base, receives either kind, installs it, and sends the result. Meanwhile it sends `Working`
+//! every second, so that the sender does not time out.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

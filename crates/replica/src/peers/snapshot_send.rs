@@ -1,8 +1,8 @@
 //! Sends snapshots in chunks over a dedicated connection: only what the peer lacks if it has data, and otherwise all
 //! files. The transfer has no overall time limit, but fails if it stalls.
 //!
-//! The peer first sends its *base*, the end of its journal. What follows the base is an incremental snapshot, or
-//! *delta*. Peers with an older *message set* (protocol version) send no base, and always get all files.
+//! The peer first sends its base, and gets a delta (see `apply::delta`). Peers with an older message set send no base,
+//! and always get all files.
 
 use std::fs::{self, File};
 use std::future::poll_fn;

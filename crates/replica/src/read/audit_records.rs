@@ -1,6 +1,4 @@
 //! Reads all audit records in order, a page at a time.
-//!
-//! Audit records are the journal's records that are kept forever, such as edits and logins.
 
 use std::fmt::Display;
 

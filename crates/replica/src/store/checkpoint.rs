@@ -1,8 +1,8 @@
 //! Checkpoint files, which are stored in the `state` database's directory. Each is written once and never changed. A
 //! file gets its final name only after both the file and all rows up to its sequence number are on disk.
 //!
-//! A checkpoint is a saved copy of the state as of one row (record) of the journal, so that a restart only replays the
-//! later rows. This module treats its content as opaque chunks.
+//! With a checkpoint, a restart only replays the later rows. This module treats a checkpoint's content as opaque
+//! chunks.
 //!
 //! Each number in a file has four big-endian bytes:
 //!

@@ -1,9 +1,7 @@
 //! Verifies the checksums of the `state` database's tables and checkpoints, and remembers which files are damaged.
 //! RocksDB verifies only the blocks that it happens to read.
 //!
-//! *Tables* are RocksDB's data files, and a `Run` is a group of them that covers one range of the journal's rows.
-//! *Checkpoints* are our own files with copies of the state. A *scrub* reads both kinds in journal order, a few per
-//! call.
+//! Unlike the tables, checkpoints are our own files. A *scrub* reads both kinds in journal order, a few per call.
 //!
 //! The open database's caches would hide new damage, so its tables are read through a hard-linked copy. RocksDB leaves
 //! the behavior of a read-only instance next to a writer undefined. A secondary instance is allowed, but if it

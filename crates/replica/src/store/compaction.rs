@@ -1,10 +1,7 @@
 //! Merges small tables, so that the number of files grows with the data rather than with the number of flushes.
 //!
-//! *Tables* are RocksDB's data files, and a *merge* (or compaction) rewrites several as one. A `Run` is a group of
-//! tables that covers one range of the journal's rows, and is *new* if one of them comes straight from a flush. It
-//! normally has a single table. Dropping old rows writes a table with a deletion marker that overlaps theirs, so a run
-//! with several files has space to free. The two *retention classes*, audit rows (kept forever) and bulk rows (dropped
-//! after some days), have separate tables.
+//! A `Run` is *new* if one of its tables comes straight from a flush. A run normally has a single table. Dropping old
+//! rows writes a table with a deletion marker that overlaps theirs, so a run with several files has space to free.
 //!
 //! RocksDB never merges the row tables on its own, because their keys do not overlap. Moreover, a compaction that hits
 //! a damaged table or fills the disk makes RocksDB reject all further writes. Rows are therefore only compacted from

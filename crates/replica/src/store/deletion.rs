@@ -1,8 +1,7 @@
 //! Deletes rows from the `state` database: expired days, and rows that a crash left beyond the journal's end.
 //!
-//! A row is a journal record. Its *retention class* is audit (kept forever) or bulk (for example, usage reports). A
-//! deletion is first written as a marker, which a flush puts into a new *table* (a RocksDB file) at level 0. Files that
-//! hold only deleted rows are then removed.
+//! A deletion is first written as a marker, which a flush puts into a new table at level 0. Files that hold only
+//! deleted rows are then removed.
 
 use rocksdb::{ReadOptions, WriteBatch};
 

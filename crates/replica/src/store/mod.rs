@@ -6,6 +6,12 @@
 //! - The write-ahead log (`Wal`) is synced with every group commit, and holds the newest entries of the Raft log.
 //! - The `log` database (`LogDb`) holds older entries and a few named values, such as the vote.
 //! - The `state` database (`StateDb`) is written after the other two, and only a flush makes it durable.
+//!
+//! A *row* is a journal record as the `state` database stores it, preceded by the journal's digest after that record.
+//! Audit rows and bulk rows are its two *retention classes*. They share one sequence of numbers, but have separate
+//! *tables*, which are RocksDB's data files. A *merge* (or compaction) rewrites several tables as one.
+//!
+//! A *snapshot* is a copy of the whole `state` database, for example for a follower that is too far behind for the log.
 
 mod ballast;
 mod checkpoint;

@@ -1,7 +1,6 @@
 //! Specialized journal queries: reading only audit rows, reading in reverse order, and measuring disk usage.
 //!
-//! The journal's rows have two *retention classes*, which share one sequence of numbers but are stored separately.
-//! *Audit* rows are kept forever, one per database value. *Bulk* rows, such as usage reports, are stored in blocks.
+//! Audit rows are stored one per database value, and bulk rows in blocks.
 
 use rocksdb::{Direction, IteratorMode, Range, ReadOptions, Snapshot};
 

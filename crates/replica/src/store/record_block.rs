@@ -1,10 +1,6 @@
 //! Record blocks: bulk records that are written together are stored as one database value, because the cost of a write
 //! depends little on the value's size. The key is the sequence number of the last record.
 //!
-//! *Bulk* records, such as usage reports, are the journal's frequent ones, and *audit* records are the rest. Each kind
-//! forms a hash chain, whose latest hash is its *head*. A *row* is a record preceded by its digest, which combines both
-//! heads after that record.
-//!
 //! A block is a sequence of entries. The first byte of an entry gives its kind:
 //!
 //! - A plain row has a sequence number (whose first byte is 0), a length, and the row's bytes.

@@ -1,8 +1,6 @@
 //! Disk space of the `state` database: how much is free, how much a merge needs, and how much dropping rows would free.
 //!
-//! The journal's rows are stored in *tables* (RocksDB's files), and a `Run` is a group of overlapping tables. There are
-//! two *retention classes*: audit rows are kept forever, and the oldest bulk rows, such as usage reports, are
-//! *dropped*. A table that also has later rows only shrinks in a *merge*, which rewrites it and so needs free space
+//! A table that has both dropped and later rows only shrinks in a merge, which rewrites it and so needs free space
 //! first.
 
 use quartermaster_system::space::Space;

@@ -1,8 +1,7 @@
 //! The `state` database: the rows of the journal, named values, and checkpoints in the same directory.
 //!
-//! A *row* is a journal record. *Audit* rows are kept forever, one per database value. *Bulk* rows, such as usage
-//! reports, are stored in blocks and dropped after some days. *Named values* hold metadata, such as the journal's end.
-//! A *checkpoint* is a file with a copy of the state, whereas a *snapshot* is a copy of the whole database.
+//! Audit rows are stored one per database value, and bulk rows in blocks. *Named values* hold metadata, such as the
+//! journal's end.
 //!
 //! The database has no write-ahead log. A crash may lose anything after the last flush, and the caller then writes it
 //! again. Rows are written before the named value that records their end, so a crash may leave rows beyond that end.

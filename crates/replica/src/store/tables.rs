@@ -1,7 +1,4 @@
 //! Maps RocksDB's table files to ranges of the journal.
-//!
-//! The journal's rows have two *retention classes*, each with its own tables: audit rows are kept forever, and bulk
-//! rows, such as usage reports, are dropped after some days.
 
 use rocksdb::{DB, LiveFile};
 

@@ -1,7 +1,4 @@
 //! The types that openraft is configured with.
-//!
-//! An *intent* is a command and who requested it. A *snapshot* is a copy of the state database for a follower that is
-//! too far behind for the log. An incremental snapshot, or *delta*, has only the records that the follower lacks.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, io};

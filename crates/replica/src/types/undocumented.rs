@@ -1,9 +1,9 @@
 //! Everything that relies on behavior which openraft does not document. `tests/log/undocumented.rs` has a test for each
 //! assumption.
 //!
-//! For some time after a leader's last message (the *lease*), openraft neither campaigns nor votes for another node,
-//! unless the leader is transferring leadership. This crate has its own, shorter timers, so the first two functions
-//! pretend that there is such a transfer. That is safe only because no read relies on a lease.
+//! For some time after a leader's last message (openraft's own lease), openraft neither campaigns nor votes for another
+//! node, unless the leader is transferring leadership. This crate has its own, shorter timers, so the first two
+//! functions pretend that there is such a transfer. That is safe only because no read relies on a lease.
 
 use std::sync::Arc;
 

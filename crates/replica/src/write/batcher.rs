@@ -1,9 +1,8 @@
 //! Groups waiting intents into log entries and proposes them, retrying until they are committed. There is no batching
 //! timer: a batch contains whatever was queued while the previous one was in flight.
 //!
-//! An *intent* is an encoded command with a unique id. Every node batches those of its own callers. A follower forwards
-//! its batches to the leader, which combines them with its own intents and adds a *stamp*: the cluster time at which
-//! all nodes decide them. If cluster time is far behind the clocks, the next stamp jumps forward (a *step*).
+//! Every node batches the intents of its own callers. A follower forwards its batches to the leader, which combines
+//! them with its own intents and adds a stamp. If cluster time is far behind the clocks, the next stamp makes a step.
 //! `TimeStatus` says whether such a step is due, needs an administrator, or is unknown because the clocks were not
 //! polled yet.
 

@@ -1,9 +1,8 @@
 //! Tracks the callers on this node that are waiting for their intents to be applied, so that the state machine can wake
 //! them.
 //!
-//! An *intent* is an encoded command with a unique id. It may take several *attempts* to get it into the Raft log.
-//! These are counted, so that a caller who times out learns whether the write definitely failed or may still be
-//! applied.
+//! It may take several *attempts* to get an intent into the Raft log. These are counted, so that a caller who times out
+//! learns whether the write definitely failed or may still be applied.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
 //! Keeps commands out of the log until every node can decode them.
 //!
-//! The *rules version* is the version of the logic that decides writes. It is only raised once every node supports it.
+//! This relies on the rules version, which is only raised once every node supports it.
 
 use quartermaster_core::domain::command::Command;
 

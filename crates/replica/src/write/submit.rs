@@ -1,8 +1,7 @@
 //! Submits one command: assigns it an id, proposes it, and waits until this node has applied it.
 //!
-//! The encoded command with its id is an *intent*. It is queued for the batcher, which gets it into the Raft log, and
-//! the caller is registered as a *waiter*. Applying the intent produces a journal *record*, which is sent to that
-//! waiter.
+//! The command's intent is queued for the batcher, which gets it into the Raft log, and the caller is registered as a
+//! *waiter*. Applying the intent produces a journal record, which is sent to that waiter.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! `node.toml`: the identity of the node that a data directory belongs to.
 //!
 //! The file is written last when a directory is set up. Until then, a marker file says which command is at work. Later,
-//! the file also records the *rules version*, the version of the cluster's logic that an upgrade raises, so that an
-//! older binary refuses to start on data that it does not understand.
+//! the file also records the rules version, so that an older binary refuses to start on data that it does not
+//! understand.
 
 use std::path::Path;
 

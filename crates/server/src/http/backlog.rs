@@ -6,9 +6,8 @@
 //! If that lasts, the kernel's queue would overflow, and every client would time out alike. The excess is then closed at
 //! once, which tells agents to stay away, and lets all other clients try again quickly.
 //!
-//! The *backlog* is the connections that wait to be accepted. It is *persistent* once it has not been empty for two
-//! seconds. For example, if 1,000 connections are waiting by then, the oldest 256 move to a queue in this process and
-//! are served, and the other 744 are closed.
+//! The backlog is *persistent* once it has not been empty for two seconds. For example, if 1,000 connections are
+//! waiting by then, the oldest 256 move to a queue in this process and are served, and the other 744 are closed.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -2,8 +2,6 @@
 //!
 //! The last filter accepts every request, so warp's own rejections never reach a client, and every error is returned
 //! in the format of the requested dialect.
-//!
-//! A *dialect* is one of the APIs: the native one under `/api`, or that of a vendor.
 
 use std::borrow::Cow;
 use std::net::IpAddr;

@@ -1,8 +1,7 @@
 //! The metrics about log budgets, which are computed for each scrape.
 //!
-//! A pool's *gate* tells agents whether to let its logs pass. One gauge lists the gates that are closed or nearly so.
-//! Its value is the end of the license day, when the budget starts over. The other gauge lists the problems of agents
-//! by host. Each series is a list of label values and a number.
+//! One gauge lists the gates that are closed or nearly so. Its value is the end of the license day, when the budget
+//! starts over. The other gauge lists the problems of agents by host.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,7 +3,7 @@
 //!
 //! The [`Load`] says how many of the allowed connections are in use. Each level shortens more of a new connection's
 //! timeouts. The node is *crowded* at half of its limit. The last quarter of the connections is the *reserve*, where
-//! each serves one request. The last eighth is the *last reserve*, which the API keeps for existing seats and
+//! each serves one request. The API keeps the last reserve (see its `shedding` module) for existing seats and
 //! administrators.
 
 use std::collections::HashMap;

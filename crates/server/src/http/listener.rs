@@ -3,9 +3,9 @@
 //! `accept` takes each connection from the backlog, and `admit` checks the limits and spawns a task for it. In that
 //! task, `connect` performs the TLS handshake, and `serve` lets hyper handle requests until the connection ends.
 //!
-//! The *backlog* is the connections that wait to be accepted. An admitted connection holds a *slot*, which counts
-//! against the limits and records the *load*, or how close the node was to them. The *write batcher* collects small
-//! responses and sends them together. Each has a module of its own: `backlog`, `limits` and `write_batching`.
+//! An admitted connection holds a *slot*, which counts against the limits and records the *load*, or how close the node
+//! was to them. The *write batcher* collects small responses and sends them together. See the modules `backlog`,
+//! `limits` and `write_batching`.
 
 use std::convert::Infallible;
 use std::io;

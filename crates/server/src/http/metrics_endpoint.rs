@@ -1,8 +1,8 @@
 //! Serves `/metrics`. The metrics listener requires no credentials; the API listeners require the `read_metrics`
 //! permission.
 //!
-//! Gauges about the replicated state are computed for each scrape, so that a series disappears with its object. Each
-//! series is a list of label values and a number; `quartermaster_replica::metrics` declares the names of the labels.
+//! Gauges about the replicated state are computed for each scrape, so that a series disappears with its object.
+//! `quartermaster_replica::metrics` declares the names of the labels.
 
 use std::collections::BTreeMap;
 

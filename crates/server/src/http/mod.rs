@@ -3,6 +3,9 @@
 //! A request passes through [`listener`] (connection limits, TLS, timeouts) and `filters` (dispatch by path), and then
 //! goes to the console or to a dialect in `quartermaster_api`. This module is independent of their routes and of the
 //! licensing rules, and is the only one that uses warp.
+//!
+//! The *backlog* is the connections that wait to be accepted. In the metrics, a series is given as a list of label
+//! values and a number.
 
 mod backlog;
 mod client_address;

@@ -1,10 +1,6 @@
-//! The metrics about *sources*, which are the other license servers that agents poll.
+//! The metrics about sources, and about the seat types that are bound to them.
 //!
-//! The result of a poll is a *reading*. It lists the source's licenses and its *meters*, each a measured quantity with
-//! an optional limit. A seat type can be *bound* to a source, so that jobs queue in this cluster for that server's
-//! seats.
-//!
-//! Each function collects the series of several gauges in one pass. A series is a list of label values and a number.
+//! Each function collects the series of several gauges in one pass.
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::source_sharing::{Expiry, Sharing, all_expiries};

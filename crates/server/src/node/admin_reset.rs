@@ -3,8 +3,8 @@
 //! This is how an operator regains access when no administrator can sign in. The request contains a user name and a
 //! password hash, and is signed with the key of the cluster's CA. The node looks for it once, when it starts.
 //!
-//! A cluster with an old *rules version* (the version of the logic that all nodes apply) does not know the command, and
-//! is upgraded first. That normally requires every member to support the new version.
+//! A cluster with an old rules version does not know the command, and is upgraded first. That normally requires every
+//! member to support the new version.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

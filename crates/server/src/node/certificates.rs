@@ -2,8 +2,8 @@
 //!
 //! A node has a *peer* certificate (`node.pem`) for other nodes, whose key also signs documents such as backups, and an
 //! *API* certificate for clients. Both are in `identity/`, unless the operator supplies the latter with `--tls-cert`.
-//! Renewed certificates can also arrive in the *prepared file*, which `cluster prepare` writes for the node. They are
-//! then *adopted*, which means copied into `identity/`.
+//! Renewed certificates can also arrive in the node's prepared file. They are then *adopted*, which means copied into
+//! `identity/`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

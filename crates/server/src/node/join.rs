@@ -1,7 +1,4 @@
-//! Joins a new node to a cluster.
-//!
-//! The node needs a *ticket*, which contains the id that the cluster has reserved for it, a secret, its certificates
-//! and the addresses of the current members.
+//! Joins a new node to a cluster with its ticket.
 
 use std::time::Duration;
 

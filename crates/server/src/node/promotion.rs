@@ -1,9 +1,8 @@
 //! The last steps of forming a cluster: the first node creates tickets for the others, and each node promotes itself
 //! to a voter once it has caught up.
 //!
-//! A *ticket* allows one new node to join. That node starts as a *learner*, which receives the data, and counts toward
-//! the majority only as a *voter*. With `serve --prepared`, each node's id and secret are fixed in advance in its
-//! *prepared file*, so the first node must register matching tickets. Only that node's file has a `bootstrap` part.
+//! With `serve --prepared`, each node's id and secret are fixed in advance in its prepared file, so the first node must
+//! register matching tickets. Only that node's file has a `bootstrap` part.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -4,10 +4,9 @@
 //! each valid for a single disk. A node that cannot proceed waits, and starts over when its file changes. As with
 //! `--form`, a node may be killed at any step.
 //!
-//! `cluster prepare` writes one prepared file for each node. It contains the node's *ticket*: its id, its certificates,
-//! the addresses of all nodes, and the secret with which it joins. The first node's file also has a `bootstrap` part,
-//! with the settings of the new cluster. The marker file `FORMING` shows that a data directory is incomplete, so that
-//! the next attempt may empty it.
+//! `cluster prepare` writes one prepared file for each node. It contains the node's ticket. The first node's file also
+//! has a `bootstrap` part, with the settings of the new cluster. The marker file `FORMING` shows that a data directory
+//! is incomplete, so that the next attempt may empty it.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -9,8 +9,7 @@
 //! served requests. If `node.toml`, which is written last, is missing, the next start empties the directory and starts
 //! over. Otherwise it completes the remaining steps.
 //!
-//! A *ticket* is a reserved node id with a secret and certificates. A node joins as a *learner*, and later becomes a
-//! *voter*, which counts toward the majority. The *operator directory*, here inside the shared one, holds the CA's key.
+//! A node joins as a learner, and later becomes a voter. The operator directory is inside the shared one.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
-//! Creates tickets. A *ticket* has everything that one new node needs to join a cluster.
+//! Creates tickets.
 //!
-//! It is made in two steps, because the nodes do not have the CA's key. First, the cluster reserves a node id for
+//! A ticket is made in two steps, because the nodes do not have the CA's key. First, the cluster reserves a node id for
 //! whoever knows a secret. Then the caller, who has that key, adds the certificates for this id.
 
 use std::time::Duration;

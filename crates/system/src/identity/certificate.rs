@@ -1,8 +1,8 @@
 //! Parses a certificate to extract the peer's identity, the public key and the expiry time.
 //!
 //! Each node has a peer certificate, which names its cluster and its id, and an API certificate, which names its hosts.
-//! Both come from the cluster's certificate authority (CA). A *site* id identifies that CA, and lets a vendor tie a
-//! license to one cluster.
+//! Both come from the cluster's certificate authority (CA). A vendor ties a license to one cluster by the site id of
+//! that CA.
 
 use std::net::IpAddr;
 

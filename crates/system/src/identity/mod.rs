@@ -1,8 +1,8 @@
 //! Node identity: the cluster's certificate authority, node certificates, join tickets, and the TLS configurations
 //! built from them.
 //!
-//! The authority's key stays with the operator and is never stored on a node. A node's certificate contains the cluster
-//! id and the node id; both are checked on every connection between peers.
+//! The authority's key stays with the operator, in the *operator directory*, and is never stored on a node. A node's
+//! certificate contains the cluster id and the node id; both are checked on every connection between peers.
 
 mod admin_reset;
 mod authority;

@@ -2,8 +2,7 @@
 //! cluster from an empty disk.
 //!
 //! The operator creates it with `cluster prepare`, so that a node can set itself up when it starts. Most of it is a
-//! `Ticket`: the node's keys, the list of members, and a one-time secret that permits it to join. To *bootstrap* is to
-//! create the cluster, which only the first node does.
+//! `Ticket`. To *bootstrap* is to create the cluster, which only the first node does.
 
 use std::path::Path;
 

@@ -1,7 +1,4 @@
 //! Users, groups, roles and tokens.
-//!
-//! A *right* is a permission. A *role* is a named set of rights, which users get directly or through their groups. A
-//! *token* is a credential that is sent instead of a password.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,4 @@
 //! The cluster and its members.
-//!
-//! *Voters* count toward the majority, while *learners* only replicate. A `seq` is the number of a journal record. The
-//! *rules version* is the version of the logic with which all nodes decide writes, and an upgrade raises it. *Cluster
-//! time* is the time that the nodes agree on, which can differ from their clocks. A *site* identifies a certificate
-//! authority by the hash of its public key.
 
 use serde::{Deserialize, Serialize};
 

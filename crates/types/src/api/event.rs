@@ -1,10 +1,7 @@
 //! The events in journal records. Events contain no secrets: a license document appears as its hash, and a token as its
 //! id.
 //!
-//! An event is one change that a write has made. This file is a catalog of all of them, so it uses terms from every
-//! part of the product, which `docs/reference/glossary.md` defines. The most frequent are *source* (another license
-//! server that an agent reads), *bound type* (a seat type whose seats belong to a source), *gate* (the switch with
-//! which agents stop a pool's logs), and *epoch* (one run of a slave's report numbers).
+//! An event is one change that a write has made. This file is a catalog of all of them.
 
 #![expect(missing_docs, reason = "the fields mean what they mean in the responses about the same things")]
 

@@ -1,9 +1,7 @@
-//! Gates, which tell log pipelines that a pool has spent its budget, and the agents that operate them.
+//! Gates, and the agents that operate them.
 //!
-//! A gate is a file that an agent writes and a log pipeline reads. It closes when the pool's usage reaches the share
-//! `close_at` of its quota, and reopens when the license day ends. An operator can keep it open until a given time (an
-//! *opening*), or make it *warn-only*, so that it never closes. *Counters* are the pipeline's own byte counts, which
-//! the agent reports as usage.
+//! A gate closes when the pool's usage reaches the share `close_at` of its quota, and reopens when the license day
+//! ends.
 
 use std::fmt;
 use std::str::FromStr;

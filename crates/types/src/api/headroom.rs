@@ -1,7 +1,7 @@
 //! Headroom: how much of their pools' daily quotas a reporter's slaves have left.
 //!
 //! A *reporter* is an account that sends usage reports, usually an agent's. It may be limited to one slave, or to a
-//! *pattern* such as `web-*`. Agents use the headroom to decide when to close a pool's *gate*, which stops its logs.
+//! pattern such as `web-*`. Agents use the headroom to decide when to close a pool's gate.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,4 @@
 //! Journal records, their explanations, and the data that proves their integrity.
-//!
-//! A record holds one write (a *command*) and its outcome, and `seq` is its number, or *position*. *Audit* records,
-//! such as edits and logins, are kept forever. *Bulk* records, such as usage reports and heartbeats, are deleted after
-//! a while. The *audit chain* is a running hash over the audit records, and the *digest* is a hash that covers both
-//! kinds.
 
 use std::collections::BTreeMap;
 

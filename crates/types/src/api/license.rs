@@ -1,8 +1,4 @@
 //! Keys, licenses, groups and stacks.
-//!
-//! An issuer signs licenses with a *key* that the cluster must trust. A license consists of *terms*, each of which
-//! grants or restricts one thing. A license *group* is a set of stacks, and only the stacks of the active group are
-//! used.
 
 use std::collections::BTreeMap;
 

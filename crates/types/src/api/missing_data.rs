@@ -1,8 +1,8 @@
 //! Usage that is missing, may have been counted twice, or is counted under the wrong name.
 //!
-//! Agents report these problems in *notices*. An agent remembers what it has counted in its *state directory*, so with
-//! a new one it may count the same logs again. A host that was cloned or renamed may still report under its old slave
-//! id, and so be counted in the wrong pool.
+//! Agents report these problems in notices. An agent remembers what it has counted in its state directory, so with a
+//! new one it may count the same logs again. A host that was cloned or renamed may still report under its old slave id,
+//! and so be counted in the wrong pool.
 
 use serde::{Deserialize, Serialize};
 

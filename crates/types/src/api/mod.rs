@@ -2,6 +2,10 @@
 //!
 //! These types can decode responses from nodes of any version. Fields that older nodes do not send are optional, and
 //! unknown fields, states and events from newer nodes are accepted.
+//!
+//! `docs/reference/glossary.md` defines the product's terms.
+
+// The terms that the glossary lacks are defined in the `domain` and `projection` modules of `crates/core`.
 
 #[macro_use]
 mod macros;

@@ -1,7 +1,4 @@
 //! Dry runs, replays and forecasts.
-//!
-//! A *dry run* shows what a write would change, without applying it. It can include a *replay*, which shows how past
-//! usage would have fared after that change. A *forecast* extends current trends into the future.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

@@ -1,8 +1,4 @@
 //! Periods of license days, and how much is known about their days.
-//!
-//! A day is *observed* if the cluster has all of its data. It accepts late reports for three days after its end, and is
-//! then final. Usage that arrives even later, and an operator's corrections (*adjustments*), are stored beside its
-//! totals.
 
 use chrono::{Datelike as _, Days, Months};
 use serde::{Deserialize, Serialize};

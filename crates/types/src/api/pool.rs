@@ -1,8 +1,6 @@
 //! Pools, slaves and messages.
 //!
-//! A slave's id is called a GUID. A pool lists its slaves by GUID, by a pattern such as `web-*`, or as `*` for all
-//! others. Too many warnings, by default 5 in 30 days, are a *violation*. A pool's *gate* stops its logs once its
-//! budget is spent. A *message* tells operators about a current problem, such as an exceeded quota.
+//! A pool lists its slaves by GUID, by a pattern such as `web-*`, or as `*` for all others.
 
 use std::collections::BTreeMap;
 

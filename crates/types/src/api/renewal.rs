@@ -1,9 +1,6 @@
 //! The renewal view, which compares expiring licenses with past usage.
 //!
-//! Each expiry causes *losses*, which are the limits that drop. A *verdict* says whether what remains would have been
-//! enough in a past period, counting a day as *observed* if the cluster has all of its data. The view includes the
-//! licenses of *sources*, the other license servers that agents monitor. A source's *features* (licensed programs) that
-//! expire together are summarized as one *contract*.
+//! The view includes the licenses of sources. A source's features are summarized by contract.
 
 use serde::{Deserialize, Serialize};
 

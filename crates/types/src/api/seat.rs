@@ -1,13 +1,7 @@
 //! Seat types, sessions, queues and reservations.
 //!
-//! Most types get their seats from licenses. A session then holds one seat, and possibly some *workers*, which are
-//! tasks that it may run in parallel. A *bound* type instead queues jobs for a feature of another license server (a
-//! *source*), and a session's workers are the number of that server's seats that it needs. An agent polls the source,
-//! and each result is a *reading*. If the server may have refused a job, seats are *withheld* from the queue until the
-//! next one.
-//!
 //! The API uses "token" in two senses. A session's `token` is its credential. In limits and in the order of the queue,
-//! `tokens` is an amount: one for each licensed seat, or the workers of a bound session.
+//! `tokens` is an amount.
 
 use std::collections::BTreeMap;
 

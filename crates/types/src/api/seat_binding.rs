@@ -1,9 +1,7 @@
 //! Seat types that are bound to a feature of another license server.
 //!
-//! That server, the *source*, still grants the seats of the feature (a licensed program). The cluster only queues jobs,
-//! and starts one when enough seats are free. An agent polls the source, and each result is a *reading*. For example,
-//! if the server has 10 seats, sessions hold 4, people outside the queue use 3, and 1 is kept spare, the queue can
-//! grant 2 more.
+//! The cluster only queues jobs, and starts one when enough seats are free. For example, if the server has 10 seats,
+//! sessions hold 4, people outside the queue use 3, and 1 is kept spare, the queue can grant 2 more.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The proof that a seat is held under a vendor's licenses. `docs/reference/proofs.md` explains how to verify one.
 //!
-//! A vendor's program needs to trust only the vendor's key. That key signs a license, whose claims (fields) name the
-//! cluster's certificate authority. The authority certifies a node, and the node signs a *statement* about the seat.
+//! A vendor's program needs to trust only the vendor's key. That key signs a license, whose claims name the cluster's
+//! certificate authority. The authority certifies a node, and the node signs a statement about the seat.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,4 @@
-//! Sources, which are license servers of other products that an agent monitors.
-//!
-//! An agent polls each source, and sends the result as a *reading*. It has the source's licenses and its *meters*,
-//! which are the quantities that the source measures against a limit, such as bytes a day or seats. It may also have a
-//! *verdict*, which is what the server says about its own compliance.
+//! Sources, with their licenses, meters and readings.
 
 use serde::{Deserialize, Serialize};
 

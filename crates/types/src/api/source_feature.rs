@@ -1,8 +1,6 @@
 //! The features of a source that is read by a status program, and who holds them.
 //!
-//! A *source* is another license server, a *feature* is one of the programs that it has seats for, and a *status
-//! program* is a tool such as `lmstat`. An agent runs it periodically, and sends a *reading* with one *meter* (use and
-//! limit) for each feature. The reading's *survey* adds who holds the seats. Older clusters cannot store surveys.
+//! A reading of such a source has one meter for each feature, and a survey. Older clusters cannot store surveys.
 
 use std::collections::BTreeMap;
 

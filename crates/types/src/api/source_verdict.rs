@@ -1,8 +1,6 @@
-//! A source's own assessment of its licensing, and the readings that carry it.
+//! The verdicts of sources, and the readings that carry them.
 //!
-//! A *source* is another license server. An agent polls it, and sends a *reading* with its licenses and its *meters*,
-//! the quantities that it measures against a limit. The assessment is called the *verdict*. Older clusters cannot store
-//! it.
+//! Older clusters cannot store verdicts.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,6 @@
 //! Statements, which show who used how much in a period.
 //!
-//! Volume is listed by pool and by *index*, the destination that a usage report names. It includes *adjustments*, which
-//! are an operator's corrections. *Seat time* is the number of seats multiplied by how long they were held. A cost can
-//! be split in proportion to the use.
+//! Volume is listed by pool and by index, and includes adjustments. A cost can be split in proportion to the use.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,8 +1,7 @@
 //! Usage history.
 //!
-//! Usage is grouped by a *dimension*: pool, stack, slave, or a field of the usage reports, such as the sourcetype (the
-//! kind of data). An *adjustment* is an operator's correction of a day's usage, and *late usage* arrived after its day
-//! had become final. Both are stored beside the reported totals, and not every dimension includes them.
+//! Usage is grouped by pool, stack, slave, or a dimension of the usage reports. Adjustments and late usage are stored
+//! beside the reported totals, and not every grouping includes them.
 
 use std::collections::BTreeMap;
 

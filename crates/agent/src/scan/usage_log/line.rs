@@ -6,8 +6,8 @@
 //! ```
 //!
 //! `i` is the indexer's GUID and `b` the number of bytes. The source `s` and the host `h` are empty if Splunk has
-//! dropped them because there were too many combinations. The text before `b` is called the line's *series*. Daily
-//! summaries (`type=RolloverSummary`) only repeat these lines, and are ignored.
+//! dropped them because there were too many combinations. Daily summaries (`type=RolloverSummary`) only repeat these
+//! lines, and are ignored.
 
 use chrono::NaiveDate;
 use memchr::memmem;

@@ -5,9 +5,10 @@
 //! read again, but lines seen in any log are skipped. This state is written together with the reports, so each line
 //! counts exactly once.
 //!
-//! The *spool* is the agent's state file, and a `Step` is one change to it. A *watch* is a configured path or pattern,
-//! and has up to two stored times. Lines before its *start* are existing content, which follows the `existing` setting.
-//! With `existing = "recent"`, it also has a *cutoff* three days earlier, before which lines are skipped.
+//! A line's *series* is the text before its number of bytes, which names its indexer and label.
+//!
+//! A watch has up to two stored times. Lines before its *start* are existing content, which follows the `existing`
+//! setting. With `existing = "recent"`, it also has a *cutoff* three days earlier, before which lines are skipped.
 
 mod line;
 mod log_file;

@@ -9,9 +9,8 @@
 //! to 11:05 are appended. The whole file is read again, but the retired summary covers everything up to 11:00, so only
 //! the last five minutes count.
 //!
-//! A license day is *final* once the cluster no longer accepts ordinary reports for it. Lines from such a day that
-//! predate the watch are left out, unless the operator has asked for existing content (`Origin::Requested`). They then
-//! count toward the current day.
+//! Lines from a final day that predate the watch are left out, unless the operator has asked for existing content
+//! (`Origin::Requested`). They then count toward the current day.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,11 +1,10 @@
 //! Sums usage lines by indexer, label and 15-minute interval, and turns the sums into reports.
 //!
-//! A *series* is the text in a line that names its indexer and label. Many lines repeat it, so it is parsed only once.
+//! Many lines repeat a series, so each series is parsed only once.
 //!
-//! The lines come from a license usage log, and each indexer is reported as a slave. A *label* is the source,
-//! sourcetype, host and index of a report's row. No license day begins within a quarter of an hour, so each sum belongs
-//! to one day. Lines from before the agent began to watch the log have another `Origin`, and get separate reports. To
-//! *seal* a report is to give it its sequence number, after which it can be sent.
+//! The lines come from a license usage log, and each indexer is reported as a slave. No license day begins within a
+//! quarter of an hour, so each sum belongs to one day. Lines from before the agent began to watch the log have another
+//! `Origin`, and get separate reports.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,8 +1,7 @@
 //! Reads a license server by running a status program. The names of users are left out unless a setting asks for them.
 //!
-//! A status program, such as `lmstat`, lists the server's *features* (its seat types) and the *holders* of their seats.
-//! Each feature becomes a *meter*, which is a limit with its usage, and a license for each of its expiry dates. The
-//! holders are sent to the cluster as the *survey*.
+//! Each feature becomes a meter, and a license for each of its expiry dates. The holders are sent to the cluster as the
+//! survey.
 
 pub mod flexnet;
 mod json;

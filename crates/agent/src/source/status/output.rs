@@ -1,7 +1,6 @@
 //! What a status program reports about a license server, and the parsing that several formats share.
 //!
-//! A status program is a vendor's tool such as `lmstat`. A *feature* is that server's name for a seat type. Here, a
-//! *pool* is one batch of a feature's seats, and is *uncounted* if it has no limit.
+//! Here, a *pool* is one batch of a feature's seats, and is *uncounted* if it has no limit.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};

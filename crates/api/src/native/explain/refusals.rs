@@ -1,9 +1,6 @@
 //! Explains each refusal: its rule, its subjects, and the conditions under which the request would have succeeded.
 //!
 //! Each condition starts with "if" and follows "It would have succeeded". Messages and hints are in `refusal_messages`.
-//!
-//! A *refusal* is the cluster's decision against a write. Its *subjects* are the objects whose state at that time the
-//! explanation shows.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,8 +1,7 @@
 //! Finds what has happened since a journal record, for the last part of its explanation.
 //!
-//! The record's *subjects* are the objects that it concerns, such as a pool or a seat type. The search reads the later
-//! audit records (edits and checkouts, but not usage reports), and writes a sentence, called a *finding*, for each
-//! event that affects a subject. For a refused checkout, it may find that one of the seats was freed, and then that the
+//! The search reads the later audit records, and writes a sentence, called a *finding*, for each event that affects one
+//! of the record's subjects. For a refused checkout, it may find that one of the seats was freed, and then that the
 //! refused user got a seat.
 
 use std::collections::{BTreeMap, BTreeSet};

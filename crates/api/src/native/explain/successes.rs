@@ -1,7 +1,7 @@
 //! Explains successful records: their subjects, the numbers that they changed, and the warnings of a closed day.
 //!
-//! A record's *subjects* are the objects that it concerns. An explanation consists of named numbers, tables, and the
-//! conditions under which a refusal or a warning would have been avoided (`would_pass_if`).
+//! An explanation consists of named numbers, tables, and the conditions under which a refusal or a warning would have
+//! been avoided (`would_pass_if`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

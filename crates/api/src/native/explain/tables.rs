@@ -1,7 +1,7 @@
 //! Builds the tables of an explanation: the rows of a historical state that concern a record's subjects.
 //!
-//! The *subjects* are the objects that a journal record concerns, such as one pool or all licenses. Each table filters
-//! a collection of the state by them. Empty tables are dropped, so most are added unconditionally.
+//! Each table filters a collection of the state by those subjects. Empty tables are dropped, so most are added
+//! unconditionally.
 
 use std::sync::Arc;
 

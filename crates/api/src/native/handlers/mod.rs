@@ -1,4 +1,6 @@
 //! The handlers of `/api/v1`. They translate requests into commands or queries, and the results into responses.
+//!
+//! An *owner* is a caller who lacks the `view` permission, and sees only the pools that their user groups own.
 
 pub(super) mod account;
 pub(crate) mod accounting;

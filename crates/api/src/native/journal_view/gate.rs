@@ -1,7 +1,4 @@
 //! Converts the events about gates and agents to their API form.
-//!
-//! A pool's *gate* tells log pipelines whether the pool has spent its budget. Agents report the state that they
-//! enforce.
 
 use quartermaster_core::domain::gate::GateEvent;
 use quartermaster_core::domain::state::State;

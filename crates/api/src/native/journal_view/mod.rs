@@ -1,8 +1,5 @@
 //! Converts journal records to their API form, without secrets: passwords and tokens are omitted, and a license's text
 //! is replaced by its hash. All matches are exhaustive, so every new variant must be handled here.
-//!
-//! A record's *class* says how long it is kept. *Audit records*, such as edits and logins, are kept forever, whereas
-//! *bulk records*, such as usage reports, are deleted after a while.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -1,6 +1,4 @@
 //! Converts the events about agents' notices to their API form.
-//!
-//! In a *notice*, an agent reports that something is wrong with a slave's usage, such as an unreadable log.
 
 use quartermaster_core::domain::accounting::notice::{NoticeEvent, NoticeKind};
 

@@ -1,7 +1,6 @@
 //! Converts adjustments and late usage to their API form.
 //!
-//! An *adjustment* is an operator's correction of a day's usage, and *late usage* is usage that arrived after its day
-//! had become final. The API shows both as a `UsageAdjustment`.
+//! The API shows both as a `UsageAdjustment`.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,4 @@
 //! Converts references to pools, and the settings of their gates, to their API form.
-//!
-//! A pool's *gate* tells log pipelines whether the pool has spent its budget.
 
 use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::name::Name;

@@ -1,8 +1,4 @@
 //! Converts the order and the limits of a seat type's queue, and the reasons for waiting, to their API form.
-//!
-//! Limits count *tokens*: one for each seat, or for each of the seats that a job needs from another license server. A
-//! type that queues jobs for such a server (its *source*) is *bound* to one of the server's features, and grants seats
-//! only while an agent delivers *readings* of that feature.
 
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding;

@@ -1,7 +1,4 @@
 //! Converts the licenses, meters and verdicts of sources to their API form.
-//!
-//! A *source* is another vendor's license server that an agent monitors. Its *meters* are the quantities that it
-//! limits, and its *verdict* is what it says about its own compliance.
 
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 use quartermaster_core::domain::source::{Meter, SourceLicense};

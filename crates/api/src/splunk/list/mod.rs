@@ -3,8 +3,7 @@
 //! If the requested order differs from the stored order, the list is sorted in several passes, each of which buffers
 //! and writes a limited number of rows. Memory use therefore depends on the page size, not on the length of the list.
 //!
-//! A *row* refers to an object in the state, such as a pool. It is converted to an *entry* when it is written into the
-//! *feed*, which is Splunk's format for a list.
+//! A row is converted to an entry when it is written into the feed.
 
 pub(super) mod filter;
 pub(super) mod query;

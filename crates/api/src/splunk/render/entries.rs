@@ -1,9 +1,7 @@
 //! Iterates over the rows of each collection in their stored order. Rows are converted to entries one at a time, so a
 //! list of a million slaves is never held in memory.
 //!
-//! A *collection* is a kind of object in Splunk's API, such as `licenser/pools`. A *row* refers to one such object in
-//! the state, and an *entry* is its form in a response. The *license master* is this cluster, which also appears as a
-//! slave.
+//! The cluster itself also appears as a slave, the license master.
 
 use std::ops::Bound;
 use std::sync::Arc;

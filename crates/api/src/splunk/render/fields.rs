@@ -1,8 +1,5 @@
 //! The content of each entry: the keys of Splunk 6.2, plus those that later clients read. A key that Splunk has renamed
 //! is written under both names, so that old and new clients work.
-//!
-//! An *entry* is one object in a response of Splunk's API, and its *content* is a map of keys and values. A license's
-//! *meter* is its daily quota in a stack.
 
 use quartermaster_core::domain::account::right::rights_of;
 use quartermaster_core::domain::license::stack::Stack;

@@ -1,9 +1,6 @@
 //! Writes feeds as JSON with native types. Unlike in XML, the ACL and the fields are siblings of the content.
 //!
 //! A feed can be too large for memory, so it is written piece by piece instead of being serialized as a whole.
-//!
-//! Splunk's API responds with a *feed*, which is a list of *entries*. Each entry describes one object, with metadata
-//! and a *content* of keys and values.
 
 use quartermaster_core::domain::name::Name;
 use serde_json::{Value as Json, json};

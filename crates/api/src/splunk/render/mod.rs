@@ -1,6 +1,4 @@
 //! Writes feeds and other responses, as XML or JSON.
-//!
-//! A *feed* is Splunk's list of entries. Each entry has metadata and a *content* of keys and values.
 
 pub(super) mod entries;
 pub(super) mod fields;

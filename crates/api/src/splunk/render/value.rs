@@ -1,8 +1,6 @@
 //! The data model of feeds and entries. Values have JSON types; XML writes them all as text.
 //!
-//! Splunk's API responds with a *feed*, which is a list of *entries*. Each entry describes one object, with metadata
-//! and a *content* of keys and values. A *relation* is the name of a link, such as `edit`, which tells clients what
-//! they can do.
+//! A *relation* is the name of a link, such as `edit`, which tells clients what they can do.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,6 @@
 //! Writes feeds as Atom, the default format. Each content element has one `s:dict`, and every value is text.
 //!
-//! Splunk's API responds with a *feed*, which is a list of *entries*. Each entry describes one object, with metadata
-//! and a *content* of keys and values. A feed can be too large for memory, so it is written piece by piece.
+//! A feed can be too large for memory, so it is written piece by piece.
 
 use super::value::{Content, Entry, Feed, Fields, Value};
 

@@ -1,10 +1,10 @@
 //! A simulated agent, which sends the same requests as `agent`.
 //!
 //! A plain agent reports one host's usage, and asks for its remaining quota after each report. With `--gates`, it acts
-//! like an agent with a *gate*, which tells a log pipeline when a team has used up its quota. It then runs three loops:
-//! it reports for two teams, polls their quotas, and sends *check-ins* that tell the cluster that it is alive.
+//! like an agent with a gate. It then runs three loops: it reports for two teams, polls their quotas, and sends
+//! check-ins.
 //!
-//! Reports are numbered, so that a repeated one counts only once. The *epoch* identifies one series of such numbers.
+//! Reports are numbered, so that a repeated one counts only once.
 
 use std::path::Path;
 use std::sync::Arc;

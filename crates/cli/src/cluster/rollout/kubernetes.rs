@@ -1,7 +1,6 @@
 //! The few requests to the Kubernetes API that a rollout needs. Errors are messages for the log.
 //!
-//! A *rollout* replaces the outdated pods of the cluster's StatefulSet one at a time. It runs in a pod of its own,
-//! which the Helm chart creates.
+//! The rollout runs in a pod of its own, which the Helm chart creates.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -91,8 +90,8 @@ impl Kubernetes {
     }
 
     /// Makes all new pods start with the latest revision, unless the StatefulSet has changed since it was read. The 0.4
-    /// chart sets a *partition*: a pod number below which Kubernetes creates pods from `currentRevision`. That field is
-    /// therefore overwritten. Later charts neither need nor permit this.
+    /// chart sets a partition, below which Kubernetes creates pods from `currentRevision`. That field is therefore
+    /// overwritten. Later charts neither need nor permit this.
     pub(super) async fn use_latest_revision(&self, set: &StatefulSet) -> Result<(), String> {
         let patch = json!({
             "metadata": { "resourceVersion": set.resource_version },

@@ -135,7 +135,7 @@ impl Rollout {
 }
 
 /// Fails if the Raft majority may depend on `pod`, although the other pods are ready. With more voters than pods, a
-/// voter is already missing. With fewer, some pod is still a *learner*, which is ready but has no vote. The check is
+/// voter is already missing. With fewer, some pod is still a learner, which is ready but has no vote. The check is
 /// skipped if no pod can be asked for the number of voters.
 async fn check_voters(api: &Kubernetes, set: &StatefulSet, pods: &[Pod], pod: &Pod) -> Result<(), String> {
     let Some(ready) = pods.iter().find(|other| other.is_ready) else { return Ok(()) };

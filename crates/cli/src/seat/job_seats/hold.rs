@@ -1,8 +1,7 @@
 //! Decides what happens to a running job whose seat is in doubt, or has ended.
 //!
-//! A *licensed* seat comes from a license in the cluster, so nothing else keeps the job from running without it. A
-//! *bound* seat stands for a feature of another license server, which enforces its own limit. A *suspension* is a time
-//! in which this process did not run, and so could not renew its leases.
+//! Only this module keeps a job from running without its licensed seat, whereas the source of a bound seat enforces its
+//! own limit. A *suspension* is a time in which this process did not run, and so could not renew its leases.
 //!
 //! | seat | lease ends despite retries | it ends in a suspension, or a node reports expiry | an operator releases it |
 //! |---|---|---|---|
@@ -10,9 +9,7 @@
 //! | bound | run on | run on, as outside use | stop |
 //! | `--on-loss continue` | run on | run on, and queue again unless it is bound | as in the previous column |
 //!
-//! A `Slot` is the job's need for one seat, and a `Term` is the state of that seat since its last renewal. A background
-//! task does the renewing. `enforce` implements the first row of the table, and `tolerate` the other two. *Outside use*
-//! is use that the other server reports, but for which the cluster has no session.
+//! A background task renews the seats. `enforce` implements the first row of the table, and `tolerate` the other two.
 
 use std::time::Duration;
 

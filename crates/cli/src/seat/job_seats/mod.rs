@@ -5,9 +5,8 @@
 //!
 //! Nothing here touches a process or a signal, so the simulation in `crates/simulation` runs this very code.
 //!
-//! A seat is *bound* if it stands for a license of another server, such as FlexNet. The program still checks that
-//! license out itself, and can be refused if somebody else was faster. The cluster learns of such use from *readings*,
-//! for which an agent polls the server. A `Term` is the state of a seat since its last renewal.
+//! With a bound seat, the program still checks out the other server's license itself, and can be refused if somebody
+//! else was faster. The cluster learns of such use from readings.
 
 mod hold;
 mod take;

@@ -3,10 +3,6 @@
 //! A job has one [`Slot`] for each seat type, and they are filled in order. A seat may be lost while the job waits for
 //! the next one, so all slots are checked again after each step. A slot has a `promised` seat once the program has
 //! started.
-//!
-//! A `Term` is the state of a seat since its last renewal. A seat is *bound* if it stands for a license of another
-//! server, such as FlexNet, which the program checks out itself. An agent polls that server, and each result is a
-//! *reading*.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Decides which seats a job keeps while it waits for another one. A job that needs several seat types has a *slot* for
+//! Decides which seats a job keeps while it waits for another one. A job that needs several seat types has a `Slot` for
 //! each, and fills them in the order of the types' names. While it waits:
 //!
 //! - It returns its *later* seats, whose types sort after the one that it waits for. No cycle of waiting jobs can then form.

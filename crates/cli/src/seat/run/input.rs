@@ -1,6 +1,5 @@
-//! Gives a requeued program the same input again. `seat run` *requeues* a program that exits because it got no license:
-//! it waits for a seat and starts the program once more. If the program then got only the input that its first run has
-//! left unread, it might do nothing and still succeed.
+//! Gives a requeued program the same input again. If it got only the input that its first run has left unread, it might
+//! do nothing and still succeed.
 //!
 //! [`Input::mark`] records the position of each input before the program starts. [`Input::rewind`] seeks back if
 //! standard input is a file. No other input can be rewound, so it fails if the program may have consumed any.

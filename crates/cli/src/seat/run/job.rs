@@ -1,15 +1,12 @@
 //! Signals, pauses and stops the processes of a job. [`members`](super::members) decides which processes those are.
 //!
-//! This code runs in the *supervisor*, which holds the seats. Its parent is the *wrapper*, which the user has started.
-//! The *witness* is an idle process that reveals which signals were sent to the job's whole process group.
+//! This code runs in the supervisor, which sleeps until a signal arrives, the seats change, or a scan of the processes
+//! is due. After each scan, it sends the signals that the job's state calls for.
 //!
-//! The supervisor sleeps until a signal arrives, the seats change, or a scan of the processes is due. After each scan, it
-//! sends the signals that the job's state calls for.
-//!
-//! A *scan* lists the supervisor's descendants to find the job's *members*. A job is *paused* with SIGSTOP while a seat is
+//! A *scan* lists the supervisor's descendants to find the members. A job is *paused* with SIGSTOP while a seat is
 //! being replaced. To *stop* a job means to end it, with SIGTERM and then SIGKILL, whereas `is_stopped` on a process
 //! has the Unix meaning of suspended. Members that outlive the program may *linger* for a while before they are
-//! stopped. *Daemons*, which have their own session and have lost their parent, are not members.
+//! stopped.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -1,6 +1,5 @@
 //! Keeps a job from staying stopped, as after Ctrl-Z, and holding its seats, when no shell is left to continue it. This
-//! runs in the *supervisor*, the process of `seat run` that holds the seats. It is the program's parent, but is in
-//! another process group.
+//! runs in the supervisor, which is the program's parent, but is in another process group.
 //!
 //! The kernel normally prevents that. A process group is *orphaned* if none of its processes has a parent in another
 //! group of the same session. A stopped group that becomes orphaned gets SIGHUP and SIGCONT, and the terminal cannot stop

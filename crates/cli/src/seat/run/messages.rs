@@ -1,7 +1,5 @@
 //! The supervisor's messages. A separate thread writes them, because a full pipe or a paused terminal must not keep the
 //! supervisor from renewing a seat or stopping the job.
-//!
-//! The *supervisor* is the process of `seat run` that holds the seats and watches the program.
 
 use std::io::{self, Write};
 use std::process::{Command, Stdio};

@@ -11,8 +11,8 @@
 //! ```
 //!
 //! A job is *requeued* if its program exits with one of the codes in `--requeue-on`, because the vendor's own license
-//! server has refused it. It then waits for its seats again, and the program starts anew. A `Term` is the state of a
-//! seat since its last renewal, and `length` is that of its lease.
+//! server has refused it. It then waits for its seats again, and the program starts anew. The `length` of a seat's
+//! `Term` is that of its lease.
 
 mod input;
 mod job;

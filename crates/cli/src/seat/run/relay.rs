@@ -1,6 +1,6 @@
 //! Determines which signals the program of `seat run` has already received, so that none is delivered twice. The
-//! process that the user has started, the *wrapper*, shares a process group with the program. It sends a copy of each
-//! signal to its child, the *supervisor*, in which this code runs.
+//! wrapper shares a process group with the program. It sends a copy of each signal to its child, the supervisor, in
+//! which this code runs.
 //!
 //! A signal for the wrapper alone (`kill PID`) must be forwarded. A signal for its process group (Ctrl-C, `kill %1`,
 //! `timeout`) or for every process (systemd, `srun`) reaches the program directly. The receiver of a signal cannot tell

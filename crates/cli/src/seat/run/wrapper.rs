@@ -1,8 +1,6 @@
-//! The wrapper is the process that the user started. It forwards signals to the supervisor and exits with the
-//! supervisor's exit status.
+//! The wrapper forwards signals to the supervisor and exits with the supervisor's exit status.
 //!
-//! The *supervisor* is a second copy of `seat run`, which holds the seats and starts the user's program. There are two
-//! processes so that, if either is killed, the other can end the job, which must not run without a seat.
+//! There are two processes so that, if either is killed, the other can end the job, which must not run without a seat.
 
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;

@@ -1,8 +1,8 @@
 //! Ensures that somebody can still manage the whole cluster while every identity provider is down (since rules version 9).
 //!
-//! That takes a *local administrator*: an enabled user who has all rights, and does not sign in through a provider.
-//! A command that might remove the last one is tried on a copy of the state, and is refused if it does. An account
-//! with *trust rules*, which let CI jobs sign in to it with a provider's token, is assumed to belong to machines.
+//! That takes a *local administrator*: an enabled user who has all rights, and does not sign in through a provider. A
+//! command that might remove the last one is tried on a copy of the state, and is refused if it does. An account with
+//! trust rules is assumed to belong to machines.
 
 use super::oidc::{OidcCommand, OidcRefusal};
 use super::right::has_right;

@@ -1,12 +1,11 @@
 //! Lets a long job keep its seats after the credential that it started with has expired (since rules version 9).
 //!
-//! A *job login* is the token that a CI job gets in exchange for an identity provider's ID token. A *seat token* is
-//! issued with a seat, and its *source* is the token with which the seat was requested. A *person* is a user who signs
-//! in through a provider, and a *restricted* token is an API token that cannot create credentials.
+//! A *job login* is the token that a CI job gets in exchange for an identity provider's ID token. The *source* of a
+//! seat token is the token with which the seat was requested.
 //!
-//! A job's login that has asked for seats *lapses* when it expires: it can still wait for, keep, replace and return those
-//! seats. The token of a seat that a person, a job or a restricted token took lapses with the token that took it: it can
-//! still keep and return that seat.
+//! A job's login that has asked for seats lapses when it expires: it can still wait for, keep, replace and return those
+//! seats. The token of a seat that a person, a job or a restricted token took lapses with the token that took it: it
+//! can still keep and return that seat.
 //!
 //! Since rules version 11, the source of a seat token is also remembered if it is an unrestricted API token. Such a seat
 //! token never lapses; its source only decides whether it survives a change of password.

@@ -3,7 +3,8 @@
 //! Without such a license, the number of accounts is unlimited. Accounts that can manage users or install licenses, and
 //! accounts that are bound to a slave, never use a seat and are never denied access.
 //!
-//! In this file, a *seat* is the right to have one account. It is unrelated to the seats that jobs check out.
+//! In an account license, a *seat* is the right to have one account. It is unrelated to the seats that jobs check out.
+//! *Soft* seats are extra accounts that the license tolerates.
 
 use serde::{Deserialize, Serialize};
 

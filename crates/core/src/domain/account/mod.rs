@@ -1,8 +1,15 @@
 //! Commands and events for users, roles, tokens and lockouts. The types are in `user`, and groups are in `user_group`.
 //!
-//! A *login* is a token that was issued for signing in, as opposed to an API token or the token of a seat. An *intent*
-//! is a command together with its sender, the *actor*. Functions such as `delete_user` check a command and return its
-//! events, and those in the past tense, such as `user_deleted`, apply an event.
+//! A *login* is a token that was issued for signing in, as opposed to an API token or the token of a seat. A *seat
+//! token* is issued with a seat, as the credential for that session. A *restricted* token is an API token that cannot
+//! create credentials. A token has *lapsed* if it has expired, or the token that it was obtained with has ended, but it
+//! is still accepted for its seats (see [`derived`]).
+//!
+//! A *right* is a permission, and a *role* is a named set of rights, which users get directly or through their groups.
+//! An account is *scoped* if it may report only for a certain source or certain slaves.
+//!
+//! Functions such as `delete_user` check a command and return its events, and those in the past tense, such as
+//! `user_deleted`, apply an event.
 
 mod admin_reset;
 mod administrators;

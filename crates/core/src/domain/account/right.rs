@@ -1,6 +1,5 @@
 //! Authorization: checks an actor's credential and rights against what a command [needs](crate::domain::command::spec).
 //!
-//! The *actor* is the sender of a command, and an *intent* is the command with its actor, as stored in the Raft log.
 //! The node that accepted the request has verified the password or token. These checks run later, on every node, when
 //! the intent is applied.
 

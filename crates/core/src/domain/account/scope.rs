@@ -1,8 +1,6 @@
 //! An account's scope: the slave and (since rules version 8) the source that it may report for. The API and the stored
 //! events say that such an account is "bound".
 //!
-//! A *source* is another license server that an agent monitors, and a *reading* is the result of polling it once.
-//!
 //! | scoped to | usage of | readings of |
 //! |---|---|---|
 //! | nothing | any slave | any source |

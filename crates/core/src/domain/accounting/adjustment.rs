@@ -4,8 +4,7 @@
 //! on those. A new one replaces the previous one for its target, so a command that runs twice corrects only once.
 //!
 //! For example, if a pool reported 50 GB, an adjustment of -20 GB makes usage statements show 30 GB. An adjustment can
-//! name an *index*, which is the destination of the data in a usage report. *Late usage*, which arrived after its day's
-//! totals had become final, is added to the reported totals in the same way.
+//! name an index. Late usage is added to the reported totals in the same way.
 
 use std::sync::Arc;
 

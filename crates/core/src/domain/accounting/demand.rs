@@ -1,8 +1,8 @@
 //! Records daily signs that more was needed than was used, for the advice on license renewals (since rules version 9).
 //!
 //! Usage alone can understate the need. Seats may have been reserved but idle, and users may have been denied a seat. A
-//! *gate* may have closed, which tells log pipelines to stop a pool's data. And the peak of a *source*, another license
-//! server that an agent polls, may have fallen between two of its *readings*.
+//! gate may have closed and stopped a pool's data. And the peak of a source may have fallen between two of its
+//! readings.
 
 use std::sync::Arc;
 

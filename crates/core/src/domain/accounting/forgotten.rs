@@ -1,14 +1,13 @@
 //! Remembers up to which time the cluster has discarded sequence numbers (since rules version 10). A report that was
 //! sent before that time may have been counted already, although it no longer looks like a duplicate.
 //!
-//! A slave numbers its reports within an *epoch*, and the cluster recognizes a duplicate by those two values. It
-//! discards them when a slave is removed, or has had too many epochs. For example, a slave last reported on Monday and
-//! was then removed. `remembers` is false for a late report that was first sent on Sunday, and true for one from
-//! Tuesday.
+//! The cluster recognizes a duplicate by its epoch and sequence number. It discards them when a slave is removed, or
+//! has had too many epochs. For example, a slave last reported on Monday and was then removed. `remembers` is false for
+//! a late report that was first sent on Sunday, and true for one from Tuesday.
 //!
-//! A few days after its end, a day becomes *final*, and reports for it are *late usage*. Only those can be refused
-//! because of such doubt. To recognize duplicates among ordinary reports, the numbers of a removed slave are kept until
-//! all of its days are final. `calendar.starts[MAX_LATE_DAYS]` is the start of the oldest day that is not.
+//! Only reports for final days can be refused because of such doubt. To recognize duplicates among ordinary reports,
+//! the numbers of a removed slave are kept until all of its days are final. `calendar.starts[MAX_LATE_DAYS]` is the
+//! start of the oldest day that is not.
 //!
 //! A restore needs no entry, because it takes the totals and the sequence numbers back to the same point.
 

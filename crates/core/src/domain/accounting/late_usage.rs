@@ -1,11 +1,11 @@
-//! Usage that arrived after its day had become final (since rules version 10).
+//! Stores late usage (since rules version 10).
 //!
-//! A day becomes *final* a few days after its end, and its reported totals then no longer change. Later usage is summed
-//! by day, pool and *index* (the destination of the data). The memory for each entry is charged to the account that
-//! sent it. A report's *fingerprint* is a hash of its slave, time and rows.
+//! It is summed by day, pool and index. The memory for each entry is charged to the account that sent it. A report's
+//! *fingerprint* is a hash of its slave, time and rows.
 //!
-//! Like an [adjustment](super::adjustment), it is stored beside the reported totals, but it accumulates. A refused report
-//! is kept until it is counted or an operator adjusts its pool and day, so that the day does not look complete.
+//! Like an [adjustment](super::adjustment), late usage is stored beside the reported totals, but it accumulates. A
+//! refused report is kept until it is counted or an operator adjusts its pool and day, so that the day does not look
+//! complete.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,12 @@
 //! The daily figures that statements are made from, since rules version 8. They affect no seat, quota or warning.
 //!
 //! A *statement* shows who used how much in a period. Today's measurements are *open*, and move into an [`Archive`]
-//! when the day ends. *Seat time* is the number of held seats multiplied by how long they were held.
+//! when the day ends. *Seat time* is the number of held seats multiplied by how long they were held. *Worker time*
+//! weights it by each session's workers.
+//!
+//! An *adjustment* is an operator's correction of a day's usage. In a *notice*, an agent says that a slave's usage may
+//! be wrong: incomplete, counted twice, or counted under the wrong name. An adjustment *settles* the missing data and
+//! the refused late usage of its day and pool, which means that the operator has accounted for them.
 
 pub mod adjustment;
 pub mod demand;

@@ -1,6 +1,5 @@
-//! Stores *notices*, in which an agent says that a slave's usage may be wrong, for example because a log file could not
-//! be read (since rules version 11). A notice casts doubt on a range of days, until an operator *settles* them by
-//! correcting their usage.
+//! Stores the notices of agents, for example about a log file that could not be read (since rules version 11). A notice
+//! casts doubt on a range of days, until an operator settles them.
 //!
 //! An agent can send a notice any number of times, and each version replaces the previous one. The days that an operator
 //! has settled with an [adjustment] are carried over, so repeating a notice never reopens them.

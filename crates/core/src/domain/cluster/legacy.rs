@@ -1,8 +1,8 @@
 //! How a cluster moves from older rules to newer ones.
 //!
-//! The *rules version* selects the logic with which all nodes decide writes, and an upgrade raises it. Newer rules may
-//! rely on data that the older ones did not keep, so this module creates it at the moment of the upgrade. Each
-//! predicate, such as `covers_last_day`, is true from a certain version on, and is explained in `domain::rules`.
+//! Newer rules may rely on data that the older ones did not keep, so this module creates it at the moment of the
+//! upgrade. Each predicate, such as `covers_last_day`, is true from a certain version on, and is explained in
+//! `domain::rules`.
 
 use crate::domain::accounting::seats::Unit;
 use crate::domain::event::Event;

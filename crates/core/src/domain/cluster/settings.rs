@@ -13,8 +13,7 @@ use crate::domain::state::State;
 pub struct Settings {
     /// The IANA zone whose midnight ends the license day, such as `Europe/Berlin`.
     pub zone: Name,
-    /// Number of days for which the journal keeps *bulk records*, the frequent ones such as usage reports and
-    /// heartbeats.
+    /// Number of days for which the journal keeps bulk records.
     pub retention_days: u32,
     /// Number of bytes of bulk records that are kept. Whichever limit is reached first applies.
     pub retention_bytes: u64,

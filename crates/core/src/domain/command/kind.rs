@@ -1,8 +1,4 @@
 //! The kinds of records, each with its name, its hash chain and the rule that explains it.
-//!
-//! A *record* is an entry of the journal. Each record is hashed together with the previous hash of its chain, so that a
-//! later change can be detected. There are two chains, so that frequent records can be deleted without breaking the
-//! chain of the permanent ones.
 
 use serde::{Deserialize, Serialize};
 

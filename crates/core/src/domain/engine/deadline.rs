@@ -1,7 +1,6 @@
 //! Deadlines: the start and end of licenses, the end of the license day, and the expiry of jobs, seats and credentials.
 //!
-//! The rules have no timers. The leader puts its time (a *stamp*) on each *batch* of writes in the Raft log, and
-//! whatever is due by then is recorded before those writes are decided.
+//! The rules have no timers. Whatever is due by the stamp of a batch is recorded before its intents are decided.
 //!
 //! One batch handles at most [`MAX_DEADLINES_PER_BATCH`] deadlines and leaves the rest to the next batch. In the
 //! meantime, the rules already treat overdue items as expired.

@@ -1,9 +1,9 @@
 //! Deduplication of retried proposals, and of requests with the same idempotency key.
 //!
-//! A write (an *intent*) can reach the log twice. A node may propose it to Raft again, in which case it has the same
-//! id. Or a client may repeat its request, with the same `Idempotency-Key`. Both are mapped to the journal record of
-//! the first attempt, which holds the reply. Ids are only remembered for *audit* commands, because the others, such as
-//! usage reports and heartbeats, are safe to repeat.
+//! An intent can reach the log twice. A node may propose it to Raft again, in which case it has the same id. Or a
+//! client may repeat its request, with the same `Idempotency-Key`. Both are mapped to the journal record of the first
+//! attempt, which holds the reply. Ids are only remembered for audit commands, because the others, such as usage
+//! reports and heartbeats, are safe to repeat.
 //!
 //! Old entries are evicted only while a record is applied, so that a replay evicts exactly the same entries.
 

@@ -1,10 +1,7 @@
 //! The ledger, which owns the state and is the only code that changes it. It does no I/O.
 //!
-//! Each entry of the Raft log is a *batch* of *intents* (write requests), with a *stamp* that gives the leader's time.
-//! The ledger decides each intent, puts the outcome into a journal *record*, and applies that record to the state.
-//! Records form two hash chains, whose latest hashes are the *heads*. *Audit* records are kept forever, and *bulk*
-//! records, such as usage reports, only for a while. An audit record that an account repeats too often is *demoted* to
-//! a bulk record.
+//! The ledger decides each intent of a batch, puts the outcome into a journal record, and applies that record to the
+//! state.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

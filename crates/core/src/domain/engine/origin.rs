@@ -1,7 +1,6 @@
 //! Details stored in audit records: a request's origin, its stated reason and, if it was refused, its parameters.
 //!
-//! *Audit records* are the journal entries that are kept forever. The others, called *bulk records*, include usage
-//! reports and heartbeats, and are too frequent to carry these details.
+//! Bulk records are too frequent to carry these details.
 
 use std::net::IpAddr;
 

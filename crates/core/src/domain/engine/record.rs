@@ -1,9 +1,6 @@
-//! Journal records. Every *intent* (write request) produces one, even if it is refused.
+//! Journal records. Every intent produces one, even if it is refused.
 //!
-//! Each record extends one of two hash chains, whose latest hashes are the *heads*. The *audit* chain is kept forever.
-//! The *bulk* chain has frequent records such as usage reports, which are eventually deleted. An audit record that an
-//! account repeats too often is *demoted* to the bulk chain. A record is encoded only once, and the chains cover the
-//! stored bytes.
+//! A record is encoded only once, and the hash chains cover the stored bytes.
 
 use std::borrow::Cow;
 

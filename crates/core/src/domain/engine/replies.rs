@@ -1,8 +1,5 @@
 //! Tables that map intents and idempotency keys to the records that hold their replies. The `deduplication` module
 //! decides what is stored and for how long.
-//!
-//! An *intent* is a write in the Raft log, which a node may propose twice under the same id. An *idempotency key* is
-//! chosen by a client, which sends it again when it retries. `seq` is the position of a record in the journal.
 
 use serde::{Deserialize, Serialize};
 

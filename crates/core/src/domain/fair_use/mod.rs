@@ -1,8 +1,8 @@
 //! Per-account limits on shared resources, since rules version 8. The limits are far above normal use. They ensure that
 //! a stolen password or a runaway client is stopped before it affects other accounts.
 //!
-//! *Audit* records have tighter limits, because the journal keeps them forever. *Bulk* records, such as usage reports
-//! and heartbeats, are deleted after the retention period.
+//! Audit records have tighter limits, because the journal keeps them forever. One that an account repeats too often is
+//! *demoted* to a bulk record.
 //!
 //! The counters are updated from records, so a replay gives the same numbers. They are reset at the start of each
 //! license day, and when an administrator unlocks the account. [`reports`] limits usage reports, and [`repeats`] keeps

@@ -1,9 +1,8 @@
 //! Keeps repeated requests out of the audit chain, whose records are never deleted.
 //!
-//! Refusals, no-op requests, lockouts and *descriptions* (an agent's list of the licenses of a *source*, another
-//! license server) can be repeated indefinitely. The first few each day become audit records. Later ones get the same
-//! response, but are *demoted* to bulk records, which the journal deletes after the retention period. Before the day
-//! closes, an audit record states how many refusals were demoted, so the counts stay exact.
+//! Refusals, no-op requests, lockouts and the descriptions of sources can be repeated indefinitely. The first few each
+//! day become audit records. Later ones get the same response, but are demoted. Before the day closes, an audit record
+//! states how many refusals were demoted, so the counts stay exact.
 
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +28,7 @@ pub const MAX_REPEATS: u32 = 100;
 pub const MAX_REPEAT_BYTES: u64 = 1 << 20;
 /// Maximum number of audit records of an account in a day that describe the same source.
 pub const MAX_DESCRIPTIONS: u32 = 10;
-/// Maximum number of bytes of audit records with descriptions that an account adds in a day, if it is *scoped*
-/// (restricted to a slave or a source).
+/// Maximum number of bytes of audit records with descriptions that an account adds in a day, if it is scoped.
 pub const MAX_DESCRIPTION_BYTES: u64 = 1 << 20;
 /// Like [`MAX_DESCRIPTION_BYTES`], for an unscoped account. It is several times the size of all descriptions that a
 /// cluster accepts.

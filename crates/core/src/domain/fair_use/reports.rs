@@ -1,8 +1,7 @@
 //! Per-account limits on usage reports: bytes, report ids and new slaves.
 //!
-//! A report without a sequence number carries a *report id*, which the cluster must remember to detect duplicates.
-//! Reports arrive in batches, one for each *intent* (write request). `Admission` checks them while the intent is
-//! decided, and `count` updates the counters when it is applied.
+//! The cluster must remember report ids to detect duplicates. Reports arrive in batches, one for each intent.
+//! `Admission` checks them while the intent is decided, and `count` updates the counters when it is applied.
 //!
 //! An account that is scoped to a slave is subject to the per-slave limits. It has its own counters, so no other
 //! account can use up its allowance. An account with no scope, or with a pattern, has the same limits for each

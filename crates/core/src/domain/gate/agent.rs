@@ -1,9 +1,8 @@
-//! Tracks the agents that enforce log budgets. Such an agent has *counters*, which measure each team's volume in a log
-//! pipeline, or a *gate*, which tells the pipeline which pools have spent their budget.
+//! Tracks the agents that enforce log budgets. Such an agent has counters or a gate.
 //!
 //! A team without data sends no usage reports, so those cannot show whether its agent is alive. The agent therefore
-//! *checks in* once a minute, with its problems and the states of its gates. If it stops, it is *silent*, and is later
-//! forgotten. That happens sooner if it has declared itself *ephemeral*.
+//! checks in once a minute. If it stops, it is *silent*, and is later forgotten. That happens sooner if it has declared
+//! itself *ephemeral*.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! The states that agents enforce on the current license day, and the journal's record of them.
 //!
-//! A pool's *gate* tells log pipelines whether the pool has spent its budget. Each agent reports the state that it
-//! enforces, and the strictest one counts. When that changes, the pool is *unrecorded* until `next_change` has put
-//! the change into the journal.
+//! Each agent reports the state of the gate that it enforces for a pool, and the strictest one counts. When that
+//! changes, the pool is *unrecorded* until `next_change` has put the change into the journal.
 
 use std::sync::Arc;
 

@@ -1,5 +1,12 @@
 //! Gates, which tell log pipelines that a pool has spent its budget (since rules version 9).
 //!
+//! As usage grows, a pool's *gate* changes from open to *near* and then to *closed*, which tells the pipeline to stop
+//! the pool's data until the license day ends. In *warn-only* mode it never closes. An operator can also keep it open
+//! until a given time, which is an *opening*.
+//!
+//! An agent measures the volume in a pipeline with *counters*, which are Prometheus metrics that count bytes. Its
+//! *check-in* tells the cluster that it is alive, what its problems are, and which states its gates have.
+//!
 //! A pool has a [`policy`], from which each [`agent`] derives the state of its own gate. The agents report what they
 //! enforce, and the strictest report is the pool's state ([`enforcement`]). The cluster never derives that state from
 //! usage, because it could then show a gate as closed while every pipeline still lets the data through.

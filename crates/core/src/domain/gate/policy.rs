@@ -1,7 +1,6 @@
-//! The settings of a pool's *gate*, which tells log pipelines whether the pool has spent its daily budget.
+//! The settings of a pool's gate.
 //!
-//! As usage grows, the gate changes from open to *near* and then to *closed*, by default at 90% and 98% of the budget.
-//! In *warn-only* mode it never closes. An operator can also keep it open until a given time, which is an *opening*.
+//! By default, the gate is near at 90% of the daily budget, and closes at 98%.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
 //! Applies job events to the state. This cannot fail, because all checks were made before the event was written.
 //!
-//! A *job* is a task that a session submits to run on its seat. Two totals are maintained for the limits in licenses:
-//! the bytes that jobs of an *audited* seat type have read today, and the number of unfinished jobs of the kind *legal
-//! hold*.
+//! Two totals are maintained for the limits in licenses: the bytes that jobs of an audited seat type have read today,
+//! and the number of unfinished legal holds.
 
 use std::sync::Arc;
 

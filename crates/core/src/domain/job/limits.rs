@@ -1,8 +1,4 @@
 //! License limits other than seats and workers: concurrent users, legal holds and audited data.
-//!
-//! A *job* is a task that a session submits to run on its seat. A *legal hold* is a kind of job, of which a license may
-//! allow only so many at once. If a seat type is *audited*, the bytes that its other jobs read are added up for each
-//! license day, and the license's *audit threshold* limits that sum.
 
 use std::sync::Arc;
 

@@ -1,5 +1,9 @@
 //! Jobs that run on a held seat. A session that is closed while it has jobs ends when they finish.
 //!
+//! A *job* is a task that a session submits to run on its seat. A *legal hold* is a kind of job, of which a license may
+//! allow only so many at once. If a seat type is *audited*, the bytes that its other jobs read are added up for each
+//! license day, and the license's *audit threshold* limits that sum.
+//!
 //! A session runs one job per worker at a time, or a single job if it has no workers. Further jobs wait in the order in
 //! which they were submitted. The duration of a job is given when it is submitted, and its end is a deadline in the
 //! log, so it is the same on every node and survives restarts. No function here loops over all sessions.

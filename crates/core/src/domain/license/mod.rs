@@ -2,6 +2,15 @@
 //!
 //! The node that accepts a license parses it and verifies its signature (module `signing`). This module only deals with
 //! licenses that have already been parsed and verified.
+//!
+//! A *term* is one thing that a license grants or restricts, such as a daily volume (a [`Meter`]), seats, or a limit on
+//! a level. An issuer can publish numbered *revisions* of a license, which form a *series*. A license for a vendor's
+//! own program names the sites at which it is valid. A *site* identifies a cluster's CA by the hash of its public key.
+//! Some products have one license at a time, the license *in force*.
+//!
+//! A *license group*, such as Enterprise or Trial, is a set of stacks. Only the stacks and pools of the one *active*
+//! group are used. A warning counts for a number of days, the stack's *window*. A slave or a pool with too many of
+//! them, by default 5 in 30 days, is in *violation*.
 
 pub(super) mod builtin;
 pub mod entitlement;

@@ -1,8 +1,7 @@
 //! The license terms for a vendor's own program, since rules version 7.
 //!
-//! The program enforces these terms itself, using its *seat proof*, a signed message from the cluster that lists its
-//! licenses. A *site* is a cluster, identified by the key of its CA. That key is not part of the state, so site
-//! restrictions are checked by the node that accepts the license.
+//! The program enforces these terms itself, using its [seat proof](crate::domain::seat::cover). The key of the
+//! cluster's CA is not part of the state, so site restrictions are checked by the node that accepts the license.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! Licenses that cannot be installed again, because they were revoked or superseded by a later revision.
 //!
-//! An issuer can publish numbered *revisions* of a license, which form a *series*. Installing revision 3 removes
-//! revision 2, and bars it from then on. Two stored names are easy to confuse: `License::issue` is the id that the
-//! issuer gave the license, whereas `Term::Issue` and `Licensing::issues` hold revision numbers.
+//! Installing revision 3 of a series removes revision 2, and bars it from then on. Two stored names are easy to
+//! confuse: `License::issue` is the id that the issuer gave the license, whereas `Term::Issue` and `Licensing::issues`
+//! hold revision numbers.
 
 use super::{Format, License, LicenseId, Term, in_force};
 use crate::domain::event::Event;

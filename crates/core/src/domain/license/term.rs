@@ -1,5 +1,4 @@
-//! Validates the *terms* of a license before it is installed. Each term is one thing that the license grants or
-//! restricts, such as a daily volume (a *meter*), seats, or a limit on a gauge that slaves report (a *level*).
+//! Validates the terms of a license before it is installed.
 
 use serde::{Deserialize, Serialize};
 

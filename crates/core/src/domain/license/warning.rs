@@ -1,8 +1,7 @@
 //! Warnings and violations, which are computed on demand from the days on which pools exceeded their quota.
 //!
-//! A warning counts for a number of days, the *window*. A slave with too many of them, such as 5 in 30 days, is in
-//! *violation*, and is told to disable searching. A slave's warnings follow from its *placement history*, the list of
-//! the pools that it has been in, which slaves with the same past share.
+//! A slave in violation is told to disable searching. A slave's warnings follow from its placement history, which
+//! slaves with the same past share.
 //!
 //! Warnings belong to slaves, so a slave keeps its warnings when it moves to another pool or another group becomes
 //! active.

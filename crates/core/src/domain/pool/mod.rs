@@ -1,8 +1,12 @@
 //! Pools, which divide a stack's volume among slaves.
 //!
-//! A *sized* pool has a quota in bytes, and a `MAX` pool gets the rest of its stack. A pool lists its slaves by id
-//! (GUID) or by a *pattern* such as `web-*`. Patterns are stored in a different form than users write them, because
-//! under older rules `web-*` was an ordinary id, and pools may still list such ids.
+//! A *sized* pool has a quota in bytes, and a `MAX` pool gets the rest of its stack. A pool lists its slaves by GUID,
+//! or by a *pattern* such as `web-*`, which matches all GUIDs that start that way. A *catch-all* pool (`members.all`)
+//! takes the slaves that no other pool of its stack lists. A slave that is in no pool of an active stack is an
+//! *orphan*.
+//!
+//! Patterns are stored in a different form than users write them, because under older rules `web-*` was an ordinary id,
+//! and pools may still list such ids.
 
 pub mod owner;
 

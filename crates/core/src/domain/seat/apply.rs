@@ -3,8 +3,8 @@
 //! The helpers are named after the events that they apply. For example, `taken` applies `SeatEvent::Taken`.
 //!
 //! Sessions and queue entries share one sequence of ids. A type's *tally* has its running totals, in which `held_back`
-//! counts the free seats that are reserved for a *principal* (a user or a group). A *bound* type gets its seats from
-//! another license server, and `evidence` tracks what is known about them between two polls of that server.
+//! counts the free seats that are reserved for a principal. `evidence` tracks what is known about the seats of a bound
+//! type between two readings.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

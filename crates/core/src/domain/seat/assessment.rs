@@ -1,10 +1,8 @@
 //! Works out how many seats of another license server are used by others than this cluster's jobs (since rules version
 //! 9).
 //!
-//! A *bound* seat type queues jobs for one feature of such a server. This module runs for each *reading* of the
-//! server's status that an agent sends. The reading's `Survey` has a *line* for each checkout, reservation and queued
-//! request. A session's *workers* are the number of the server's seats that its job needs. A session is *confirmed*
-//! once a reading shows that its job has really checked out.
+//! This module runs for each reading of a bound type's source. The reading's `Survey` has a *line* for each checkout,
+//! reservation and queued request.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +66,7 @@ pub(in crate::domain) fn assess(
     events
 }
 
-/// Works out how many of the server's seats are *outside*, which means that no session has them and no job can get them.
+/// Works out how many of the server's seats are outside.
 ///
 /// The server does not know about sessions, so its lines are matched with them by host:
 ///

@@ -1,18 +1,14 @@
 //! Seat types that are bound to a feature of another license server. Only since rules version 8.
 //!
-//! That server is a *source*. An agent polls it, and each *reading* has the value of a *meter* for each feature.
-//!
-//! The other server still grants the seats; the queue only decides when a job starts. A session's workers are the
-//! number of that server's seats that it needs. A checkout is granted if
+//! The queue only decides when a job starts. A checkout is granted if
 //!
 //! ```text
 //! workers held + workers requested + outside + spare + withheld <= issued
 //! ```
 //!
-//! `issued` is the server's total, and `spare` is what the operator wants to leave free for others. `outside` is the
-//! part of the server's usage that no session explains. It is computed per host at each reading, because a session
-//! starts before its program checks out and ends after the program has checked in. `withheld` seats were free at the
-//! last reading, but may have been taken since (see [`evidence`](super::evidence)).
+//! `issued` is the server's total. `outside` is computed per host at each reading, because a session starts before its
+//! program checks out and ends after the program has checked in. [`evidence`](super::evidence) decides how many seats
+//! are `withheld`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,8 @@
 //! Computes how large a request for a bound type can be (since rules version 9).
 //!
-//! A *bound* type queues jobs for the seats of another license server. A request's size, or number of *workers*, is how
-//! many of those seats it needs. Even on an idle server, it cannot have the *spare* seats that the operator leaves
-//! free, those that the server itself reserves, or those that this cluster reserves for other *principals* (users or
-//! groups). With 20 seats, of which 2 are spare, 3 are reserved by the server and 4 for another group, its *capacity*
-//! is 11.
+//! A request's size is its number of workers. Even on an idle server, it cannot have the spare seats, those that the
+//! server itself reserves, or those that this cluster reserves for other principals. With 20 seats, of which 2 are
+//! spare, 3 are reserved by the server and 4 for another group, its *capacity* is 11.
 //!
 //! A request makes later ones wait, so that large jobs cannot starve, but only if it would fit on an idle server.
 //! Otherwise it keeps its place, and others pass it.
@@ -61,9 +59,8 @@ pub fn first_of_each_size<'a>(seats: &'a Seats, seat_type: &'a Name) -> impl Ite
     std::iter::successors(first_at_least(0), move |entry| first_at_least(entry.need.least + 1))
 }
 
-/// Detects a queue that is stalled by *outside* use, which is use of the server that bypasses this cluster. Returns the
-/// first request if it would not fit even after all sessions have ended, while a smaller one would fit in the free
-/// seats. Also returns the number of those seats.
+/// Detects a queue that is stalled by outside use. Returns the first request if it would not fit even after all
+/// sessions have ended, while a smaller one would fit in the free seats. Also returns the number of those seats.
 #[must_use]
 pub fn blocked_by_outside<'a>(seats: &'a Seats, seat_type: &'a Name, now: Moment) -> Option<(&'a QueueEntry, u64)> {
     let count = seats.bindings.types.get(seat_type)?.current(now)?;

@@ -4,9 +4,7 @@
 //! A checkout first passes the checks that apply even if it could wait (`admit`). It then gets a seat if one is free
 //! and no waiting client comes first. Otherwise it is queued, if it has asked for that, or refused.
 //!
-//! A licensed type has a number of seats, which share a number of *workers* (parallel tasks). A *bound* type gets its
-//! seats from another license server, and a request's workers are the number of seats that it needs there. Seats can be
-//! reserved for a *principal*, which is a user or a group.
+//! The seats of a licensed type share a number of workers.
 
 use super::binding::BoundType;
 use super::event::SeatEvent;

@@ -1,7 +1,6 @@
 //! Seat events. Like all events, they contain everything needed to apply them.
 //!
-//! A *bound* type gets its seats from a feature of another license server, of which an agent takes periodic *readings*.
-//! A session's *token* is its credential, whereas the `tokens` of a limit are a number of seats.
+//! A session's `token` is its credential, whereas the `tokens` of a limit are a number of seats.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,16 +1,13 @@
 //! What is known about the seats of a bound type between two readings (since rules version 9).
 //!
-//! A *bound* type queues jobs for the seats of another license server, and a *reading* is an agent's periodic report of
-//! that server's status.
-//!
 //! A reading says how many seats are free, as [`assessment`](super::assessment) explains. Desktops can take those seats
 //! at any time, and the only sign of that before the next reading is a job that the server refuses. Clients cannot be
 //! relied on to report a refusal, so the cluster uses only the readings and the way that sessions end:
 //!
 //! 1. A session is *confirmed* once a reading lists its program.
 //! 2. If a confirmed session is returned, its program has just freed its seats, and the next job gets them at once.
-//! 3. If a session ends in any other way, the server may have refused its job, or the job may still be running. The last
-//!    reading is then *in doubt*, and all seats that it calls free are *withheld* until a reading that began later.
+//! 3. If a session ends in any other way, the server may have refused its job, or the job may still be running. The
+//!    last reading is then *in doubt*, and all seats that it calls free are withheld until a reading that began later.
 //!
 //! For example, a reading shows 10 issued seats, of which desktops hold 3 and job A holds 2. That confirms A, and leaves
 //! 5 free. Job B takes 1, and ends before the next reading, so all 5 are withheld. When A returns its seats, a waiting job

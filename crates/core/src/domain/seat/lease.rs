@@ -1,8 +1,4 @@
 //! Operations on a seat after checkout: renewing, claiming, borrowing, returning and releasing it.
-//!
-//! A client *claims* a seat to get a new token (credential) for it, for example after it was granted from the queue. It
-//! *borrows* a seat to use it offline, without heartbeats. A holder *returns* their own seat, whereas an operator
-//! *releases* somebody else's.
 
 use std::collections::BTreeSet;
 

@@ -1,8 +1,5 @@
 //! The seat behavior of older rules versions, which is kept because old log entries must always be decided the same
 //! way.
-//!
-//! A *binding* makes a seat type queue jobs for another license server. *Evidence* is what the cluster infers about
-//! that server's free seats between two polls, from the way in which jobs end.
 
 use std::sync::Arc;
 

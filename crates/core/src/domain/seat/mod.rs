@@ -3,9 +3,23 @@
 //! A session holds one seat, and possibly workers, until it is returned or its lease ends. If no seat is free, a client
 //! may wait in a queue. No function here loops over all sessions, because every query uses an index.
 //!
-//! A seat type is either *licensed*, or *bound* to a feature of a *source*, which is another license server. *Workers*
-//! are the parallel tasks that a licensed seat may run or, for a bound type, the seats that a job needs from that
-//! server.
+//! A seat type is either *licensed*, which means that its seats come from the cluster's licenses, or *bound* to a
+//! feature of a [source](super::source). The source then still grants the seats, and the *binding* only queues jobs for
+//! them. *Workers* are the parallel tasks that a licensed seat may run or, for a bound type, the seats that a job needs
+//! from the source.
+//!
+//! Some of the source's seats are not available to the queue. *Outside* seats are those that no session has and no job
+//! can get, for example because a desktop uses them. *Spare* seats are those that the operator leaves free for such
+//! users. *Withheld* seats were free at the last reading, but may have been taken since. The modules `binding` and
+//! `evidence` have the details, and say when a session is confirmed.
+//!
+//! A *principal* is a user or a user group. A *reservation* keeps seats free for a principal, and a limit caps the
+//! *tokens* that it holds. These are an amount, and not credentials: a session holds one token or, if its type is
+//! bound, one for each worker, and at least one.
+//!
+//! A client *claims* a seat to get a new seat token for it, for example after it was granted from the queue. It
+//! *borrows* a seat to use it offline until a fixed time, without heartbeats. A holder *returns* their own seat,
+//! whereas an operator *releases* somebody else's.
 
 mod apply;
 pub mod assessment;

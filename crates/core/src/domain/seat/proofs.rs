@@ -1,6 +1,6 @@
-//! Tracks the proofs of borrowed seats. A client that *borrows* a seat for offline use gets a signed *proof*, which is
-//! valid until a fixed time. A proof cannot be revoked, so it counts against the limit on borrowed seats until it
-//! expires, even if its seat has ended or was borrowed again for a shorter time.
+//! Tracks the proofs of borrowed seats. Each is valid until a fixed time. A proof cannot be revoked, so it counts
+//! against the limit on borrowed seats until it expires, even if its seat has ended or was borrowed again for a shorter
+//! time.
 
 use std::sync::Arc;
 

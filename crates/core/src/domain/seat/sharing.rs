@@ -1,8 +1,5 @@
 //! How the users of a seat type share it: the order of its queue, limits in tokens, and the removal of a user's waiting
 //! jobs (since rules version 11).
-//!
-//! A *token* is the unit of the limits, and not a credential. A job holds one, unless its type is bound to another
-//! license server. It then holds one for each seat that it needs from that server.
 
 use serde::{Deserialize, Serialize};
 

@@ -26,7 +26,7 @@ pub struct SeatType {
     pub workers: u64,
     /// True if a checkout chooses its number of workers; otherwise each gets the same number.
     pub can_choose_workers: bool,
-    /// True if a valid license is *audited*, which means that the bytes that its jobs read are counted.
+    /// True if a valid license makes this type [audited](crate::domain::job).
     pub audited: bool,
     /// The number of bytes that audited jobs may read per day. The largest value among the valid licenses applies.
     pub audit_threshold_bytes: u64,

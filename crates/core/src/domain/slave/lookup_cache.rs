@@ -1,10 +1,10 @@
-//! A cache of each slave's last known position in the table. A lookup reads one cache line instead of searching a tree
-//! of a million slaves.
+//! A cache of each slave's last known slot in the table. A lookup reads one cache line instead of searching a tree of a
+//! million slaves.
 //!
 //! An entry may be wrong, so the caller must verify that it found the right slave.
 //!
-//! The position is called a *slot*. Names are not stored: an entry has only a *tag*, which is 32 bits of the name's
-//! hash. The tag selects a bucket of 8 entries, and a lookup returns the slots of those that have the same tag.
+//! Names are not stored: an entry has only a *tag*, which is 32 bits of the name's hash. The tag selects a bucket of 8
+//! entries, and a lookup returns the slots of those that have the same tag.
 
 use crate::codec::intern::text_hash;
 

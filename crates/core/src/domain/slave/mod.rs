@@ -2,8 +2,15 @@
 //!
 //! A slave's id is called its GUID. So that each report is counted once, a slave gives its reports increasing
 //! *sequence* numbers within an *epoch*, and starts a new epoch if it loses track of them. Numbers that have not
-//! arrived form *gaps*. If there are too many gaps or epochs, the oldest is *closed*, and its reports are refused. A
-//! report without a number needs a unique *report id* instead.
+//! arrived form *gaps*. To bound the state, the oldest gap or epoch is *closed* if there are too many, and its reports
+//! are then refused. A report without a number needs a unique *report id* instead.
+//!
+//! A report has [`Row`]s and [`Level`]s. A row has a number of bytes, and can have a name in each of four *dimensions*:
+//! the *sourcetype* (the kind of data, such as `nginx`), the host, the source (such as a file's path) and the *index*
+//! (the destination of the data).
+//!
+//! A slave is *silent* if its last report is older than the configured limit, unless it is *transient*, which means
+//! that it reports only while it has usage.
 
 pub mod lookup_cache;
 pub mod pattern;

@@ -1,9 +1,9 @@
-//! Detects duplicates among the usage reports of one write request (an *intent*).
+//! Detects duplicates among the usage reports of one intent.
 //!
-//! A slave numbers its reports within an *epoch*, and starts a new epoch if it loses track of the numbers. The state
-//! knows which numbers have been counted, but it changes only after the whole intent has been decided. This table holds
-//! the changes until then. For example, the state has counted a slave's reports up to 7, and an intent contains 8, 9
-//! and 8 again. After the first two, the table has `UpTo(9)`, which shows that the third is a duplicate.
+//! The state knows which sequence numbers have been counted, but it changes only after the whole intent has been
+//! decided. This table holds the changes until then. For example, the state has counted a slave's reports up to 7, and
+//! an intent contains 8, 9 and 8 again. After the first two, the table has `UpTo(9)`, which shows that the third is a
+//! duplicate.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub(in crate::domain) struct PendingEpochs {
 /// The pending counts of an intent's slaves.
 ///
 /// Every numbered report looks up its slave here, so this has to be fast. A slave that is in the state already has a
-/// unique number, its *slot*. That number serves as the hash in a small table with linear probing, so no name is hashed
+/// unique number, its slot. That number serves as the hash in a small table with linear probing, so no name is hashed
 /// or compared.
 #[derive(Default)]
 pub(in crate::domain) struct PendingCounts<'a> {

@@ -1,7 +1,7 @@
 //! The table of all slaves, which consists of an array of slaves and a separate index by GUID.
 //!
-//! A slave's GUID is its id, and its *slot* is its position in the array. A *frozen view* is a clone of the state that
-//! readers use while writes continue, and which shares all unchanged memory with it.
+//! A slave's *slot* is its position in the array. A *frozen view* is a clone of the state that readers use while writes
+//! continue, and which shares all unchanged memory with it.
 //!
 //! Every report changes a slave. The slave and the tree nodes on its path must then be copied, because a frozen view
 //! still refers to the old ones. The index changes only when a slave is added or removed. The array is a tree with a

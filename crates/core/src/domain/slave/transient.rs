@@ -1,9 +1,8 @@
-//! Transient slaves, which report only while they have usage (since rules version 9). For example, an agent that
-//! measures several teams on one host reports each team's usage as a transient slave of its own.
+//! Transient slaves (since rules version 9). For example, an agent that measures several teams on one host reports each
+//! team's usage as a transient slave of its own.
 //!
-//! Each usage report names an *epoch*, the series within which the slave numbers its reports. A slave declares itself
-//! transient with a prefix in that name. That needs no new field in usage reports, which older nodes would reject, and
-//! only an account that may report for the slave can do it.
+//! A slave declares itself transient with a prefix in the name of its epoch. That needs no new field in usage reports,
+//! which older nodes would reject, and only an account that may report for the slave can do it.
 //!
 //! Transient slaves are removed after a week without a report. An index by expiry would have to be updated by every
 //! usage report, so a *sweep* examines the next few slaves in the order of their ids instead. The first sweep is made

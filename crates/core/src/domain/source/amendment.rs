@@ -1,8 +1,7 @@
 //! Changes to the description of a source that is read by a status program (since rules version 9).
 //!
-//! A *source* is another license server, and its *status program* is the vendor's tool that an agent runs to take a
-//! *reading*. The source's *description* has a *meter* for each licensed feature, and a license for each of the
-//! feature's expiry dates.
+//! The source's description has a meter for each licensed feature, and a license for each of the feature's expiry
+//! dates.
 //!
 //! There may be thousands of features, and one reading may show only some of them. [`FeatureObservation`] therefore
 //! merges a reading with the stored description, and an [`Amendment`] puts only the difference into the journal.

@@ -1,7 +1,7 @@
-//! How rules before version 9 treat *sources*, the other license servers that agents monitor.
+//! How rules before version 9 treat sources.
 //!
-//! They have neither *surveys* (readings that list who holds each seat) nor *amendments* (partial updates of a source's
-//! licenses). They also keep the history of only a few *meters* (counted quantities) that a source no longer has.
+//! They have neither surveys nor [amendments](super::amendment). They also keep the history of only a few meters that a
+//! source no longer has.
 
 use std::collections::BTreeSet;
 

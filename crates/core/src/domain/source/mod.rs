@@ -1,14 +1,15 @@
 //! Sources, which are third-party license servers that an agent monitors. A source records what the server reported and
 //! when. It grants nothing, unless a seat type is [bound](super::seat::binding) to one of its meters.
 //!
-//! A *meter* is something that the server counts, such as the seats of one feature. An agent sends:
+//! A *meter* is something that the server counts, with an optional limit. On servers such as FlexNet, each meter is a
+//! *feature*: a product for which the server has seats. Those servers are read with a *status program*, a vendor's tool
+//! such as `lmstat`. An agent sends:
 //!
 //! - a *description*, which lists the server's licenses and meters;
-//! - *readings*, which have the current values of the meters;
-//! - a *verdict*, which is the server's own opinion of whether it is licensed;
-//! - *surveys*, which come with readings from a vendor's status program, and say who holds the seats.
-//!
-//! An account is *scoped* if it may report only for a certain source or certain slaves.
+//! - *readings*, each the result of one poll, with the current values of the meters;
+//! - a *verdict*, which is what the server says about its own licensing, such as violations, warnings and messages;
+//! - *surveys*, which come with the readings of a status program, and list the *holders*, who have checked out,
+//!   reserved or queued for the seats.
 
 pub mod amendment;
 mod legacy;

@@ -1,5 +1,4 @@
-//! Stores *surveys*, which say who holds the seats of each feature of another license server (since rules version 9).
-//! An agent takes such a reading by running the status program of that server, which is called a *source*.
+//! Stores the surveys of sources (since rules version 9).
 //!
 //! A command has the whole reading, but its event has only the changes since the last one. The event may contain user
 //! names, so it is never among the journal records that are kept forever.
@@ -62,8 +61,8 @@ pub struct Survey {
     pub interval_ms: u64,
     /// How long ago the program was started.
     pub age_ms: u64,
-    /// The total seats of each feature that a seat type queues jobs for. The source's stored list of features (its
-    /// *description*) has totals too, but those may come from another agent's reading.
+    /// The total seats of each feature that a seat type queues jobs for. The source's description has totals too, but
+    /// those may come from another agent's reading.
     pub issued: BTreeMap<Name, u64>,
     pub holders: Holders,
 }
@@ -124,7 +123,7 @@ pub(in crate::domain) fn decide(state: &State, source: &Name, reading: &Reading,
     let stored = state.sources.get(source).cloned().unwrap_or_default();
     let began = state.now.minus_ms(survey.age_ms);
     let mut values: BTreeMap<Name, u64> = reading.values.iter().cloned().collect();
-    // Seat types that queue jobs for this server (*bound* types) get their new counts from the complete reading.
+    // The types that are bound to this source get their new counts from the complete reading.
     let counts = assessment::assess(state, source, &values, survey);
 
     // Store only the features in the source's description. Its size is limited, which also limits what is stored here.

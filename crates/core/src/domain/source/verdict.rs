@@ -1,5 +1,4 @@
-//! The *verdict* of a source: what another license server, which an agent monitors, says about its own licensing. It
-//! refers to the server's *meters*, the quantities that it counts. Verdicts are stored since rules version 8.
+//! The verdicts of sources. They are stored since rules version 8.
 
 use std::collections::BTreeSet;
 

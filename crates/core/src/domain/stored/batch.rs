@@ -1,5 +1,4 @@
-//! The stored layout of a Raft log entry, or *batch*: the leader's time (the *stamp*), followed by write requests
-//! (*intents*).
+//! The stored layout of a batch, as an entry of the Raft log: the stamp, followed by the intents.
 //!
 //! An entry begins with one byte for its format. The stamp and each intent are then preceded by their length, in four
 //! little-endian bytes.

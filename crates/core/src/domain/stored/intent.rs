@@ -1,5 +1,5 @@
-//! The encoding of *intents*, the write requests in the Raft log. The first byte selects one of three formats: a plain
-//! intent, an intent followed by its *origin* (such as the client's address), or a batch of usage reports.
+//! The encoding of intents. The first byte selects one of three formats: a plain intent, an intent followed by its
+//! origin, or a batch of usage reports.
 
 use bytes::Bytes;
 use serde::Serialize;

@@ -1,5 +1,7 @@
 //! The layouts in which commands and the state are stored, and their conversion to and from the model.
 //!
+//! A *checkpoint* is a saved copy of the state as of one record, from which later records can be replayed.
+//!
 //! The encoding identifies fields and variants by their position, so a released layout can never change. When a command
 //! gains a field, its stored enum therefore gains a variant, and the rules see one command with an optional field. A
 //! command that does not use the field is still stored in the old variant, which older nodes can decode.

@@ -1,8 +1,7 @@
 //! Applies counted reports to the state: to their slaves, the day, the pools, and the related indexes.
 //!
-//! The result of each report has already been decided. A *late* report counts toward an earlier day. A slave's
-//! *placement history* lists the pools that it has been in, and determines which warnings it gets. Duplicates are
-//! recognized by a report's sequence number within its *epoch* (a series of numbers) or, if it has none, by its id.
+//! The result of each report has already been decided. Duplicates are recognized by a report's sequence number within
+//! its epoch or, if it has none, by its id.
 
 use std::sync::Arc;
 

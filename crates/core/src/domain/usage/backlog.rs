@@ -1,8 +1,5 @@
 //! Counts a reporter's backlog, which may reach into days that are final (since rules version 10).
 //!
-//! A *backlog* consists of the usage reports that could not be delivered earlier. A day accepts ordinary reports for a
-//! few days after its end, and is then *final*: its totals no longer change, and further usage is stored beside them.
-//!
 //! Every report passes the checks of an ordinary one, and is counted as such if its day still accepts it. A reporter can
 //! therefore send its reports in order, without knowing where that limit is. The others become [`late_usage`].
 

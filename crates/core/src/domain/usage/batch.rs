@@ -1,10 +1,9 @@
 //! The binary encoding of batches of usage reports. Reports are the most frequent writes, so they have a compact format
 //! of their own instead of using serde.
 //!
-//! A [`ReportBatch`] holds the reports as slaves sent them. It is part of an *intent*, which is a write request in the
-//! Raft log. A [`CountedBatch`] adds the *result* of each report: whether it was counted, and in which pool. It is part
-//! of the *record* that the journal stores for the intent. Both follow a header that the intent or record writes
-//! itself.
+//! A [`ReportBatch`] holds the reports as slaves sent them. It is part of an intent. A [`CountedBatch`] adds the
+//! *result* of each report: whether it was counted, and in which pool. It is part of the record that the journal stores
+//! for the intent. Both follow a header that the intent or record writes itself.
 //!
 //! A report has these parts, of which those in brackets are present only if its flags say so:
 //!
@@ -12,9 +11,8 @@
 //! flags, slave, [sequence], [epoch, report id, pool], [time], [levels], [number of rows], rows
 //! ```
 //!
-//! The sequence number, epoch and report id serve to detect duplicates. *Levels* are named values such as a number of
-//! shards. Each *row* has a number of bytes, and four names that say where the data came from. Names other than the
-//! slave's are *coded*: one that has occurred earlier in the batch can be replaced by its index.
+//! The sequence number, epoch and report id serve to detect duplicates. Names other than the slave's are *coded*: one
+//! that has occurred earlier in the batch can be replaced by its index.
 //!
 //! A record stores the results in one of two ways:
 //!

@@ -1,7 +1,6 @@
 //! License days: the usage of the current day, and the totals that are recorded when it closes.
 //!
-//! A day *closes* at midnight, but accepts *late* reports for a few more days, after which its totals are *final*. When
-//! its retention period ends, it moves into a more compact archive.
+//! When a day's retention period ends, it moves into a more compact archive.
 //!
 //! Closing a day is O(pools), regardless of the number of slaves. Per-slave counters need no reset, because each one
 //! stores the day that it belongs to and reads as 0 on any other day.

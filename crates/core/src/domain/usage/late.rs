@@ -1,7 +1,6 @@
 //! Late reports, which are counted against the quotas of the closed day that they belong to.
 //!
-//! A day *closes* at midnight, but accepts reports for a few more days. Licenses and pools may change in that time, so
-//! the day's quotas are saved when it closes.
+//! Licenses and pools may change before a day is final, so its quotas are saved when it closes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,10 +1,12 @@
 //! Counting of usage reports. Each byte is counted exactly once, on its day and in its pool.
 //!
-//! Reports arrive in batches, one for each *intent* (write request). A slave numbers its reports within an *epoch*, and
-//! numbers that have not arrived form *gaps*. To bound the state, a slave's oldest gap or epoch is *closed* if it has
-//! too many, and reports that belong to it are then refused.
+//! The current license day is *open*. It is *closed* at midnight, but accepts *late* reports for three more days, after
+//! which it is *final*: its reported totals no longer change. What arrives even later is *late usage*, which is stored
+//! beside those totals. A reporter's *backlog* consists of the reports that it could not deliver earlier.
 //!
-//! A report is counted in two steps:
+//! A slave's *placement history* lists the pools that it has been in, and determines which warnings it gets.
+//!
+//! Reports arrive in batches, one for each intent. A report is counted in two steps:
 //!
 //! 1. `count_reports` in this file decides the result. For each report, `BatchCounter::count_report` checks its form
 //!    (`shape`), whether it was counted before (`sequence`, or its id), its day and the account's limits; then it

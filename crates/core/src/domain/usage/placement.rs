@@ -3,8 +3,7 @@
 //! A history is a list of *steps*, each with a pool and the slave's first day in it. With the steps (day 3, web) and
 //! (day 7, shop), a slave gets the warnings of web for days 3 to 6, and those of shop from then on.
 //!
-//! A pool lists slaves by id (GUID) or by a *pattern* such as `web-*`, and a *catch-all* pool takes the rest. Only
-//! *active* pools are used, which are those whose stack is in the license group that is currently selected.
+//! Only the pools of the active group are used.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

@@ -1,9 +1,8 @@
 //! Tracks which sequence numbers in a slave's epoch have been counted, by storing the highest one and the gaps below
 //! it.
 //!
-//! A slave numbers its reports within an *epoch*. After the reports 0, 1, 5 and 3, the highest number is 5, and 2 and 4
-//! are missing. Report 2 is then new, and report 3 is a duplicate. If there are too many gaps, the oldest is *closed*,
-//! and its numbers are refused from then on.
+//! After the reports 0, 1, 5 and 3, the highest number is 5, and 2 and 4 are missing. Report 2 is then new, and report
+//! 3 is a duplicate. If there are too many gaps, the oldest is closed, and its numbers are refused from then on.
 
 use crate::codec::intern::interned;
 use crate::codec::sha256::sha256;

@@ -1,12 +1,11 @@
-//! Messages for operators. They are computed from the state, and have the same ids on every node.
+//! *Messages* tell operators about a current problem with a license, stack, pool or slave. They are computed from the
+//! state, and have the same ids on every node.
 //!
 //! Messages are not stored. Each request scans the state for their *causes*, such as a pool that is over its quota, and
 //! builds a text for those that it returns. An id is a hash of what the message is about, so it can serve as a cursor
 //! for paging.
 //!
-//! A slave is *in violation* if it has too many warnings, and an *orphan* if it is in no pool. A pool's *gate* is
-//! closed when agents stop its logs because its budget is spent. An *allowance* is anything of which licenses grant an
-//! amount.
+//! An *allowance* is anything of which licenses grant an amount.
 
 mod ranking;
 

@@ -1,8 +1,8 @@
 //! Selects the most urgent messages, without building the others.
 //!
-//! A `Cause` is the fact behind a message, such as a pool that is over its quota, and is much cheaper than the
-//! message's text. Causes are ranked by category, and then by a measure that suits the category, such as the share of
-//! the quota that is used (`fullness`). Only the best of them are turned into messages.
+//! A `Cause` is much cheaper than its message's text. Causes are ranked by category, and then by a measure that suits
+//! the category, such as the share of the quota that is used (`fullness`). Only the best of them are turned into
+//! messages.
 
 use std::cmp::Reverse;
 

@@ -7,8 +7,8 @@
 //! a seat in turn, A returns its seat, and D takes one. With only two seats, C is refused. D is not, because of the two
 //! seats that are actually held by then, only that of B counts.
 //!
-//! The history comes from the journal's *audit records*, which are kept forever and include every checkout. `Trail`
-//! rebuilds the actual state from them. Workers are the parallel tasks of a session, which licenses limit separately.
+//! The history comes from the journal's audit records, which are kept forever and include every checkout. `Trail`
+//! rebuilds the actual state from them. Licenses limit workers separately from seats.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -2,9 +2,8 @@
 //!
 //! The encoding is canonical, so verification also detects changes to a header or to the padding.
 //!
-//! A (true-up) report is a signed usage summary for a vendor. The *note* is a text of `name value` lines with a node's
-//! signature. It includes the *position*, which says when and at which journal record the report was made. `authority`
-//! is the certificate of the cluster's CA in PEM format.
+//! The *note* is a text of `name value` lines with a node's signature. It includes the report's position and time.
+//! `authority` is the certificate of the cluster's CA in PEM format.
 
 use std::cell::RefCell;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Seek, SeekFrom};

@@ -1,4 +1,4 @@
-//! The tables of a true-up report (a signed usage summary for a vendor), and the definition of every column.
+//! The tables of a true-up report, and the definition of every column.
 //!
 //! Tables whose first column is `record` are also used to verify old reports, so changing their layout requires a new
 //! report format.

@@ -1,5 +1,4 @@
-//! Finds the days whose recorded quota or seat count differs from what the licenses granted, for a true-up report (a
-//! signed usage summary for a vendor).
+//! Finds the days whose recorded quota or seat count differs from what the licenses granted, for a true-up report.
 //!
 //! Before version 7 of the cluster's rules, a license did not count on the day on which it expired. A 100 GB license
 //! that ended at noon could thus leave that day with a recorded quota of 0. While the report replays the journal, this

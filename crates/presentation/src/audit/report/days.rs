@@ -1,12 +1,12 @@
 //! Collects a report's daily volume, seats and accounts from audit records.
 //!
-//! A day's totals are recorded when the day is *closed* at midnight, and can be recorded again when it is *settled*,
+//! A day's totals are recorded when the day is closed at midnight, and can be recorded again when it is *settled*,
 //! after the last late report. Each row cites the record that has its totals, so that an auditor can check it. The most
 //! recent days may have changed since their last record, and are taken from the state at the end.
 //!
-//! The report is a signed usage summary for a vendor, and *audit records* are the journal records that are kept
-//! forever. They are replayed in order: `Days::before` sees each event, `Days::after` the state after each record, and
-//! `Days::finish` returns the result. The vendor sees cited records in full, so only those that close a day are cited.
+//! The audit records are replayed in order: `Days::before` sees each event, `Days::after` the state after each record,
+//! and `Days::finish` returns the result. The vendor sees cited records in full, so only those that close a day are
+//! cited.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

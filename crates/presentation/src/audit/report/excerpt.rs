@@ -8,9 +8,7 @@
 //! Each record changes the head to `blake3(head, blake3(record))`. The hash of an omitted record is therefore enough to
 //! recompute the chain, without revealing that record.
 //!
-//! The report is a signed usage summary for a vendor. The *audit chain* is a running hash over the journal records that
-//! are kept forever, and its *head* is the latest hash. The report's *position* is the last record at the time when it
-//! was made. With the excerpt, an auditor can check the report's rows against the records that they cite.
+//! With the excerpt, an auditor can check the report's rows against the records that they cite.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

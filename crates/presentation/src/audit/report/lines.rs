@@ -2,10 +2,9 @@
 //! their hashes, so they are generated twice: once to hash them and once to send them. Only one bit per record is kept
 //! in memory.
 //!
-//! The report is a signed usage summary for a vendor, built from the journal's permanent (audit) records. Two of its
-//! files are of this kind: the excerpt of the journal, and the list of refused requests. In the first pass, `Draft`
-//! hashes each line, and notes in a bit whether the record is *shown*, that is, disclosed. In the second, `Lines` gets
-//! the same records again, and reproduces the lines from those bits.
+//! Two of a report's files are of this kind: the excerpt of the journal, and the list of refused requests. In the first
+//! pass, `Draft` hashes each line, and notes in a bit whether the record is *shown*, that is, disclosed. In the second,
+//! `Lines` gets the same records again, and reproduces the lines from those bits.
 
 use quartermaster_core::codec::sha256::Hasher;
 use quartermaster_core::domain::engine::record::StoredRecord;

@@ -4,9 +4,9 @@
 //! [`Report::add`] replays the records one by one, and shows each event and the rebuilt state to the collectors for
 //! days, licenses and corrections. [`Report::finish`] turns what they have collected into files, and signs them.
 //!
-//! A customer gives such a report to a vendor. Its *position* is the last journal record at the time when it is made.
-//! The *chain* is a running hash over the audit records, and the *excerpt* is the part of it with which an auditor can
-//! check the tables. It shows the records that rows cite, and only the hashes of all others.
+//! A report's *position* is the last journal record at the time when it is made. The *excerpt* is the part of the audit
+//! chain with which an auditor can check the tables. It shows the records that rows cite, and only the hashes of all
+//! others.
 //!
 //! A refused request normally has its own audit record, and can be listed. Beyond an account's daily limit, only the
 //! number of its refusals is recorded, so those are counted but not listed.

@@ -1,4 +1,4 @@
-//! Renders a true-up report (a signed usage summary for a vendor) as a printable, self-contained HTML page.
+//! Renders a true-up report as a printable, self-contained HTML page.
 
 use askama::Template;
 use quartermaster_core::domain::event::DayUse;

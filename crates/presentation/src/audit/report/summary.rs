@@ -1,5 +1,5 @@
-//! Sums up the days of a true-up report (a signed usage summary for a vendor) into one row for each stack and seat
-//! type, and writes the notes about incomplete days. The `columns` module defines the cells of each row.
+//! Sums up the days of a true-up report into one row for each stack and seat type, and writes the notes about
+//! incomplete days. The `columns` module defines the cells of each row.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -5,9 +5,7 @@
 //! again, and a row that cites it must start with the same cells. Such a row is *proved*. A row that cites no record,
 //! or one outside the excerpt, is only *signed*. Any other row fails the verification.
 //!
-//! The report is a signed usage summary for a vendor, and its *excerpt* lists a range of journal records, each in full
-//! or as a hash. The *head* is the running hash up to a record. A *position* is a record number with its head, signed
-//! by a node. An auditor who kept an earlier position can use it to detect that the journal was rewritten.
+//! An auditor who kept an earlier signed position can use it to detect that the journal was rewritten.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Cursor, Read, Seek};

@@ -1,9 +1,7 @@
-//! Incremental snapshots. A follower that is too far behind for the log receives only the records that it lacks, and a
-//! few checkpoints. It adds them to a hard-linked copy of its own database, which is then installed like a full
-//! snapshot. Its own database therefore stays usable if the transfer is interrupted.
-//!
-//! A checkpoint is a saved copy of the state. Bulk records, such as usage reports, are dropped after some days, whereas
-//! audit records are kept forever.
+//! Incremental snapshots, or *deltas*. A follower that is too far behind for the log tells the leader where its journal
+//! ends (the *base*), and receives only the records that it lacks, and a few checkpoints. It adds them to a hard-linked
+//! copy of its own database, which is then installed like a full snapshot. Its own database therefore stays usable if
+//! the transfer is interrupted.
 //!
 //! The transport sees only a stream of bytes. It consists of [`Part`]s, each preceded by its length.
 

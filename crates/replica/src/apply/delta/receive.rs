@@ -1,11 +1,10 @@
 //! Builds a full snapshot from this node's database and an incremental snapshot.
 //!
-//! A follower that is too far behind for the Raft log tells the leader where its journal ends (the *base*), and gets
-//! only what follows: a header, the missing records, and some checkpoints (saved copies of the state). It adds these to
+//! The follower gets only what follows its base: a header, the missing records, and some checkpoints. It adds these to
 //! a hard-linked copy of its own database, which the caller then installs. Each record carries a digest that depends on
 //! all earlier ones, so recomputing the digests proves that the records continue this node's journal.
 //!
-//! The sender may already have dropped old *bulk* records, such as usage reports. *Audit* records are never dropped.
+//! The sender may already have dropped old bulk records.
 
 use std::io;
 use std::path::Path;

@@ -1,7 +1,6 @@
 //! Checks that a snapshot fits on the disk before it is received.
 //!
-//! If an incremental snapshot does not fit, the node may *drop* its oldest days, which deletes their usage records. A
-//! day is identified by its *end*, the journal position at which it was closed. A drop is *early* if the day is still
+//! If an incremental snapshot does not fit, the node may drop its oldest days. A drop is *early* if the day is still
 //! within the retention period. Some of the space only becomes free when the database merges the affected files.
 
 use std::io;

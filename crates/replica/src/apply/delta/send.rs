@@ -1,7 +1,6 @@
 //! Produces an incremental snapshot from the files of a full one.
 //!
-//! It contains the journal's rows after `base`, where the follower's journal ends, and some checkpoints (saved copies
-//! of the state). Audit rows are kept forever. Bulk rows, such as usage reports, only exist after the position
+//! It contains the journal's rows after `base`, and some checkpoints. Bulk rows only exist after the position
 //! `dropped`.
 
 use std::io;

@@ -1,7 +1,7 @@
 //! Decides when a node campaigns and when it grants a pre-vote. These functions use no clock or I/O.
 //!
-//! To *campaign* is to start an election. It begins with a *pre-vote*, which asks the voters whether they would agree,
-//! without starting a new term. They refuse during the leader's *lease*, a short time after its last message.
+//! To *campaign* is to start an election. A campaign begins with a pre-vote, which the voters refuse during the
+//! leader's lease.
 
 use std::time::Duration;
 

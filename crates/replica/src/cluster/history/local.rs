@@ -1,10 +1,8 @@
 //! Describes this node's data to the peer transport, and compares it with that of a peer.
 //!
-//! A node's *history* is the sequence of Raft log entries that it has applied, and of the journal records that they
-//! produced. A copied or rolled-back disk can give two nodes different histories. To detect that, peers exchange a
-//! `History` (the cluster's first record and its voters) in the greeting that opens a connection, and a `Summary`
-//! (where the log and the journal end) then and every second. A record's digest covers all earlier records, so equal
-//! digests at one position prove that the journals agree up to it. Old records are dropped, except for *audit* records.
+//! A copied or rolled-back disk can give two nodes different histories. To detect that, peers exchange a `History` in
+//! the greeting, and a `Summary` then and every second. A record's digest covers all earlier records, so equal digests
+//! at one position prove that the journals agree up to it. Old records are dropped, except for audit records.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

@@ -1,9 +1,8 @@
 //! Stops this node if its data cannot be part of the cluster's history. `peers::history` explains how that is detected.
 //!
-//! A *history* is the sequence of log entries that a node has applied. A disk that was emptied or rolled back to an
-//! older copy breaks Raft's guarantee that all nodes share one. Peers compare theirs in the *greeting* that opens a
-//! connection, and every second. The reason for a stop (the *verdict*) is stored in the data directory's `conflict`
-//! file, which keeps the node from starting again.
+//! A disk that was emptied or rolled back to an older copy breaks Raft's guarantee that all nodes share one history.
+//! Peers compare theirs in the greeting, and every second. The reason for a stop (the *verdict*) is stored in the data
+//! directory's `conflict` file, which keeps the node from starting again.
 
 mod local;
 pub(crate) mod poll;

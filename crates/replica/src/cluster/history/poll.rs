@@ -1,9 +1,8 @@
 //! Compares this node's history with that of every peer, and stops the node if a majority agrees on another one.
 //!
-//! A *history* is the sequence of log entries that a node has applied, and a *summary* says where it ends. Histories
-//! can diverge after a disk is rolled back, and two nodes alone cannot tell which is right. For each peer that differs
-//! (an *opponent*), this node therefore asks all peers whether their history includes the opponent's position. If a
-//! majority of the voters is on the opponent's side, this node is *outvoted*.
+//! Histories can diverge after a disk is rolled back, and two nodes alone cannot tell which is right. For each peer
+//! that differs (an *opponent*), this node therefore asks all peers whether their history includes the opponent's
+//! position. If a majority of the voters is on the opponent's side, this node is *outvoted*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

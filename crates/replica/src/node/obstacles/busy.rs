@@ -1,7 +1,5 @@
 //! Detects when this node has a leader but cannot get writes committed, because the leader's queue or the local journal
 //! tail is full. Such a node is busy: it reports that it is not ready and rejects writes immediately.
-//!
-//! The *tail* consists of the records that are applied but not yet written to the database.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,13 +1,12 @@
 //! Checks that two nodes share the same history, and keeps Raft messages from those that do not.
 //!
-//! A *history* is the sequence of log entries that a node has applied. The type `History` describes its beginning (the
-//! *bootstrap mark*, a digest of the first record) and the voters, and a `Summary` describes its end. Which of them a
-//! peer sends depends on its *message set*, the version of the protocol.
+//! A *history* is the sequence of log entries that a node has applied, and of the journal records that they produced.
+//! The type `History` describes its beginning (the *bootstrap mark*, a digest of the first record) and the voters, and
+//! a `Summary` describes its end. Which of them a peer sends depends on its message set.
 //!
 //! Raft assumes that a node never loses what it has stored, and that log entries with the same id have the same
 //! content. A copied or rolled-back disk breaks both assumptions. Peers therefore exchange a [`History`] and a
-//! [`Summary`] in the greeting (the peer handshake), and a new summary every second. A conflict has one of two
-//! consequences:
+//! [`Summary`] in the greeting, and a new summary every second. A conflict has one of two consequences:
 //!
 //! - If it is clear which node has lost data, that node stops, and the connection is closed.
 //! - If the nodes have applied different entries, either may be wrong. They exchange no more Raft messages, but keep

@@ -3,8 +3,8 @@
 //! change.
 //!
 //! A position has two parts: the id of a Raft log entry (term, leader and index), and the number of the last journal
-//! record that the entries up to it produced. A record's digest covers all earlier records. A *history* is the sequence
-//! of positions that a node has passed through, and is the same on all healthy nodes.
+//! record that the entries up to it produced. A record's digest covers all earlier records. All healthy nodes pass
+//! through the same positions.
 
 use quartermaster_core::codec::sha256::Hash;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The storage that as-of queries read from: a node's journal and its checkpoints.
 //!
-//! An as-of query rebuilds an earlier state by loading a checkpoint (a saved copy of the state) and replaying the later
-//! records. It cannot go back to days whose bulk records, such as usage reports, were dropped.
+//! An as-of query rebuilds an earlier state by loading a checkpoint and replaying the later records. It cannot go back
+//! to days whose bulk records were dropped.
 
 use quartermaster_core::domain::engine::record::StoredRecord;
 

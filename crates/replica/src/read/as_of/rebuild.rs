@@ -1,8 +1,8 @@
 //! Rebuilds the state as of a given record, starting from the nearest earlier state.
 //!
-//! That is the cached result of the last query or a checkpoint (a saved copy of the state), and the journal's records
-//! are replayed from there. For example, with checkpoints at 100 and 200 and a cached state at 230, a query for 250
-//! starts at 230, and one for 220 starts at 200. The *scope* says whether usage is rebuilt too, which is slower.
+//! That is the cached result of the last query or a checkpoint, and the journal's records are replayed from there. For
+//! example, with checkpoints at 100 and 200 and a cached state at 230, a query for 250 starts at 230, and one for 220
+//! starts at 200. The *scope* says whether usage is rebuilt too, which is slower.
 
 use tokio_util::sync::CancellationToken;
 

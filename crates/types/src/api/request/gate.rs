@@ -1,7 +1,4 @@
 //! Request bodies for gates and agents.
-//!
-//! A *gate* is a file in which an agent tells a log pipeline which pools are near the end of their budget, or have
-//! spent it and are closed. A *counter* is a pipeline's own byte count, which the agent reports as usage.
 
 use serde::{Deserialize, Serialize};
 

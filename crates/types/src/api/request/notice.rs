@@ -1,8 +1,6 @@
 //! Request bodies for the notices of agents.
 //!
-//! A *notice* tells the cluster that a slave's usage on some days is incomplete, may have been counted twice, or is
-//! counted under the wrong name. An agent remembers what it has counted in its *state directory*. With a new one, it
-//! numbers its reports afresh, under a new name that is called an *epoch*.
+//! With a new state directory, an agent numbers its reports afresh, in a new epoch.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,4 @@
 //! Request bodies for signing in with OpenID Connect.
-//!
-//! A *provider* signs ID tokens, whose claims describe a job or a person (the *subject*). A *trust rule* lets jobs with
-//! certain claims sign in as a user. A *link* makes the people in one of the provider's groups members of a user group.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,4 @@
 //! Request bodies for seat types and sessions.
-//!
-//! *Workers* are the tasks that a session may run in parallel. A *bound* type queues jobs for a feature of another
-//! license server (a *source*), and there the workers are the number of that server's seats that a job needs. The
-//! `tokens` of a limit are an amount and not a credential: one for each licensed seat, or the workers of a bound
-//! session.
 
 use std::collections::BTreeMap;
 

@@ -355,7 +355,7 @@ pub(in crate::native) async fn create_token(call: &mut Call) -> Result {
     require_self_or(call, &user, Right::ManageUsers)?;
 
     // The tokens of a person who signs in through an identity provider have a shorter lifetime, and are always
-    // *restricted*, which means that they cannot create further credentials.
+    // restricted.
     let person = call.view().state.accounts.oidc.person(&user);
     let is_person = person.is_some();
     let max_days = person.and_then(|person| call.cx.oidc.named(&person.provider)?.settings.max_token_days);

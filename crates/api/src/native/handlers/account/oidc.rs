@@ -1,8 +1,4 @@
 //! Handlers for OpenID Connect: a job's login, trust rules, group links, and the state of this node's providers.
-//!
-//! A *trust rule* lets a job sign in as a user if its ID token has certain claims. The rule is *broad* if none of them
-//! identifies the job's owner, so that strangers may match it. An administrator who wants that marks the rule as
-//! *intended*. A *group link* makes the people in one of a provider's groups members of a user group.
 
 use std::collections::BTreeSet;
 

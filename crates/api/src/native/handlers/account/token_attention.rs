@@ -1,6 +1,4 @@
 //! Attention items about API tokens that are in use and expire soon.
-//!
-//! An *attention item* is a problem that `status` and the console show, with a next step for the operator.
 
 use quartermaster_core::domain::account::token_use::expiring;
 use quartermaster_core::domain::account::user::{Right, Token};

@@ -1,8 +1,8 @@
 //! `PUT /usage/adjustments`: corrects the usage of a day.
 //!
-//! An *adjustment* adds or subtracts bytes for a day and a pool, and optionally for an *index*, which is the
-//! destination of the data in a usage report. It replaces any earlier adjustment for the same day, pool and index, and
-//! 0 bytes removes it. The checks here catch likely mistakes before the command is submitted.
+//! An adjustment adds or subtracts bytes for a day and a pool, and optionally for an index. It replaces any earlier
+//! adjustment for the same day, pool and index, and 0 bytes removes it. The checks here catch likely mistakes before
+//! the command is submitted.
 
 use quartermaster_core::domain::accounting::adjustment::{self, AdjustUsage};
 use quartermaster_core::domain::accounting::late_usage;

@@ -1,8 +1,7 @@
 //! The period of a request, and how much of it the cluster has data for.
 //!
-//! The figures of a day are *unknown* if some are missing, *provisional* while reports can still change them, and
-//! *final* after that. A period's *coverage* lists these states, so that the reader of a bill knows how far to rely on
-//! it.
+//! A period's coverage lists which days are unknown, provisional or final, so that the reader of a bill knows how far
+//! to rely on it.
 
 use quartermaster_core::domain::accounting::late_usage::has_refusal;
 use quartermaster_core::domain::accounting::seats::Unit;

@@ -1,8 +1,6 @@
 //! Attention items for the worst messages of each category.
 //!
-//! A *message* describes a problem with a license, stack, pool or slave, and is computed from the state. An *attention
-//! item* is its entry in `status` and the console. It adds a next step, a command, and a *remedy*, which is the action
-//! that the console offers.
+//! An item adds a next step, a command and a remedy to its message.
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::pool;

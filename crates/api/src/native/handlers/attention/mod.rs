@@ -1,8 +1,7 @@
 //! `GET /attention`: combines cluster health, messages and the forecast into one list of items, each with a next step.
 //!
 //! `status` and the console show this list. In the builder of an item, `next` sets the advice and the suggested
-//! command, `about` names the affected object, and `offer` sets the *remedy*, which is the action that the console
-//! offers.
+//! command, `about` names the affected object, and `offer` sets the remedy.
 
 mod messages;
 mod outlook;

@@ -1,8 +1,4 @@
 //! Attention items for the quotas and seats that have run out, or are forecast to.
-//!
-//! An *attention item* is a problem that `status` and the console show, with a next step for the operator. A pool is in
-//! *violation* once it has too many warnings. A *bound* seat type gets its seats from another license server (its
-//! *source*) instead of from a license.
 
 use std::cmp::Reverse;
 

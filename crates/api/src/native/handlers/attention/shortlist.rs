@@ -1,7 +1,6 @@
 //! Limits the items of a kind to the worst ones, and a summary of the rest.
 //!
-//! An *attention item* is a problem that `status` and the console show, with a next step for the operator. If ten pools
-//! will run out today, the worst three are listed, and a fourth item says that there are seven more.
+//! If ten pools will run out today, the worst three are listed, and a fourth item says that there are seven more.
 
 use quartermaster_presentation::health::{Advice as _, item};
 

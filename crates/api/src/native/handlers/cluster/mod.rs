@@ -1,9 +1,5 @@
 //! Handlers for the cluster's status, membership, rules version and time.
 //!
-//! A new node joins with a single-use *ticket* as a *learner*, which replicates but does not vote until it is promoted.
-//! The *rules version* is the version of the decision logic that all nodes apply, and *cluster time* is their
-//! replicated clock.
-//!
 //! Changes of the membership and the leader go to Raft directly, so they cannot be previewed like commands. A dry run
 //! checks their preconditions against this node's knowledge instead.
 

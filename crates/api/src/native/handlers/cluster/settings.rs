@@ -1,6 +1,4 @@
 //! Handlers for the cluster's settings and policies.
-//!
-//! A *policy* selects the behavior to follow where a vendor's product and its documentation disagree.
 
 use std::time::Duration;
 

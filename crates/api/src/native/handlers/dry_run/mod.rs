@@ -1,8 +1,8 @@
 //! Compares the states before and after a dry run, and adds the changes and the replay results to the response.
 //!
-//! A *dry run* calls the ordinary handler, but its command is applied only to a copy of the state. Submitting it leaves
-//! both states in `head.preview`. With `changes=true`, the response lists their differences. With `replay=30d`, it says
-//! how the usage of the last 30 days would have fared under the change.
+//! A dry run calls the ordinary handler. Submitting its command leaves both states in `head.preview`. With
+//! `changes=true`, the response lists their differences. With `replay=30d`, it says how the usage of the last 30 days
+//! would have fared under the change.
 
 pub(crate) mod replay;
 

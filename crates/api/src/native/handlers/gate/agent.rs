@@ -1,8 +1,4 @@
 //! Handlers for the agents that enforce log budgets.
-//!
-//! Such an agent reads each team's volume from the *counters* of a log pipeline, or writes a *gate*, which tells the
-//! pipeline which pools have spent their budget. It *checks in* once a minute with its problems and the gates that are
-//! closed or nearly so.
 
 use std::ops::Bound;
 

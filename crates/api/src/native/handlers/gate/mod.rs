@@ -1,7 +1,7 @@
 //! Handlers for the gates of pools. Agents divert a pool's logs while its gate is closed, and an administrator can hold
 //! the gate open for a while.
 //!
-//! A gate's *policy* sets the percentages of the budget at which it warns (`near_at`) and closes (`close_at`).
+//! A gate's policy sets the percentages of the budget at which it warns (`near_at`) and closes (`close_at`).
 
 pub(crate) mod agent;
 

@@ -1,8 +1,4 @@
 //! Handlers for signed journal positions and true-up reports.
-//!
-//! A *signed position* is a node's signature of the journal's length and hashes, with which an auditor can later check
-//! that history was not rewritten. A *true-up report* is a signed usage summary for a vendor, with an excerpt of the
-//! journal as evidence. Both rest on the *audit records*, which are kept forever and form a hash chain.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

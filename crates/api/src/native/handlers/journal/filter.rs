@@ -1,8 +1,6 @@
 //! Parses the filters of a journal query, and narrows the range of positions that can match.
 //!
-//! A *position* is a record's sequence number, starting at 1. *Audit records*, such as edits and logins, are kept
-//! forever, whereas *bulk records*, such as usage reports, are deleted after a while. Audit records can be read on
-//! their own, which is much faster.
+//! Audit records can be read on their own, which is much faster.
 
 use std::cell::LazyCell;
 use std::ops::{Range, RangeInclusive};

@@ -1,9 +1,5 @@
 //! Handlers for the journal: paging, filters, long polling and digests.
 //!
-//! A *position* is a record's sequence number, and a *digest* is the journal's hash at a position. *Audit records*,
-//! such as edits and logins, are kept forever, whereas *bulk records*, such as usage reports, are deleted after a
-//! while.
-//!
 //! A page is filled by reading chunks of records and filtering them. Its cursor, `next`, is the last position that was
 //! examined, whether or not it matched. For example, if a request with `after=100` scans up to 900 and only record 250
 //! matches, `next` is 900. When paging backwards with `before`, the cursor is `previous`.

@@ -1,8 +1,4 @@
 //! Handlers for issuer keys, licenses, groups and stacks.
-//!
-//! A *group* is a set of stacks, and only the stacks of the active group are used. A *grant* is a built-in license,
-//! such as a trial, which needs no signature. A license's *meters* are its daily quotas, and its *levels* are its
-//! limits on other quantities that slaves report, such as nodes.
 
 pub(in crate::native) mod warnings;
 

@@ -2,8 +2,8 @@
 //!
 //! For example, a pool may list `web-1`, while the slave has a GUID as its id and `Web-1.example.com` as its label.
 //!
-//! Pools match only ids, so the slave's usage would not be counted in that pool. The functions here return warnings
-//! (*attention items*) for `status` and the console.
+//! Pools match only ids, so the slave's usage would not be counted in that pool. The functions here return attention
+//! items for `status` and the console.
 
 use std::collections::BTreeSet;
 

@@ -3,8 +3,7 @@
 //! A pool has three forms here. `Pool` is what the cluster stores, `PoolView` adds computed figures such as the
 //! effective quota and the warnings, and `schema::Pool` is the JSON of a response.
 //!
-//! A pool's *gate* tells log pipelines whether the pool has spent its budget. The request fields `near_at`, `close_at`
-//! and `warn_only` configure it.
+//! The request fields `near_at`, `close_at` and `warn_only` configure a pool's gate.
 
 pub(super) mod misnamed;
 pub(super) mod owned;

@@ -1,12 +1,10 @@
 //! Handlers for seat types that are bound to a feature of another license server.
 //!
-//! That server, the *source*, still grants the seats of its *feature*, or product. The cluster only queues jobs until
-//! enough are free. An agent regularly sends a *reading* of how many seats the server has issued, and which hosts hold
-//! them. Seats that no job of the queue accounts for are in use *outside*, and *spare* seats are left free for such
-//! users. With 10 issued, 3 outside and 1 spare, jobs can hold 6.
+//! The cluster only queues jobs until enough of that server's seats are free. An agent regularly sends a reading of how
+//! many seats the server has issued, and which hosts hold them. With 10 issued, 3 outside and 1 spare, jobs can hold 6.
 //!
-//! `seats.evidence` tracks what is known between readings, such as which jobs are *confirmed* because a reading has
-//! listed them. The second half of this file builds the warnings that `status` shows about bound types.
+//! `seats.evidence` tracks what is known between readings, such as which jobs are confirmed. The second half of this
+//! file builds the warnings that `status` shows about bound types.
 
 use std::collections::BTreeMap;
 
@@ -139,7 +137,7 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
     seats.bindings.types.iter().filter_map(move |(name, bound)| {
         let count = bound.current(state.now)?;
         let waiting = seats.tally(name).waiting;
-        // If the server may have refused a job, the free seats are *withheld* until a new reading shows that they are
+        // If the server may have refused a job, the free seats are withheld until a new reading shows that they are
         // really free. That wait is brief, so it needs no warning.
         let is_withheld = seats.evidence.types.get(name).is_some_and(|evidence| evidence.withheld > 0);
         if waiting == 0 || is_withheld {

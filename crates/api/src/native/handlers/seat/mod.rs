@@ -1,8 +1,4 @@
 //! Handlers for seat types: their licenses, rules, reservations, queues and history.
-//!
-//! A *principal* is the user or user group to which a rule or a reservation applies. *Workers* are the parallel tasks
-//! that a session may run. A *bound* seat type gets its seats from another license server (its *source*) instead of
-//! from a license. Its sessions store the number of that server's seats as their workers.
 
 pub(crate) mod binding;
 pub(super) mod idle;

@@ -1,6 +1,6 @@
 //! Issues signed proofs that a held seat is covered by a vendor's licenses.
 //!
-//! A vendor's program asks for a proof, with a random nonce that rules out replays. The node signs a *statement* about
+//! A vendor's program asks for a proof, with a random nonce that rules out replays. The node signs a statement about
 //! the seat, and attaches its certificates and the seat's *basis*: the licenses that it counts against, and their
 //! renewals.
 

@@ -1,11 +1,7 @@
 //! Handlers for sessions: taking, waiting for, renewing, claiming, borrowing and returning seats.
 //!
 //! A *checkout* results in a session, or in a queue entry that later becomes a session with the same id. Heartbeats
-//! renew both. To *claim* a session is to give it a new token, which is a credential for that seat. A *borrowed* seat
-//! is held until a fixed time without heartbeats, for offline use.
-//!
-//! A *bound* seat type gets its seats from another license server (its *source*) instead of from a license.
-//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
+//! renew both.
 
 use std::sync::Arc;
 use std::time::Duration;

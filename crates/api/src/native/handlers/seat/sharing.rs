@@ -1,11 +1,7 @@
 //! Handlers that keep one user from taking all seats of a type.
 //!
 //! An administrator can limit how much a user or a group holds at once, cancel a user's waiting jobs, and choose the
-//! order of the queue. In `arrival` order, the job that came first is next. In `fair` order, the user who holds the
-//! least is next.
-//!
-//! Limits count *tokens*, which are not credentials here. A job normally holds one token, its seat. If the type gets
-//! its seats from another license server, a job holds one token for each seat that it needs there.
+//! order of the queue (`arrival` or `fair`).
 
 use std::collections::BTreeSet;
 

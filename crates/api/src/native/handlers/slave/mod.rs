@@ -1,7 +1,7 @@
 //! Handlers for slaves and messages.
 //!
-//! A *message* describes a problem, such as a pool over its quota, and is computed from the state. A slave's id is
-//! often a GUID, which can be spelled in several ways; `known_as` returns the spelling that the cluster has stored.
+//! A slave's id is often a GUID, which can be spelled in several ways; `known_as` returns the spelling that the cluster
+//! has stored.
 //!
 //! For a caller without the `view` permission, `owned::pools` returns the pools that they own, and only the slaves of
 //! those are shown.

@@ -1,8 +1,7 @@
 //! The requests with which an agent reports missing data, and checks the id of its slave.
 //!
-//! A *notice* says that something is wrong with a slave's usage during a span of time, for example because a log is
-//! unreadable. The agent can send it again to update it, or withdraw it. The response names the slaves for which the
-//! caller may not report.
+//! The agent can send a notice again to update it, or withdraw it. The response names the slaves for which the caller
+//! may not report.
 
 use std::collections::BTreeSet;
 

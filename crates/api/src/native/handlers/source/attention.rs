@@ -1,8 +1,4 @@
 //! Attention items about sources: expiring licenses, verdicts, meters near their limit, and failed readings.
-//!
-//! An *attention item* is a problem that `status` and the console show, with a next step for the operator. A *source*
-//! is another vendor's license server that an agent monitors. Each poll is a *reading*, a *meter* is a quantity that
-//! the server limits, and the *verdict* is what the server says about its own compliance.
 
 use quartermaster_core::domain::source::verdict::Warnings;
 use quartermaster_core::domain::source::{Meter, Source, SourceLicense};

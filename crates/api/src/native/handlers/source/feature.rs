@@ -1,9 +1,6 @@
 //! Lists the features of sources, and their holders.
 //!
-//! A *source* is another vendor's license server that an agent monitors. On servers such as FlexNet, a *feature* is a
-//! product with a number of seats, and is stored as a `Meter`. The agent's latest poll (a *reading*) includes a
-//! `survey` of the *holders*, who have checked out, reserved or queued for those seats. A seat type that is *bound* to
-//! a feature queues jobs for it.
+//! A feature is stored as a `Meter`. Its holders come from the `survey` of the latest reading.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

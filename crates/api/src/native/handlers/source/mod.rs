@@ -1,11 +1,7 @@
-//! Handlers for sources, which are other license servers that agents monitor.
+//! Handlers for [sources](quartermaster_core::domain::source).
 //!
-//! An agent polls its source, and sends each result as a *reading*. The cluster stores three parts of it: the
-//! *description* (the licenses and the *meters*, which are the quantities that the server limits), the meters' current
-//! values, and the *verdict*, which is what the server says about its own compliance. A failed reading has a `problem`
-//! instead.
-//!
-//! `state.rules` is the version of the decision logic that the cluster has adopted, which may be older than this build.
+//! The cluster stores three parts of a reading: the description, the meters' current values, and the verdict. A failed
+//! reading has a `problem` instead.
 
 pub(super) mod attention;
 pub(crate) mod feature;
@@ -57,8 +53,7 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
         return Err(bad_body("a reading with `survey` must also contain `holders`"));
     }
 
-    // A *feature* is a kind of seat on a server such as FlexNet. A *survey* is a successful reading with `holders`, the
-    // hosts that use each feature. The field `survey` only adds optional details.
+    // A successful reading with `holders` is stored as a survey. The field `survey` only adds optional details.
     let is_survey = call.view().state.rules.has_surveys() && report.holders.is_some() && report.problem.is_none();
     if !is_survey {
         report = report.without_survey();
@@ -105,8 +100,8 @@ pub(in crate::native) async fn report(call: &mut Call) -> Result {
     let previous = stored.map(|stored| Arc::clone(&stored.verdict)).unwrap_or_default();
     let verdict = verdict.map(verdict::stored).filter(|new| has_verdicts && *new != *previous);
 
-    // Holders get here only if the reading failed, or the cluster cannot store surveys. They are kept for *bound*
-    // features, which are those that a seat type queues jobs for.
+    // Holders get here only if the reading failed, or the cluster cannot store surveys. They are kept for the features
+    // that a seat type is bound to.
     let holders = report.holders.and_then(|holders| binding::holders(state, &source, holders));
     let command = SourceCommand::Report { source, description, reading, verdict: verdict.map(Arc::new), holders };
     call.submit(Command::Source(command), &body).await.map(|_| done())
@@ -241,7 +236,7 @@ pub(in crate::native) fn licenses(call: &Call) -> Result {
     })
 }
 
-/// Groups the licenses of all sources. A license that is installed on several sources has one *copy* for each.
+/// Groups the licenses of all sources, so that the copies of one license are together.
 ///
 /// The key serves as the cursor of the list, and is normally the license's id. If a different license already has that
 /// key, the name of the first source is appended.

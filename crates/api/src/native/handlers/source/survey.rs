@@ -1,9 +1,8 @@
-//! Stores a *survey*: an agent's successful poll of another license server (a *source*), such as FlexNet, which lists
-//! the server's features and who holds their seats.
+//! Stores a successful reading that comes with a survey.
 //!
-//! The source's *description* has its licenses and a *meter* with the limit of each feature. The *values* are the seats
-//! in use, and the *verdict* has messages for the operator. A feature is *bound* if a seat type queues jobs for it.
-//! Those jobs start only while surveys arrive, so bound features take precedence whenever a size limit is reached.
+//! The source's description has its licenses and a meter with the limit of each feature. The *values* are the seats in
+//! use, and the verdict has messages for the operator. The jobs of a bound type start only while surveys arrive, so
+//! bound features take precedence whenever a size limit is reached.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

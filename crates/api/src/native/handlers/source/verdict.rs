@@ -1,7 +1,4 @@
 //! Converts the verdicts of sources from their API form to their stored form.
-//!
-//! A *source* is another vendor's license server that an agent monitors. Its *verdict* is what it says about its own
-//! compliance.
 
 use quartermaster_core::domain::source::verdict::{Message, Verdict, Warnings};
 

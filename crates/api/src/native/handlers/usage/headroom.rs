@@ -1,8 +1,8 @@
 //! `POST /headroom`: tells a reporter how much of its pools' quotas is left.
 //!
 //! An agent that enforces budgets sends the ids of its slaves. The response gives the pool of each slave and of slave
-//! patterns such as `web-*`, and each pool's usage, quota and *gate*, which says when to divert its logs. It also has
-//! the times that an agent needs to report a backlog to `POST /usage/late`.
+//! patterns such as `web-*`, and each pool's usage, quota and gate. It also has the times that an agent needs to report
+//! a backlog to `POST /usage/late`.
 
 use std::sync::Arc;
 

@@ -1,12 +1,10 @@
 //! Handlers for usage history: by hour, or by license day and pool, stack, slave, sourcetype, host, source or index.
 //!
 //! A `Breakdown` reads the history in one of these groupings, optionally for some pools only, and has data from the day
-//! `kept_from`. An *owner* is a caller who lacks the `view` permission, and sees only the pools that their user groups
-//! own.
+//! `kept_from`. An owner sees only their own pools.
 //!
-//! An *adjustment* is an operator's correction of a day's usage, and *late usage* is usage that arrived after its day
-//! had become final. The *adjusted* figures include both, and the *reported* figures neither. Not every grouping can
-//! include them, so responses list the days on which they are left out.
+//! The *adjusted* figures include adjustments and late usage, and the *reported* figures neither. Not every grouping
+//! can include them, so responses list the days on which they are left out.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,8 +1,7 @@
 //! `POST /usage/late`: accepts a backlog that may reach into final days, and tells the operator about its effects.
 //!
-//! A license day accepts ordinary reports for three more days, and is then *final*. An agent that was cut off for
-//! longer sends its reports here. Their bytes are stored as *late usage* beside the day's totals, so they change bills
-//! but not warnings.
+//! An agent that was cut off until a day became final sends its reports here. Their bytes are stored as late usage
+//! beside the day's totals, so they change bills but not warnings.
 
 use std::collections::{BTreeMap, BTreeSet};
 

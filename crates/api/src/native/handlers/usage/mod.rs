@@ -1,8 +1,7 @@
 //! `POST /usage`: accepts usage reports, singly or in batches. This is the hot path of the API.
 //!
-//! All reports of a request become one entry in the Raft log, called an *intent*. The response has a result for each
-//! report, and says when to report next. If a slave is in *violation*, because it has too many warnings, its result
-//! also lists the features that it must disable.
+//! All reports of a request become one intent. The response has a result for each report, and says when to report next.
+//! If a slave is in violation, its result also lists the features that it must disable.
 
 pub(crate) mod forecast;
 pub(crate) mod headroom;

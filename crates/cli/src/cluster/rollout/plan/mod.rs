@@ -1,6 +1,6 @@
 //! Chooses the next step of a rollout from the state of the StatefulSet and its pods.
 //!
-//! A *rollout* replaces each *outdated* pod, whose revision is not that of the latest pod template, by removing it so
+//! A rollout replaces each *outdated* pod, whose revision is not that of the latest pod template, by removing it so
 //! that Kubernetes creates it anew. Each pod runs one node, and a majority of them must stay up.
 
 use std::net::IpAddr;

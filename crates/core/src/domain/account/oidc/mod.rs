@@ -1,7 +1,11 @@
 //! The accounts that OpenID Connect tokens give access to (since rules version 8).
 //!
-//! A trust rule lets a job sign in as an existing user. A group link gives people an account of their own, and a place
-//! in a user group. The accepting node verifies the ID token; the token itself never reaches the log.
+//! A *provider*, such as a CI platform, signs *ID tokens*, whose *claims* describe a job or a person (the *subject*). A
+//! *trust rule* lets a job sign in as an existing user if its ID token has certain claims. A *person* is a user who
+//! signs in through a provider. A *group link* gives the people in one of the provider's groups an account of their
+//! own, and a place in a user group. A *voucher* lists the groups that a person was in at their last sign-in.
+//!
+//! The accepting node verifies the ID token; the token itself never reaches the log.
 //!
 //! A trust rule is *broad* if none of its claims is known to identify the holder, so that strangers might match it. An
 //! administrator can *mark* such a rule as intended.

@@ -1,7 +1,4 @@
 //! The life cycle of a person's identity: what admits it, and how it is attached, moved and banned (since rules version 9).
-//!
-//! A *person* is a user who signs in through an identity provider. A *link* admits the people in one of the provider's
-//! groups, and a *voucher* lists the groups that a person was in at their last sign-in.
 
 use super::{Fingerprint, GroupLink, Identity, MAX_PERSONAL_TOKEN_MS, OidcEvent, OidcRefusal, check_claim};
 use crate::domain::account::find_user;

@@ -1,9 +1,9 @@
 //! Turns a verified ID token into a login. The actor of the command is the account to sign in to, so that the account's
 //! limits apply.
 //!
-//! A CI *job* signs in to an existing account, which must have a *trust rule* that matches the token's claims. A
-//! *person* gets an account of their own, if one of their groups at the identity provider is *linked* to a user group.
-//! The groups that the provider has named are stored as the person's *voucher*.
+//! A CI job signs in to an existing account, which must have a trust rule that matches the token's claims. A person
+//! gets an account of their own, if one of their groups at the identity provider is linked to a user group. The groups
+//! that the provider has named are stored as the person's voucher.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,7 @@
-//! Trust rules, which let jobs sign in as an existing user.
+//! Trust rules, and how they match the ID tokens of jobs.
 //!
-//! A CI platform (the *provider*) gives each job a signed ID token, whose *claims* describe the job. A rule lists the
-//! claims that it requires, such as `project_path=chips/sim`. A rule with only `ref=main` is *broad*, because a
-//! stranger's project could match it too.
+//! A rule lists the claims that it requires, such as `project_path=chips/sim`. A rule with only `ref=main` is broad,
+//! because a stranger's project could match it too.
 
 use std::collections::BTreeMap;
 

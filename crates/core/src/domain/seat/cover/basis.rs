@@ -1,10 +1,8 @@
-//! Selects the license data for a *seat proof*, the signed message with which a vendor's program (the *verifier*)
-//! checks that its seat is licensed.
+//! Selects the license data for a seat proof.
 //!
-//! If the licenses are restricted to *sites* (certain clusters), in which case `License::program` is set, each session
-//! is assigned specific ones. This *cover* is a sequence of *stages*, each a set of licenses for a period. A proof
-//! lists the first stage as its licenses, and the later stages as their renewals. Any other session counts against all
-//! licenses of its type together.
+//! If the licenses are restricted to sites, in which case `License::program` is set, each session has a cover. A proof
+//! lists the cover's first stage as its licenses, and the later stages as their renewals. Any other session counts
+//! against all licenses of its type together.
 
 use super::held_by_others;
 use super::holds::Amount;

@@ -1,11 +1,9 @@
-//! Tracks the seats and workers of each license that are set aside for seat proofs (*holds*).
+//! Tracks the holds on each license.
 //!
-//! A *proof* is a signed message that tells a vendor's program that its seat is licensed. It cannot be revoked, so its
-//! share of the license must not go to another session too early. Its *grace* is how long the program may keep running
-//! after the lease has ended.
+//! A proof cannot be revoked, so its share of the license must not go to another session too early. Its *grace* is how
+//! long the program may keep running after the lease has ended.
 //!
-//! A *live* proof is renewed with its session's lease. A *saved* proof belongs to a borrowed seat, and has a fixed end.
-//! A hold lasts until the proofs of both kinds have ended.
+//! A hold lasts until both the live and the saved proofs of its session have ended.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,6 @@
 //! How seats that were granted under older rules get their covers.
 //!
-//! A *cover* assigns specific licenses to a session, and sets a part of each aside (a *hold*) for the session's proofs.
-//!
-//! A *proof* is a signed message that tells a vendor's program that its seat is licensed. A *saved* proof belongs to a
-//! seat that was borrowed for offline use, and stays valid until a fixed time even if its session has ended.
+//! A saved proof stays valid until a fixed time, even if its session has ended.
 
 use std::sync::Arc;
 

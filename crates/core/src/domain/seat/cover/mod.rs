@@ -1,7 +1,8 @@
 //! The assignment of licenses to the sessions of a vendor's program, since rules version 8.
 //!
-//! The program (the *verifier*) checks its seat with a signed *proof*. A *live* proof is renewed with the lease, and a
-//! *saved* proof belongs to a seat that is borrowed for offline use.
+//! The program (the *verifier*) checks that its seat is licensed with a *seat proof*, a signed message from the cluster
+//! that lists the seat's licenses. A *live* proof is renewed with the lease, and a *saved* proof belongs to a seat that
+//! is borrowed for offline use.
 //!
 //! A proof cannot be revoked, and a verifier sees only one proof at a time. For each session, the cluster therefore
 //! sets aside a seat and workers from specific licenses (*holds*) for as long as any of the session's proofs may be

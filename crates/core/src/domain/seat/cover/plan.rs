@@ -1,11 +1,10 @@
 //! Chooses the licenses that cover a session, and the licenses that take over when those expire.
 //!
-//! These licenses are listed in the session's *proofs*, the signed messages that a vendor's program (the *verifier*)
-//! checks. A license grants seats and *workers* (parallel tasks), for certain features and for the program's releases
-//! up to a date.
+//! These licenses are listed in the session's proofs. A license grants seats and workers, for certain features and for
+//! the program's releases up to a date.
 //!
-//! A session's *cover* is a sequence of *stages*. Each stage takes one seat and the session's workers from licenses
-//! that have *room*, which is the part that is not held for other sessions. A cover is planned in three steps:
+//! Each stage of a cover takes one seat and the session's workers from licenses that have *room*, which is the part
+//! that is not held for other sessions. A cover is planned in three steps:
 //!
 //! 1. Keep the stages that are still valid. If there are none, fill one from the best licenses that are valid now.
 //! 2. If the seat is borrowed for longer than that stage allows, look for other licenses.

@@ -1,11 +1,6 @@
 //! Chooses the next job of a seat type's queue. It changes nothing, so it also serves to explain why a job waits.
 //!
-//! Each waiting user *offers* one job, and the index keeps these offers sorted by priority and the queue's order. A
-//! *principal* (a user or a group) can have reserved seats, and a limit on what it holds. Users with the same
-//! reservations and group limits form a *class*, which is given as the list of the principals that have them.
-//!
-//! Limits count *tokens*. A job needs one, unless its type is bound to another license server. It then needs one for
-//! each seat that it takes from that server.
+//! The index keeps the offers of each [class](super::offer::Class) sorted by priority and the queue's order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,7 @@
-//! Keeps the offers of each queue sorted. A user's *offer* is the one job with which they compete for the next seat,
-//! and their *place* is its sort key together with whether it may start.
+//! Keeps the offers of each queue sorted. A user's *place* is the sort key of their offer, together with whether it may
+//! start.
 //!
-//! Each seat type has a `Line`, with a `Waiter` for each waiting user. The offers are grouped by *class*, which means
-//! by the reservations and group limits that apply to their users. A *rank* is an inverted priority, so the lowest
-//! comes first. *Tokens* are what limits count: one for each job or, if the type is *bound* to another license server,
-//! one for each seat that the job takes there.
+//! Each seat type has a `Line`, with a `Waiter` for each waiting user. The offers are grouped by [`Class`].
 //!
 //! Everything here is derived from the stored state, and a node that loads a checkpoint computes the same index. A
 //! change to a job or a session only recomputes the place of its user. A change of rules, limits, reservations,

@@ -1,10 +1,8 @@
 //! The queue before rules version 11. Entries are served by the priority and the reservations that they had when they
 //! began to wait, and then in the order of arrival.
 //!
-//! A *rank* is an inverted priority, so the lowest is served first. A *principal* is a user or a group, and *owns* the
-//! seats that are reserved for it. The seats of a *bound* type belong to another license server, and are known only
-//! from an agent's periodic *readings*. Since rules version 9, such a type has an entry in `seats.evidence.types`, and
-//! others may pass a request that is too large for that server.
+//! A principal *owns* the seats that are reserved for it. Since rules version 9, a bound type has an entry in
+//! `seats.evidence.types`, and others may pass a request that is too large for its source.
 
 use super::index::block_of;
 use super::{current_need, granted};

@@ -1,8 +1,6 @@
 //! Checks whether an access list or a limit keeps a waiting job from starting. Limits count only held seats here.
 //!
-//! The limit of a *principal* (a user or a group) counts *tokens*. A job holds one, unless its type is *bound* to
-//! another license server. It then holds one for each seat that it takes there, which its request calls workers. The
-//! rules `per_user` and `per_address` count sessions instead.
+//! The limit of a principal counts tokens. The rules `per_user` and `per_address` count sessions instead.
 
 use std::fmt;
 

@@ -1,10 +1,13 @@
-//! The queue of a seat type. It works alike for types that a license provides, and for *bound* types, whose seats
-//! belong to another license server and are known from an agent's periodic *readings*.
+//! The queue of a seat type. It works alike for licensed and bound types.
 //!
 //! Each waiting user *offers* one job: their oldest that could start if enough seats were free. One function, `choose`,
 //! sorts the offers and serves the first. If that job does not fit yet, the free seats are kept for it, so that a large
 //! job cannot starve. The rules, limits and groups are always the current ones, and a job that they do not let start
 //! keeps its place while others overtake it.
+//!
+//! Offers are sorted by *rank*, which is an inverted priority, so the lowest comes first. Within a rank, they are in
+//! the order of arrival or in the *fair* order, in which the user who holds the fewest tokens comes first, and users
+//! who hold equally many take turns.
 //!
 //! For example, Ann holds all 4 seats and has 500 jobs waiting when Bob submits 3. In the order of arrival, Bob's jobs
 //! come last. In the fair order, the next seat is Bob's, because he holds 0 seats and she holds 3. So is the one after

@@ -1,16 +1,14 @@
 //! Decides whether a new checkout gets a seat at once. A free seat is not enough, because the checkout must not take it
 //! from a job that is waiting ahead of it. If it is refused here, the caller may put it in the queue.
 //!
-//! 1. Check the limits of the request's *principals*, which are its user and the user's groups.
+//! 1. Check the limits of the request's principals, which are its user and the user's groups.
 //! 2. Grant a free seat if the queue would serve this request next. To find out, add it to a copy of the queue.
 //! 3. If the client cannot wait, try again with the withheld seats.
 //!
-//! The last step only concerns a *bound* type, whose seats belong to another license server that an agent polls. When
-//! the last poll may no longer be accurate, the seats that it found free are *withheld* until the next one. For
-//! example, 5 seats are withheld, and waiting jobs need 3. A client that cannot wait may have up to the other 2.
+//! The last step only concerns a bound type. For example, 5 seats are withheld, and waiting jobs need 3. A client that
+//! cannot wait may have up to the other 2.
 //!
-//! Limits count *tokens*. A job of a bound type needs one for each seat that it takes from that server, and its `need`
-//! and `workers` are that same number. Any other job needs one token.
+//! For a job of a bound type, `need` and `workers` are both its number of tokens.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -124,9 +122,8 @@ fn allocate_left_over(
 
 /// Returns the tokens that the waiting requests of the same or a higher priority could take within their limits.
 ///
-/// Users who have the same reservations and group limits form a *class*, which is given as the list of the principals
-/// that have them. Each user's demand is capped by their own limit, and the sum of each class by the limits of that
-/// class. If two users wait for 4 tokens each, and their group has room for 5, the result is 5.
+/// Each user's demand is capped by their own limit, and the sum of each `Class` by the limits of that class. If two
+/// users wait for 4 tokens each, and their group has room for 5, the result is 5.
 fn competing_tokens(seats: &Seats, request: &QueueEntry) -> u64 {
     let seat_type = &request.seat_type;
     let Some(line) = seats.index.lines.get(seat_type) else { return 0 };

@@ -1,11 +1,7 @@
 //! The job that a waiting user offers to the queue, and its place in the order.
 //!
-//! Each user competes with one job at a time. In the *fair* order, the user who holds the fewest tokens comes first
-//! within a priority, and users who hold equally many take turns.
-//!
-//! *Tokens* are what limits count. A job holds one, unless its type is *bound* to another license server. It then holds
-//! one for each seat that it takes there, and may be too large to fit even if that server is idle. A user's
-//! *principals* are the user and their groups.
+//! A job of a bound type may be too large to fit even if its source is idle. A user's principals are the user and their
+//! groups.
 
 use std::sync::Arc;
 

@@ -6,8 +6,8 @@
 //!
 //! For example, if Ann has 3 jobs and is ahead of Bob, who has 2, her positions are 1, 3 and 5, and his are 2 and 4.
 //!
-//! A `Line` is the queue of one seat type, and has a `Waiter` with the jobs of each user. A *rank* is an inverted
-//! priority, so the lowest is served first. Job ids increase in the order of arrival.
+//! A `Line` is the queue of one seat type, and has a `Waiter` with the jobs of each user. Job ids increase in the order
+//! of arrival.
 
 use super::choice::{Choice, choose};
 use super::index::{Line, Waiter, block_of};

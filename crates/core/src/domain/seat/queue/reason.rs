@@ -1,8 +1,6 @@
 //! Explains why a queued job has not started, for its client and for the statistics.
 //!
-//! Some reasons apply only to a *bound* type, whose seats belong to a feature of another license server. An agent takes
-//! periodic *readings* of that server. When the last reading may no longer be accurate, the seats that it found free
-//! are *withheld* until the next one.
+//! Some reasons, such as withheld seats, apply only to a bound type.
 
 use super::choice::choose;
 use super::limits::{self, Limiter};

@@ -1,7 +1,7 @@
 //! Tracks whose turn it is in a fair queue. This depends on the past, so it is stored in checkpoints.
 //!
-//! Among users of the same priority (or *rank*), a fair queue serves the one who holds the fewest seats. Users who hold
-//! equally many are *equals*, and the one with the lowest turn number is next. The numbers come from one counter.
+//! Among users of the same rank, a fair queue serves the one who holds the fewest tokens. Users who hold equally many
+//! are *equals*, and the one with the lowest turn number is next. The numbers come from one counter.
 //!
 //! A user goes behind their equals whenever they begin to wait, and whenever one of their jobs starts or ends. On a
 //! single seat, the user whose job has just ended therefore lets everybody else go first.

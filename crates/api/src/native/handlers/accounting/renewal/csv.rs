@@ -1,8 +1,7 @@
 //! Writes the response of `GET /renewals` as CSV.
 //!
 //! One file has rows for expiring licenses, stacks and seat types. The `kind` column tells them apart, and each kind
-//! fills only its own columns. A *loss* is a limit that drops when a license expires, and a *verdict* says whether an
-//! amount would have been enough for the past demand.
+//! fills only its own columns.
 
 use super::super::missing_data;
 use super::super::sheet::{self, Cell, Sheet, maybe, percent, text, value};

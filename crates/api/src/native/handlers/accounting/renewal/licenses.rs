@@ -1,11 +1,9 @@
 //! The expiring licenses of the cluster and of its sources, with what is lost and how much of it was used.
 //!
-//! A source is another license server that the cluster monitors. A loss is a limit that drops when a license expires.
 //! For example, if 10 seats drop to 6 and the daily peaks were 5, 7 and 9, the loss has a peak of 9 and 2 days above.
 //!
-//! A *verdict* says whether the remaining limit would have been enough for the past demand. A source's *meter* is a
-//! quantity that it limits. On servers such as FlexNet, each meter is a *feature*, and the features that expire
-//! together are summarized as a *contract*. Limits use `u64::MAX` for "unlimited".
+//! A verdict here judges the limit that remains. The features of a source are summarized by contract. Limits use
+//! `u64::MAX` for "unlimited".
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,7 @@
 //! `GET /renewals`: the licenses that expire soon, and how many seats and how much volume were needed.
 //!
-//! Each seat type and stack gets a *verdict* on whether its amount was enough for the demand of a past period. The
-//! *levels* of a seat type are pairs of a number of seats and the milliseconds for which exactly that many were in use.
+//! Each seat type and stack gets a verdict on its amount. A seat type's `levels` are pairs of a number of seats and the
+//! milliseconds for which exactly that many were in use.
 
 mod csv;
 mod licenses;
@@ -131,8 +131,8 @@ fn seat_demand(past: &PastDemand<'_>, name: &Name, levels: &[(u64, u64)]) -> Sea
         past.state.seats.types.get(name).map_or((0, 0), |seat_type| (seat_type.count, seat_type.workers));
     let verdict = verdict::of_seats(past, name, count, workers);
 
-    // A *bound* type queues jobs for another license server. One job may need several of that server's seats, and their
-    // number is stored as the session's workers.
+    // A job of a bound type may need several of the source's seats, and their number is stored as the session's
+    // workers.
     let is_bound = past.state.seats.bindings.is_external(name);
     let peak = past.peaks(name, if is_bound { |day| day.peak_workers } else { |day| day.peak_held }).into_iter().max();
     let peak_used = peak.unwrap_or(0);

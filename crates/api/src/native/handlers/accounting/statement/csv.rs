@@ -1,7 +1,7 @@
 //! A statement as CSV. Totals are omitted, so that the rows of each kind can be summed.
 //!
-//! A *statement* says who used how much in a period, and what each of them pays. The `kind` column says whether a row
-//! is about a pool, a user, a correction and so on, and each kind fills only its own columns.
+//! The `kind` column says whether a row is about a pool, a user, a correction and so on, and each kind fills only its
+//! own columns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,8 +57,7 @@ fn charge(kind: &str, name: &str, share_ppm: u64, cost_cents: Option<u64>) -> [C
     ]
 }
 
-/// The reasons why a row's volume may be wrong: missing data, and *overlaps*, which are bytes that may be counted
-/// twice.
+/// The reasons why a row's volume may be wrong: missing data and overlaps.
 struct Caveats<'a> {
     missing_by_pool: BTreeMap<Option<&'a str>, Vec<&'a MissingData>>,
     overlap_by_pool: BTreeMap<Option<&'a str>, u64>,

@@ -3,6 +3,8 @@
 //! A statement has two parts: volume by pool or by index, and seat time by user and group. `stack` or `by=index`
 //! selects only the first, and `type` only the second. The cost is split by seat time if `type` is given, and otherwise
 //! by volume.
+//!
+//! An *overlap* is usage that an agent may have counted twice after losing its state.
 
 mod csv;
 mod seats;

@@ -1,8 +1,6 @@
 //! The part of a statement that says how long each user and group held seats, and splits a cost accordingly.
 //!
-//! *Seat time* is the time for which seats were held. *Worker time* weights it by each session's workers, or parallel
-//! tasks: a seat with 4 workers that is held for 2 hours gives 2 seat hours and 8 worker hours. A *bound* seat type
-//! gets its seats from another license server (its *source*) instead of from a license.
+//! For example, a seat with 4 workers that is held for 2 hours gives 2 seat hours and 8 worker hours.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,10 +1,7 @@
 //! The part of a statement that says how many bytes each pool or index used, and splits a cost accordingly.
 //!
-//! It also lists what qualifies those figures. An *adjustment* is an operator's correction of a day's usage, and *late
-//! usage* is usage that arrived after its day had become final. An *overlap* is usage that an agent may have counted
-//! twice after losing its state.
-//!
-//! An *owner* is a caller who lacks the `view` permission, and sees only the pools that their user groups own.
+//! It also lists what qualifies those figures: adjustments, late usage and overlaps. An owner sees only their own
+//! pools.
 
 use std::collections::BTreeSet;
 
