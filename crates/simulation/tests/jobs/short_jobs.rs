@@ -25,7 +25,7 @@ fn starts(types: &'static [&'static str], seats: u64, schedule: Schedule, readin
 #[test]
 fn bound_seats_start_most_of_the_short_jobs_that_licensed_ones_do() {
     let licensed = starts(&["mesh"], 4, DEFAULT_SCHEDULE, READING_MS);
-    for (seats, reading_ms, min_percent) in [(4, READING_MS, 85), (100, READING_MS, 85), (4, 1_000, 60)] {
+    for (seats, reading_ms, min_percent) in [(4, READING_MS, 85), (100, READING_MS, 85), (4, 1_000, 67)] {
         let bound = starts(&[BOUND], seats, DEFAULT_SCHEDULE, reading_ms);
         let fixed = starts(&[BOUND], seats, Schedule { is_fixed: true, ..DEFAULT_SCHEDULE }, reading_ms);
         println!("{seats} seats, {reading_ms} ms: {licensed} licensed, {bound} bound, {fixed} without early readings");
