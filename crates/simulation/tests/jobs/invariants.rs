@@ -142,7 +142,7 @@ impl Job {
         facts.inverted_for = if is_inverted { facts.inverted_for + 1 } else { 0 };
         facts.hoarded_for = if is_hoarding { facts.hoarded_for + 1 } else { 0 };
         assert!(facts.inverted_for <= MARGIN, "a job waits for an earlier type while it holds a later one");
-        assert!(facts.hoarded_for <= POLL_INTERVAL + MARGIN, "{HOARDING}");
+        assert!(facts.hoarded_for <= (1 + facts.lost_polls) * POLL_INTERVAL + MARGIN, "{HOARDING}");
     }
 
     /// Counts a second of the cluster's uptime after the job was killed.

@@ -59,6 +59,8 @@ pub(crate) struct Facts {
     pub(crate) stepped_aside_for: BTreeSet<Name>,
     /// For how long it has kept a seat from others while it was not next in the queue of a later type.
     pub(crate) hoarded_for: u64,
+    /// The number of its long polls that ended with a 401 instead of its position, because its token was replaced.
+    pub(crate) lost_polls: u64,
     /// For how long it has held a later type while it waited for an earlier one.
     pub(crate) inverted_for: u64,
     /// True if the server has refused the last run.

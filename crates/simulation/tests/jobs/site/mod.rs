@@ -232,7 +232,10 @@ impl Site {
                     let (id, _) = std::mem::replace(&mut *file, self.cluster.create_token(user));
                     self.cluster.run(Command::User(UserCommand::RevokeToken { id }));
                 }
-                self.jobs.iter_mut().for_each(|job| job.facts.has_old_token |= job.host.is_some());
+                for job in &mut self.jobs {
+                    job.facts.has_old_token |= job.host.is_some();
+                    job.facts.lost_polls += u64::from(job.queue_entry().is_some());
+                }
             }
             Incident::Edit(_) | Incident::Account(..) | Incident::CancelWaiting(_) => {
                 self.tasks.push_back(Task { incident, begins: true })
