@@ -30,7 +30,7 @@ fn a_copy_takes_over_a_context_only_if_it_is_named_or_the_original_is_gone() {
     };
     let file = cluster.path("home/.config/quartermaster/contexts.toml");
     let saved = fs::read_to_string(&file).unwrap();
-    let kept = format!("context {name} and its token were kept");
+    let kept = format!("context {name} was kept unchanged");
 
     login(&cluster, &copy.url()).succeeds().prints(&kept).prints(&format!("now using context {name}@{}", copy.api));
     assert_eq!(reached(&cluster), original_id);

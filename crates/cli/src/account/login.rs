@@ -277,7 +277,7 @@ fn store(context: &Context, mut login: SavedLogin, naming: &Naming) -> Result<St
         let mut lines = vec![summary];
         for KeptContext { name, node } in &naming.kept {
             lines.push(format!(
-                "context {name} and its token were kept, because {node} belongs to a different cluster that is still \
+                "context {name} was kept unchanged, because {node} belongs to a different cluster that is still \
                  running; to use that cluster: quartermaster {}",
                 with_name("context use", name, "")
             ));
