@@ -24,7 +24,7 @@ const LABEL: &str = "login";
 
 const EXAMPLES: &str = "\
 Examples:
-  quartermaster login --addr https://n1:8089,https://n2:8089,https://n3:8089 --ca ca.pem --user admin
+  quartermaster login --addr https://n1:8089,https://n2:8089,https://n3:8089 --ca ca.pem --user ann
   quartermaster login --context test --addr https://test:8089 --ca test-ca.pem
   quartermaster login --addr https://licenses:8089 --ca ca.pem --token-file console.token
   quartermaster context use test
