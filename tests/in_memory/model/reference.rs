@@ -227,8 +227,12 @@ impl Model {
         let pools = self.existing().filter(|(_, pool)| pool.stack == stack).map(|(_, pool)| pool.created);
         let created = self.installed(stack).iter().map(|license| license.added).chain(pools).min()?;
         let today = self.today();
-        let recent = (today.saturating_sub(3)..=today).rfind(|day| self.days[*day].starts <= created);
-        Some(recent.unwrap_or_else(|| today.saturating_sub((self.days[today].starts - created).div_ceil(DAY) as usize)))
+        let oldest = today.saturating_sub(3);
+        let recent = (oldest..=today).rfind(|day| self.days[*day].starts <= created);
+        Some(
+            recent
+                .unwrap_or_else(|| oldest.saturating_sub((self.days[oldest].starts - created).div_ceil(DAY) as usize)),
+        )
     }
 
     /// A pool's quota on a day.

@@ -153,7 +153,7 @@ fn seats_without_workers_get_a_warning_and_are_not_available() {
     cluster.run("seat take sim").fails().prints("each seat needs a worker").does_not_print("--refuse");
     cluster.run("seat list").prints_words("TYPE SEATS USED AVAILABLE RESERVED").prints_words("sim 3 1 0 0");
     cluster.run("seat list -o csv").prints("used,free,kept,borrowed,waiting,workers,free_workers,available");
-    cluster.run("status").prints("No seat of sim is available");
+    cluster.run("status").prints("sim has 2 of 3 seats free").prints("2 without enough workers");
 }
 
 #[test]

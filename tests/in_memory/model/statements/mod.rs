@@ -285,6 +285,10 @@ impl Run {
         self.administer(UserCommand::DeleteUser { name: user.into() });
         self.deleted.insert(user);
         // The user leaves the queue first, so that none of their own seats is granted to them.
+        if self.pair.cluster.in_memory.view().state.rules >= 12 {
+            // Those jobs are cancelled, which is no denial.
+            self.pair.model.sessions.retain(|session| session.user != user || !session.waits);
+        }
         for waits in [true, false] {
             while let Some(at) = self.pair.model.sessions.iter().position(|it| it.user == user && it.waits == waits) {
                 self.pair.model.give_back(at);
