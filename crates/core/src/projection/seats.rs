@@ -116,9 +116,8 @@ pub fn idle_seats<'a>(state: &'a State, seat_type: &'a SeatType) -> Option<IdleS
     };
 
     // If the workers suffice for no job at all, removing the first request would not help the others.
-    let min_workers = if seat_type.can_choose_workers { seat_type.workers.min(1) } else { seat_type.fixed_workers() };
-    let kept_for =
-        if free_workers < min_workers { None } else { queue::head(&state.seats, &seat_type.name, state.now) };
+    let lacks_workers = free_workers < seat_type.min_workers();
+    let kept_for = if lacks_workers { None } else { queue::head(&state.seats, &seat_type.name, state.now) };
     Some(IdleSeats { free, reserved: tally.held_back.min(free), owner, kept_for })
 }
 

@@ -317,7 +317,7 @@ pub(super) fn max_workers(seats: &Seats, seat_type: &SeatType) -> u64 {
 #[must_use]
 pub fn available(seats: &Seats, seat_type: &SeatType, now: Moment) -> u64 {
     let name = &seat_type.name;
-    let workers = if seat_type.can_choose_workers { seat_type.workers.min(1) } else { seat_type.fixed_workers() };
+    let workers = seat_type.min_workers();
     let need = Need { least: workers, most: workers };
     let rank = seats.rules_of(name).rank(&[]);
     let has_seat = if seats.index.is_active {

@@ -38,6 +38,12 @@ pub struct SeatType {
 }
 
 impl SeatType {
+    /// Returns the fewest workers with which a seat is granted.
+    #[must_use]
+    pub fn min_workers(&self) -> u64 {
+        if self.can_choose_workers { self.workers.min(1) } else { self.fixed_workers() }
+    }
+
     /// Returns the workers of each seat if a checkout cannot choose: an even share, and at least one if the type has
     /// any.
     #[must_use]
