@@ -139,8 +139,11 @@ fn an_ignored_signal_reaches_the_handler_of_every_run_and_cancels_no_wait() {
     read(&cluster, 0);
     fs::write(cluster.path("job-token"), &cluster.token).unwrap();
 
-    // A shell cannot trap a signal that it has inherited as ignored, so `env` resets it, as a solver would.
-    let solver = "trap 'echo handled >>runs; exit 3' INT; echo ready >>runs; while :; do sleep 0.1; done";
+    // A shell cannot trap a signal that it has inherited as ignored, so `env` resets it, as a solver would. The
+    // supervisor forwards such a signal by the time that it has its own process group.
+    let solver = "trap 'echo handled >>runs; exit 3' INT; \
+                  until [ $(cut -d ' ' -f 5 /proc/$PPID/stat) = $PPID ]; do sleep 0.1; done; \
+                  echo ready >>runs; while :; do sleep 0.1; done";
     let command = Command::new("env").arg("--ignore-signal=INT").arg(BINARY);
     let command =
         command.args("seat run sim --wait 1h --requeue-on 3 --max-requeues 1 -- env --default-signal bash -c");
