@@ -62,7 +62,8 @@ pub(super) struct Directory {
     /// True if a watch selects files in it, and not only a subdirectory.
     pub(super) is_watched: bool,
     pub(super) has_archives: bool,
-    /// True if it has a name with [`Naming::InnerNumber`].
+    /// True if it has an uncompressed file with [`Naming::InnerNumber`]. The name `app.log.2.gz` has the same form, but
+    /// an archive cannot be a worker's live log.
     pub(super) has_inner_numbers: bool,
     pub(super) subdirectories: BTreeSet<OsString>,
     /// The watched links that lead here, by the names of their targets.
@@ -263,7 +264,7 @@ impl Walk {
                 for log in names_before_rotation(&name) {
                     // A name such as `app.1.log` may be another worker's live log, so it is left to `rotations`.
                     if Naming::of(&name, &log) == Naming::InnerNumber {
-                        seen.has_inner_numbers = true;
+                        seen.has_inner_numbers |= unpacked_name(&name).is_none();
                     } else {
                         logs.entry(log).or_default().push(entry.path());
                     }

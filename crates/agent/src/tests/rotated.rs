@@ -5,6 +5,7 @@ use std::fs;
 
 use crate::config::{Existing, WatchSettings};
 use crate::tests::fixture::{Fixture, bytes, text};
+use crate::tests::race::operations;
 
 fn watching(patterns: &[&str]) -> Fixture {
     let exclude = Some(vec!["debug.log".to_owned(), "*.9".to_owned()]);
@@ -137,6 +138,25 @@ fn status_names_a_growing_file_that_is_not_counted_until_it_is_watched_or_exclud
         fixture.set_watch(WatchSettings { path, exclude, ..WatchSettings::default() });
         assert_eq!(ignored(&mut fixture), [""; 0], "{other}, excluded: {is_excluded}");
     }
+}
+
+#[test]
+fn numbered_archives_add_no_file_operations_to_idle_scans() {
+    let [few, many] = [1, 10].map(|archives| {
+        let mut fixture = watching(&["*.log"]);
+        fixture.append("app.log", &bytes(100));
+        fixture.shell(&format!("for number in $(seq {archives}); do echo $number | gzip >app.log.$number.gz; done"));
+        fixture.now_ms = crate::machine::now_ms() + 60_000;
+        fixture.finish();
+
+        let before = operations();
+        for _ in 0..30 {
+            fixture.now_ms += 5_000;
+            fixture.measure();
+        }
+        operations() - before
+    });
+    assert_eq!(few, many);
 }
 
 #[test]
