@@ -36,6 +36,17 @@ async fn a_lockout_is_announced_only_if_it_will_happen() {
 }
 
 #[tokio::test]
+async fn nobody_is_advised_to_remove_the_only_license_of_a_product() {
+    for (format, can_overlap) in [(Redis, false), (Elastic, false), (Native, true)] {
+        let site = Site::new().await;
+        site.install(format, claims(format, 5, TOMORROW)).await;
+        let step = site.attention("license_expiring", "next_step").await.concat();
+        assert!(step.starts_with("install a renewal"), "{step}");
+        assert_eq!(step.contains("remove"), can_overlap, "{step}");
+    }
+}
+
+#[tokio::test]
 async fn three_earlier_expiries_hide_neither_a_lockout_nor_each_other() {
     let site = Site::new().await;
     for format in [Native, Elastic, Nuix] {

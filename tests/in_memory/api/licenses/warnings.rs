@@ -23,6 +23,28 @@ async fn a_second_license_of_a_product_names_the_one_that_it_removes() {
 }
 
 #[tokio::test]
+async fn a_routine_renewal_of_a_product_has_no_warning() {
+    // The cluster starts on 2026-11-22, so these licenses have 80 and 100 days left.
+    let (due, not_due) = ("2027-02-10", "2027-03-02");
+    for (format, licensee) in [(Redis, "owner"), (Elastic, "issued_to")] {
+        for (expires, second, is_renewal) in [
+            (due, claims(format, 24, LATER), true),
+            (due, claims(format, 30, LATER), true),
+            (due, claims(format, 4, LATER), false),
+            (due, claims(format, 30, due), false),
+            (due, with(claims(format, 24, LATER), licensee, "Acme Labs"), false),
+            (not_due, claims(format, 24, LATER), false),
+        ] {
+            let site = Site::new().await;
+            site.install(format, claims(format, 24, expires)).await;
+            let found = site.install(format, second.clone()).await.warnings;
+            let names_removal = found.first().map(|text| text.contains("removes license"));
+            assert_eq!(names_removal, (!is_renewal).then_some(true), "{expires}, {second}: {found:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_smaller_volume_names_its_pools() {
     let site = Site::new().await;
     let first = site.install(Native, json!({"quota": "100GB"})).await;

@@ -2,6 +2,7 @@
 //!
 //! An item adds a next step, a command and a remedy to its message.
 
+use quartermaster_core::domain::license::in_force::product_of;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
@@ -65,7 +66,12 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
         Category::LicenseExpiring => {
-            let step = "install a renewal; if its renewal has already started, remove this license";
+            // If a product has only one license at a time, its renewal cannot be installed beside it.
+            let product = message.license.and_then(|id| product_of(state.licensing.licenses.get(&id)?));
+            let step = match product {
+                Some(_) => "install a renewal",
+                None => "install a renewal; if its renewal has already started, remove this license",
+            };
             (Severity::Warn, Topic::License, step, "license add FILE --dry-run".to_owned())
         }
         Category::PoolWarningCount | Category::LicenseWindow => {

@@ -3,10 +3,13 @@
 use std::mem::discriminant;
 
 use quartermaster_core::domain::account::user::Right;
+use quartermaster_core::domain::license::in_force::{in_force, product_of};
 use quartermaster_core::domain::name::from_hex;
+use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::changes;
 use quartermaster_core::projection::consequences::{self, Consequence};
 use quartermaster_system::zone::Zone;
+use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 
 use crate::Call;
@@ -17,6 +20,9 @@ use crate::submit::Preview;
 const MAX_PER_KIND: usize = 4;
 /// Maximum length of all warnings together. By default, nginx rejects a response whose headers exceed 4 KB.
 const MAX_WARNING_BYTES: usize = 1_500;
+/// A license that expires within this time is due for renewal. Earlier, a second license for the same product is more
+/// likely meant as an addition.
+const RENEWAL_PERIOD_MS: u64 = 90 * DAY_MS;
 
 /// Adds the warnings, if the request has changed licenses or is a dry run of such a change.
 pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
@@ -36,6 +42,9 @@ pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
     let mut omitted = 0;
     let mut is_incomplete = false;
     for (prefix, mut all) in periods {
+        if is_routine_renewal(&all, &after.state) {
+            continue;
+        }
         all.retain(|consequence| !is_requested(call, consequence));
         if !call.caller().may(Right::View) {
             is_incomplete |= !all.iter().all(is_about_license);
@@ -65,6 +74,14 @@ pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
 fn is_requested(call: &Call, consequence: &Consequence<'_>) -> bool {
     let Consequence::Removed(license) = consequence else { return false };
     call.path_params.iter().flat_map(|ids| ids.split(',')).any(|id| from_hex(id) == Some(license.id))
+}
+
+/// Returns true if the only consequence is that a product's license gives way to its renewal.
+fn is_routine_renewal(all: &[Consequence<'_>], after: &State) -> bool {
+    let [Consequence::Removed(old)] = all else { return false };
+    let Some(new) = product_of(old).and_then(|product| in_force(after, product)) else { return false };
+    let was_due = old.expires <= after.now.plus_ms(RENEWAL_PERIOD_MS);
+    was_due && new.owner == old.owner && new.starts <= after.now && new.expires > old.expires
 }
 
 /// Returns true for the consequences that reveal no quota, pool or usage.
