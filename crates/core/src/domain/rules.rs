@@ -227,7 +227,6 @@ predicates! {
         /// Queues can have a fair order and limits for each user or group, and a job can wait for a license's renewal.
         has_shared_queues,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_12 {
         /// An idempotency key is also bound to the arguments that its command takes from the query.
         binds_query_arguments,
@@ -238,4 +237,6 @@ predicates! {
         /// The history of seats counts no cancelled job as denied, and no request that its job withdraws to ask again.
         counts_jobs_in_seat_history,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_13 {}
 }

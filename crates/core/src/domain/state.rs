@@ -43,8 +43,10 @@ pub const RULES_10: u32 = 10;
 pub const RULES_11: u32 = 11;
 /// The rules introduced in version 0.8.
 pub const RULES_12: u32 = 12;
+/// The rules introduced in version 0.9.
+pub const RULES_13: u32 = 13;
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_12;
+pub const NEWEST_RULES: u32 = RULES_13;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
