@@ -1,7 +1,7 @@
 """Records a release's data and interfaces as a fixture, or checks a later build against the fixtures.
 
-scripts/tool released make --binary OLD --out tests/released/REVISION
-scripts/tool released check --binary NEW [--fixtures tests/released/REVISION …]
+scripts/tool released make --binary OLD --out tests/released/VERSION
+scripts/tool released check --binary NEW [--fixtures tests/released/VERSION …]
 """
 
 import argparse

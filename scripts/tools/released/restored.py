@@ -30,7 +30,7 @@ from released.compare import Difference, differences
 from released.opened import RunningFixture, open_fixture
 from released.record import parse_body
 
-FIXTURES = ROOT / "tests" / "released" / "f014c14"
+FIXTURES = ROOT / "tests" / "released" / "0.1"
 STORED_BACKUP = ROOT / "tests" / "golden" / "rules-5.backup"
 DELAY_SECONDS = 10
 """A restored node starts this long after the fixture's clock, so that cluster time is not ahead of its own clock."""

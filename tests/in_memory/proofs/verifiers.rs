@@ -22,9 +22,9 @@ pub(super) struct Verifiers {
 impl Verifiers {
     pub(super) fn start() -> Verifiers {
         let python = Command::new("python3")
-            .args(format!("scripts/tools/verify_proofs.py {ISSUER}"))
-            .args("examples/verify_proof.py tests/released/7a7d9ae/verify_proof.py")
-            .arg("tests/released/1158ab4/verify_proof.py")
+            .args(format!("scripts/tools/checks/verify_proofs.py {ISSUER}"))
+            .args("examples/verify_proof.py tests/released/0.3/verify_proof.py")
+            .arg("tests/released/0.4/verify_proof.py")
             .env("PYTHONPATH", client_library("cryptography-51.0.1"))
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .stdin(Stdio::piped())

@@ -1,22 +1,22 @@
 //! Programs written against earlier releases keep working.
 
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
-#[path = "../../released/4e5e9b6/client.rs"]
+#[path = "../../released/0.5/client.rs"]
 mod fifth;
-#[path = "../../released/f014c14/client.rs"]
+#[path = "../../released/0.1/client.rs"]
 mod first;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
-#[path = "../../released/1158ab4/client.rs"]
+#[path = "../../released/0.4/client.rs"]
 mod fourth;
-#[path = "../../released/35f2d7e/client.rs"]
+#[path = "../../released/0.2/client.rs"]
 mod second;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
-#[path = "../../released/824fac44/client.rs"]
+#[path = "../../released/0.7/client.rs"]
 mod seventh;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
-#[path = "../../released/2e28e24/client.rs"]
+#[path = "../../released/0.6/client.rs"]
 mod sixth;
-#[path = "../../released/7a7d9ae/client.rs"]
+#[path = "../../released/0.3/client.rs"]
 mod third;
 
 use crate::harness::{ADMIN, PASSWORD};

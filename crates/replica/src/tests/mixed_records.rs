@@ -83,7 +83,7 @@ fn rows_have_the_released_layout_until_rules_10_and_no_whole_digest_afterwards()
 #[test]
 fn an_upgraded_journal_of_the_fifth_release_and_its_copy_verify_and_replay() {
     let dir = tempfile::tempdir().unwrap();
-    let db = StateDb::open(&unpack("4e5e9b6", dir.path()).state()).unwrap();
+    let db = StateDb::open(&unpack("0.5", dir.path()).state()).unwrap();
     let (old, replayed) = journal(&db);
 
     let mut world = World::empty();
@@ -108,7 +108,7 @@ fn an_upgraded_journal_of_the_fifth_release_and_its_copy_verify_and_replay() {
 #[test]
 fn the_sixth_release_has_stored_reports_without_whole_digests_and_they_verify() {
     let dir = tempfile::tempdir().unwrap();
-    let db = StateDb::open(&unpack("2e28e24", dir.path()).state()).unwrap();
+    let db = StateDb::open(&unpack("0.6", dir.path()).state()).unwrap();
     let blocks = blocks(&db);
 
     let (records, _) = journal(&db);

@@ -23,7 +23,7 @@ const AT_A_TIME: u64 = 500;
 
 /// Unpacks the data directory of a stopped node of the first release.
 pub(crate) fn released(to: &Path) -> Dirs {
-    unpack("f014c14", to)
+    unpack("0.1", to)
 }
 
 pub(super) fn unpack(release: &str, to: &Path) -> Dirs {
@@ -51,41 +51,41 @@ pub(super) fn journal(db: &StateDb) -> (Vec<StoredRecord>, AppliedState) {
 
 #[tokio::test]
 async fn the_first_releases_log_is_decided_again_record_by_record() {
-    decide_again("f014c14", FIRST_RULES, 372, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
+    decide_again("0.1", FIRST_RULES, 372, "c8a3a7bff12a597e812471ddc4a05421d26a7894c0c7c5ead597b985588e2f74").await;
 }
 
 #[tokio::test]
 async fn the_second_releases_log_is_decided_again_record_by_record() {
-    decide_again("35f2d7e", RULES_6, 421, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
+    decide_again("0.2", RULES_6, 421, "899b61884fa2ac330ccd226493a307a3f00d42ba73186885e7d3faebdd0d88d2").await;
 }
 
 #[tokio::test]
 async fn the_third_releases_log_is_decided_again_record_by_record() {
-    decide_again("7a7d9ae", RULES_7, 529, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
+    decide_again("0.3", RULES_7, 529, "e3d40ca3bcc2f4ce21b42588e0809debc5cdb4c3a2e539a6e3f120d086e175b1").await;
 }
 
 #[tokio::test]
 async fn the_fourth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
-    decide_again("1158ab4", RULES_8, 780, "583395385fccff643060b22f9c176e8b2e22bd49cbfb91225ce304acf891fe59").await;
+    decide_again("0.4", RULES_8, 780, "583395385fccff643060b22f9c176e8b2e22bd49cbfb91225ce304acf891fe59").await;
 }
 
 #[tokio::test]
 async fn the_fifth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
-    decide_again("4e5e9b6", RULES_9, 1001, "54cca9c47ed36c40dae95e0e6e19ec16da66996152e0ece90734ec9aa1c1f561").await;
+    decide_again("0.5", RULES_9, 1001, "54cca9c47ed36c40dae95e0e6e19ec16da66996152e0ece90734ec9aa1c1f561").await;
 }
 
 #[tokio::test]
 async fn the_sixth_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
-    decide_again("2e28e24", RULES_10, 1060, "d7c2dd30db269f74c9d4ee80d6e031f19d5c59932ca7e14f362a627349d9f2af").await;
+    decide_again("0.6", RULES_10, 1060, "d7c2dd30db269f74c9d4ee80d6e031f19d5c59932ca7e14f362a627349d9f2af").await;
 }
 
 #[tokio::test]
 async fn the_seventh_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
-    decide_again("824fac44", RULES_11, 1107, "24f38d4fafb3b1eb0a068fc6ab11aa3f1b2813f8264fbd7148d7c6004ae2fcd7").await;
+    decide_again("0.7", RULES_11, 1107, "24f38d4fafb3b1eb0a068fc6ab11aa3f1b2813f8264fbd7148d7c6004ae2fcd7").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
