@@ -7,12 +7,12 @@ from datetime import datetime
 from pathlib import Path
 from urllib.parse import quote
 
-from compat import UTC
 from selenium.webdriver import ActionChains, Keys
 from testkit.checks import expect, say, wait_until
 from testkit.client import PASSWORD
 from testkit.clock import Clock
 from testkit.cluster import start_cluster
+from testkit.compat import UTC
 from testkit.legacy import local
 from testkit.tool import temp_dir
 

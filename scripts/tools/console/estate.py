@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from compat import UTC
 from testkit.cluster import Cluster, Member
+from testkit.compat import UTC
 from testkit.legacy import local
 
 GB = 1 << 30

@@ -5,7 +5,7 @@ import shutil
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from sample import Sample
+from demos.sample import Sample
 from testkit.checks import expect, say
 from testkit.client import PASSWORD, Client
 from testkit.cluster import start_cluster

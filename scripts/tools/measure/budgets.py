@@ -13,12 +13,12 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from compat import UTC
 from packages.debian import unpack_packages
 from shippers.pipeline import GATE_SECONDS, PACKAGES, Pipeline
 from testkit.checks import Pending, Problem, expect, say, wait_until
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.compat import UTC
 from testkit.tool import run_main, temp_dir
 
 TEAMS = ["web", "shop"]

@@ -14,10 +14,10 @@ import time
 from datetime import datetime, timedelta
 from pathlib import Path
 
-from compat import UTC
 from testkit.checks import expect, expect_equal, say, wait_until
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.compat import UTC
 from testkit.node import current_binary
 from testkit.process import run
 from testkit.tool import run_main, temp_dir

@@ -11,11 +11,11 @@ from collections import Counter
 from datetime import datetime
 from typing import Any
 
-from compat import UTC
 from testkit.checks import expect_equal, say
 from testkit.client import PASSWORD, Client
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.compat import UTC
 from testkit.tool import run_main, temp_dir
 
 BATCH = 2_500

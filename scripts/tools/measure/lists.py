@@ -12,11 +12,11 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 
-from compat import UTC
 from testkit.checks import say
 from testkit.client import Client
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, start_cluster
+from testkit.compat import UTC
 from testkit.tool import run_main, temp_dir
 
 BEGIN = datetime(2026, 3, 1, 12, tzinfo=UTC)

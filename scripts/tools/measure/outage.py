@@ -5,11 +5,11 @@ from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 
-from compat import UTC, parse_time
 from testkit.checks import Problem, say, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.clock import Clock
 from testkit.cluster import start_cluster
+from testkit.compat import UTC, parse_time
 from testkit.node import SLOW_ELECTIONS, current_binary
 from testkit.process import run
 from testkit.tool import run_main, temp_dir

@@ -12,10 +12,10 @@ import time
 from datetime import datetime, timedelta
 from typing import Any
 
-from compat import UTC
 from testkit.checks import Pending, Problem, say, wait_until
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, Cluster, Member, start_cluster
+from testkit.compat import UTC
 from testkit.process import Daemon
 from testkit.tool import run_main, temp_dir
 

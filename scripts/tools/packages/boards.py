@@ -13,9 +13,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from compat import parse_toml
 from testkit import ROOT
 from testkit.checks import expect
+from testkit.compat import parse_toml
 from testkit.tool import run_main
 from testkit.web import request
 

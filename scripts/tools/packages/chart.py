@@ -7,9 +7,9 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from compat import parse_toml
 from testkit import ROOT
 from testkit.checks import expect, skip
+from testkit.compat import parse_toml
 from testkit.process import run
 from testkit.tool import run_main
 

@@ -12,8 +12,8 @@ import tarfile
 import zipfile
 from pathlib import Path
 
-from compat import parse_toml
 from testkit import ROOT
+from testkit.compat import parse_toml
 
 from packages.image import Files
 from packages.notices import notices, read_metadata

@@ -14,7 +14,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-from compat import parse_toml
+from testkit.compat import parse_toml
 
 from packages.notices import ROOT, dependencies, read_metadata
 

@@ -7,9 +7,9 @@ import argparse
 import os
 import time
 
-from compat import parse_time
 from testkit.checks import Pending, Problem, expect, say, wait_until
 from testkit.clock import NOON_ZONE
+from testkit.compat import parse_time
 from testkit.process import system
 from testkit.tool import run_main
 from testkit.web import request

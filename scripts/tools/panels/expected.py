@@ -6,9 +6,9 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from compat import parse_time
 from testkit.checks import expect_equal
 from testkit.cluster import Member
+from testkit.compat import parse_time
 
 from panels.scenario import AVAILABLE
 

@@ -2,9 +2,9 @@
 
 from datetime import timedelta
 
-from compat import parse_time
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
+from testkit.compat import parse_time
 
 GB = 1 << 30
 HOUR_MS = 3_600_000

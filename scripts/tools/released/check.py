@@ -10,9 +10,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
 
-from compat import UTC, parse_toml
 from testkit.checks import Problem, wait_until
 from testkit.client import Client
+from testkit.compat import UTC, parse_toml
 from testkit.legacy import local
 from testkit.process import Daemon, run
 from testkit.web import Response

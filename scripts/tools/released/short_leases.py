@@ -6,8 +6,8 @@
 import time
 from typing import Any
 
-from compat import parse_time
 from testkit.client import Client
+from testkit.compat import parse_time
 
 from released.history import DAY
 from released.user_files import Expect

@@ -10,10 +10,10 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from compat import parse_toml
 from testkit.checks import Problem, wait_until
 from testkit.client import PASSWORD, Client
 from testkit.cluster import Cluster, Member
+from testkit.compat import parse_toml
 from testkit.legacy import local
 from testkit.process import Daemon, run
 

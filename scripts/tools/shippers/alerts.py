@@ -12,13 +12,13 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from compat import UTC
 from measure.sources import edit
 from packages.debian import unpack_packages
 from testkit import ROOT
 from testkit.checks import Pending, expect, expect_equal, say, wait_until
 from testkit.clock import Clock
 from testkit.cluster import LARGE_LICENSE, Cluster, start_cluster
+from testkit.compat import UTC
 from testkit.node import current_binary
 from testkit.process import Daemon
 from testkit.tool import run_main, temp_dir

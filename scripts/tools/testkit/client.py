@@ -5,10 +5,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
-from compat import parse_time
-
 from testkit.checks import Pending, Problem, wait_until
 from testkit.clock import Clock
+from testkit.compat import parse_time
 from testkit.node import Node
 from testkit.process import run
 from testkit.web import Response, basic_auth, request

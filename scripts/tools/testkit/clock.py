@@ -5,9 +5,8 @@ import time
 from datetime import datetime
 from pathlib import Path
 
-from compat import UTC
-
 from testkit.checks import Problem
+from testkit.compat import UTC
 
 CLOCK_FORMAT = "%Y-%m-%d %H:%M:%S"
 # It is about noon in this zone, so a license day does not end during a test.

@@ -15,6 +15,11 @@ fn a_job_behaves_the_same_with_and_without_seat_run() {
     require!(Program("python3"));
     wait_for_turn();
 
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/tools/seat_differential.py");
-    Command::new("python3").arg(script).arg(BINARY).run().succeeds();
+    let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts/tools");
+    Command::new("python3")
+        .args("-B -m checks.seat_differential")
+        .arg(BINARY)
+        .env("PYTHONPATH", tools)
+        .run()
+        .succeeds();
 }

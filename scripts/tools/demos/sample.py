@@ -18,11 +18,12 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 
-from compat import parse_time
-from sample_sources import Sources
 from testkit.checks import Pending, wait_until
 from testkit.clock import Clock, find_faketime
+from testkit.compat import parse_time
 from testkit.legacy import local
+
+from demos.sample_sources import Sources
 
 GB = 1 << 30
 DAYS = 30

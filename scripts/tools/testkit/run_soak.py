@@ -1,4 +1,4 @@
-"""run_soak MODULE [ARGUMENT …]: runs a soak test from scripts/py with the test kit's environment and signal handling."""
+"""testkit.run_soak MODULE [ARGUMENT …]: runs a soak test from scripts/py with the test kit's environment and signal handling."""
 
 import sys
 

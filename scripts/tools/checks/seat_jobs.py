@@ -1,6 +1,6 @@
 """Crosses the shapes that a job can have with the events that can befall it, and checks which processes run afterwards.
 
-Usage: seat_jobs.py BINARY [NAME…]
+Usage: scripts/tool checks.seat_jobs BINARY [NAME…]
 
 A case is named `SYSTEM: SHAPE: EVENT`, and a NAME selects the cases that contain it. The systems called `portable` have
 neither /proc nor subreapers, like macOS; see seat_jobs.c. The events called `reads` count a job's read calls beside
@@ -21,11 +21,12 @@ from pathlib import Path
 from signal import SIGCONT, SIGHUP, SIGKILL, SIGSTOP, SIGTERM
 from typing import Any
 
-from seat_differential import Gate, reset_signals, stat
 from testkit.checks import Pending, Problem, expect, expect_equal, wait_until
 from testkit.cluster import Cluster, Member, start_cluster
 from testkit.process import compile_library, environment, run
 from testkit.tool import run_main, temp_dir
+
+from checks.seat_differential import Gate, reset_signals, stat
 
 TIMEOUT_SECONDS = 25.0
 LEASE_MS = 6000

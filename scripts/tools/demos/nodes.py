@@ -1,4 +1,4 @@
-"""The demo's nodes: their ports, and killing the leader. `scripts/tool demo_nodes DIR` is the demo's `kill-leader`."""
+"""The demo's nodes: their ports, and killing the leader. `scripts/tool demos.nodes DIR` is the demo's `kill-leader`."""
 
 import signal
 import socket

@@ -3,11 +3,12 @@
 import sys
 from functools import partial
 
-from demo_nodes import ReadmeBuilder
-from demo_tour import Tour
-from sample import Sample
 from testkit.legacy import script
 from testkit.tool import clean_own_environment
+
+from demos.nodes import ReadmeBuilder
+from demos.sample import Sample
+from demos.tour import Tour
 
 if __name__ == "__main__":
     if "--once" in sys.argv:

@@ -4,12 +4,13 @@ import shlex
 from contextlib import closing
 from typing import Any
 
-from demo_nodes import README_PORTS, kill_leader
-from sample import Sample
-from sample_vendors import create_examples
 from testkit import ROOT
 from testkit.checks import expect, expect_equal
 from testkit.legacy import local
+
+from demos.nodes import README_PORTS, kill_leader
+from demos.sample import Sample
+from demos.sample_vendors import create_examples
 
 
 class Tour:
@@ -70,7 +71,7 @@ class Tour:
         folder = shlex.quote(str(self.sample.folder))
         binary = shlex.quote(self.sample.builder.binary)
         scripts = shlex.quote(str(ROOT / "scripts"))
-        self.write_script("kill-leader", f"exec {scripts}/tool demo_nodes {folder}")
+        self.write_script("kill-leader", f"exec {scripts}/tool demos.nodes {folder}")
         self.write_script("restart", f"QUARTERMASTER_BIN={binary} exec {scripts}/cluster up --dir {folder}")
 
         first = self.nodes[0]["api"]

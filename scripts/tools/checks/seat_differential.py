@@ -1,6 +1,6 @@
 """Runs the same shell scenarios bare and under `seat run`, and compares output, exit status and received signals.
 
-Usage: seat_differential.py BINARY [NAME…]
+Usage: scripts/tool checks.seat_differential BINARY [NAME…]
 
 A scenario runs on a pseudo-terminal and without one. In its script, `$RUN` is either empty or a `seat run` command.
 Output lines that start with `#` only synchronize the test, and are not compared.

@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sample import GB, NUIX_TYPE, OWNER, Sample
 from testkit.checks import expect
 from testkit.legacy import local
 from testkit.web import basic_auth, request
+
+from demos.sample import GB, NUIX_TYPE, OWNER, Sample
 
 FORM = "application/x-www-form-urlencoded"
 JSON = "application/json"

@@ -6,10 +6,11 @@ import re
 import subprocess
 from pathlib import Path
 
+from testkit import ROOT
 from testkit.checks import expect, say
 from testkit.tool import run_main, temp_dir
 
-SCRIPTS = Path(__file__).resolve().parents[1]
+SCRIPTS = ROOT / "scripts"
 BUILD_TOOLS = ["cargo", "make", "apt-get", "micromamba", "docker"]
 SUBCOMMANDS = {
     "bench": ["cross-check", "failover", "vendors"],

@@ -1,0 +1,1 @@
+"""The parts of scripts/demo: its nodes, its sample data and its tour."""
