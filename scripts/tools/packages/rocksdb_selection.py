@@ -1,4 +1,4 @@
-"""Checks which RocksDB crates/rocksdb selects, and that it compiles none needlessly.
+"""Checks which RocksDB crates/rocksdb selects, that it compiles none needlessly, and that a moved clone still links.
 
 The real cargo runs the real build script and recipe. To take seconds, the checks replace the source of RocksDB with one
 function, which returns a number that tells a program which library it has.
@@ -18,6 +18,7 @@ from packages.skeleton import ROCKSDB_FILES, copy, write
 COMPILED, PREBUILT, USERS_OWN = 1, 2, 3
 # These make four units of the recipe.
 SOURCE_COUNT = 40
+UNWRITABLE_CACHE = "/dev/null/cache"
 
 
 def manifest(name: str, rest: str) -> str:
@@ -28,32 +29,53 @@ def library_source(number: int) -> str:
     return f'extern "C" int origin() {{ return {number}; }}\n'
 
 
-FILES = {
+CLONE_FILES = {
     "Cargo.toml": manifest(
-        "program", '[workspace]\n[dependencies]\nprovider.path = "crates/rocksdb"\nlibrocksdb-sys.path = "sys"'
+        "program", '[workspace]\n[dependencies]\nprovider.path = "crates/rocksdb"\nlibrocksdb-sys.path = "../sys"'
     ),
     "src/main.rs": 'fn main() { println!("{}", librocksdb_sys::origin()); }',
     "crates/rocksdb/Cargo.toml": manifest(
         "provider",
-        '[dependencies]\nlibrocksdb-sys.path = "../../sys"\nlz4-sys.path = "../../lz4"\n[build-dependencies]\ncrc32fast = "1"',
+        '[dependencies]\nlibrocksdb-sys.path = "../../../sys"\nlz4-sys.path = "../../../lz4"\n'
+        '[build-dependencies]\ncrc32fast = "1"',
     ),
     "crates/rocksdb/src/lib.rs": "",
-    "sys/Cargo.toml": manifest("librocksdb-sys", 'links = "rocksdb"'),
-    "sys/src/lib.rs": 'unsafe extern "C" { pub safe fn origin() -> i32; }',
+    "scripts/memory": "compilers_in_memory() { echo 1; }",
+}
+
+# Like crates from a registry, these are outside the clone, so moving it gives cargo no reason to build them again.
+DEPENDENCY_FILES = {
+    "sys/Cargo.toml": manifest("librocksdb-sys", 'links = "rocksdb"\n[dependencies]\nlz4-sys.path = "../lz4"'),
+    "sys/src/lib.rs": 'extern crate lz4_sys; unsafe extern "C" { pub safe fn origin() -> i32; }',
     "sys/build.rs": """fn main() {
         println!("cargo:rerun-if-env-changed=ROCKSDB_LIB_DIR");
         println!("cargo:rustc-link-search=native={}", std::env::var("ROCKSDB_LIB_DIR").unwrap());
         println!("cargo:rustc-link-lib=dylib=rocksdb");
         println!("cargo:cargo_manifest_dir={}", env!("CARGO_MANIFEST_DIR"));
     }""",
-    "sys/build_version.cc": library_source(COMPILED),
+    # The link fails if it takes another LZ4, or if GNU ld sees ours only before RocksDB.
+    "sys/build_version.cc": '#include "lz4.h"\nextern "C" int origin() { return only_in_our_lz4(); }\n',
     "sys/rocksdb_lib_sources.txt": "empty.cc\n" * SOURCE_COUNT,
     "sys/rocksdb/empty.cc": "",
     "lz4/Cargo.toml": manifest("lz4-sys", 'links = "lz4"'),
     "lz4/src/lib.rs": "",
-    "lz4/build.rs": 'fn main() { println!("cargo:root={0}\\ncargo:include={0}", env!("CARGO_MANIFEST_DIR")); }',
-    "lz4/liblz4.a": "!<arch>\n",
-    "scripts/memory": "compilers_in_memory() { echo 1; }",
+    "lz4/build.rs": """fn main() {
+        let out_dir = std::env::var("OUT_DIR").unwrap();
+        assert!(std::process::Command::new("sh").args(["-e", "build.sh"]).status().unwrap().success());
+        println!("cargo:rustc-link-lib=static=lz4");
+        println!("cargo:rustc-link-search=native={out_dir}");
+        println!("cargo:root={out_dir}");
+        println!("cargo:include={out_dir}/include");
+    }""",
+    "lz4/build.sh": """
+        cc -fPIC -c lz4.c -o "$OUT_DIR/lz4.o"
+        ar crs "$OUT_DIR/liblz4.a" "$OUT_DIR/lz4.o"
+        install -D lz4.h "$OUT_DIR/include/lz4.h"
+    """,
+    "lz4/lz4.c": f"int only_in_our_lz4(void) {{ return {COMPILED}; }}\n",
+    "lz4/lz4.h": 'extern "C" int only_in_our_lz4();\n',
+    # This empty archive stands for the system's LZ4, which not every machine has.
+    "system/liblz4.a": "!<arch>\n",
 }
 
 # This compiler fails if two units are compiled at once, although the memory suffices for only one.
@@ -70,17 +92,20 @@ class Project:
         self.root = folder / "a clone"
         self.cache = folder / "a cache"
         copy(self.root, *ROCKSDB_FILES)
-        for name, text in FILES.items():
+        for name, text in CLONE_FILES.items():
             write(self.root / name, text)
+        for name, text in DEPENDENCY_FILES.items():
+            write(folder / name, text)
         write(folder / "compiler", EXCLUSIVE_COMPILER)
 
         ignored = ("QM_", "ROCKSDB_", "CARGO_TARGET_DIR", "CARGO_BUILD_", "CARGO_TERM_")
         self.env = {name: value for name, value in host_environment().items() if not name.startswith(ignored)}
         self.env |= {"QUARTERMASTER_CACHE": str(self.cache), "CXX": f"sh {folder}/compiler", "CARGO_BUILD_JOBS": "4"}
+        self.env["LIBRARY_PATH"] = str(folder / "system")
 
-    def cargo(self, command: str, **env: object) -> str:
+    def cargo(self, *arguments: str, **env: object) -> str:
         """Runs cargo, and returns its messages."""
-        return run("cargo", command, env={**self.env, **env}, cwd=self.root, timeout=None).stderr
+        return run("cargo", *arguments, env={**self.env, **env}, cwd=self.root, timeout=None).stderr
 
     def origin(self, *flags: str, **env: object) -> int:
         """Builds and runs the program, and returns the number of its library."""
@@ -116,7 +141,24 @@ def check_compiled(project: Project) -> None:
     shutil.rmtree(project.cache)
     expect_equal(project.origin(), COMPILED, "the library after the cache was deleted")
     expect_equal(len(project.compiled_libraries()), 1, "the number of libraries in the new cache")
-    expect_equal(project.origin(QUARTERMASTER_CACHE="/dev/null/cache"), COMPILED, "the library without a writable cache")
+    expect_equal(project.origin(QUARTERMASTER_CACHE=UNWRITABLE_CACHE), COMPILED, "the library without a writable cache")
+
+
+def check_moved(project: Project, cache: Path | str) -> None:
+    # Rust comes with LLD only on x86-64.
+    linkers = ["lld", "bfd"] if platform.machine() == "x86_64" else ["bfd"]
+    project.cargo("build", QUARTERMASTER_CACHE=cache)
+
+    for linker in linkers:
+        project.root = project.root.rename(f"{project.root} moved")
+        # Without an edit, cargo might not link again.
+        (project.root / "src/main.rs").touch()
+        project.cargo("rustc", "--", f"-Clink-arg=-fuse-ld={linker}", QUARTERMASTER_CACHE=cache)
+
+        program = project.root / "target/debug/program"
+        comment = run("readelf", "--string-dump", ".comment", program).stdout
+        expect_equal("lld" if "LLD" in comment else "bfd", linker, "the linker")
+        expect_equal(int(run(program).stdout), COMPILED, f"the library after a move, with {linker} and the cache {cache}")
 
 
 def check_prebuilt(project: Project) -> None:
@@ -146,6 +188,8 @@ def main() -> None:
         project = Project(folder)
         check_builds_without_ours(project)
         check_compiled(project)
+        check_moved(project, project.cache)
+        check_moved(project, UNWRITABLE_CACHE)
         check_prebuilt(project)
         check_unknown_system(project)
 
