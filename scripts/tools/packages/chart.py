@@ -16,7 +16,7 @@ from testkit.tool import run_main
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"
-RELEASES = {"0.3": "7a7d9ae", "0.4": "1158ab4", "0.5": "4e5e9b6", "0.6": "2e28e24", "0.7": "824fac44"}
+RELEASES = {"0.3": "7a7d9ae", "0.4": "1158ab4", "0.5": "4e5e9b6", "0.6": "2e28e24", "0.7": "824fac44", "0.8": "27685f1c"}
 """The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
 INVALID = {

@@ -1,6 +1,7 @@
 """The cluster state that version 0.5 added. `check` runs a later build, and the other functions run the release."""
 
 from testkit.client import Client
+from testkit.node import is_at_least
 
 from released import access, gates, surveys
 from released.questions import Question, question
@@ -68,7 +69,8 @@ def finish(client: Client) -> list[Question]:
     gates.finish(client)
     surveys.finish(client)
     adjust(client, 204, "2026-03-31", "lenient", -100)
-    client.call(404, "GET", "/api/v1/slaves/expired@relay")
+    # Since rules 12, a slave does not expire while its agent is silent.
+    client.call(200 if is_at_least(client.node.binary, (0, 8)) else 404, "GET", "/api/v1/slaves/expired@relay")
     # Even a rejected use of a token is recorded once an hour, which must not happen while responses are compared.
     for who in LAPSED_TOKENS:
         client.call(401, "GET", "/api/v1/seats", who=who)

@@ -4,7 +4,7 @@ from testkit.checks import expect_equal
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
 
-from released import access, gates, late_usage, rules_9, shared_queue, short_leases, surveys
+from released import access, gates, late_usage, levels, rules_9, rules_12, shared_queue, short_leases, surveys, unused_seats
 
 SHARED_EPOCHS = 6
 """More epochs than a slave could have open before rules 10."""
@@ -15,6 +15,7 @@ class Workload:
         self.cluster = cluster
         self.rounds = 0
         self.has_waiting_jobs = False
+        self.revoked: list[str] = []
         self.queue_credentials: dict[str, dict[str, str]] = {}
 
         client = self.client(cluster.members[0])
@@ -27,6 +28,7 @@ class Workload:
         client.call(200, "PUT", "/api/v1/seats/hpc/binding", {**surveys.BINDING, "spare": 0})
         surveys.read_server(client)
         self.long_job = surveys.start_job(client, 201, "ci-1", 12)
+        unused_seats.make(client)
         self.license = client.install(201, "replaced", {"quota": "1GB"})
         client.check()
 
@@ -71,6 +73,10 @@ class Workload:
             self.report_gap(client)
             # The state then remembers which API token has obtained a seat token.
             client.call(201, "POST", f"/api/v1/sessions/{self.long_job}/claim")
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 12:
+            unused_seats.run_jobs(client)
+            self.report_levels(client)
+            self.repeat_revocations(client)
         client.check()
 
         for node in self.cluster.members:
@@ -116,6 +122,17 @@ class Workload:
         noon = f"{client.call(200, 'GET', '/api/v1/cluster')['day']}T12:00:00Z"
         notice = {"slave": "opened@relay", "kind": "gap", "subject": f"/var/log/{self.rounds}.log", "from": noon, "to": noon}
         client.call(200, "POST", "/api/v1/notices", {"notices": [notice]})
+
+    def report_levels(self, client: Client) -> None:
+        """Reports levels out of order, so that both builds must agree on which report counts."""
+        for sequence in (2 * self.rounds, 2 * self.rounds - 1):
+            levels.report(client, "strict@relay", sequence, nodes=sequence)
+
+    def repeat_revocations(self, client: Client) -> None:
+        """Revokes a license with a key, and repeats the requests of earlier rounds."""
+        self.revoked.append(client.install(201, f"revoked-{self.rounds}", {"label": f"Revoked {self.rounds}", "quota": "1MB"}))
+        for license_id in self.revoked:
+            rules_12.revoke_with_key(client, license_id)
 
     def run_short_jobs(self, client: Client) -> None:
         """Runs the jobs that the previous round has queued, and leaves new ones waiting during the next step."""

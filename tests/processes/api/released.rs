@@ -1,5 +1,7 @@
 //! Programs written against earlier releases keep working.
 
+#[path = "../../released/0.8/client.rs"]
+mod eighth;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../../released/0.5/client.rs"]
 mod fifth;
@@ -39,4 +41,11 @@ fn the_programs_of_all_releases_run() {
     runtime.block_on(fifth::run(nodes(), ADMIN, PASSWORD, licenses)).expect("it works as it did");
     runtime.block_on(sixth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
     runtime.block_on(seventh::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+
+    let shards = serde_json::json!({
+        "owner": "the tests", "ram_shards_limit": 24, "flash_shards_limit": 0,
+        "activation_date": "2026-01-01T00:00:00Z", "expiration_date": "2099-01-01T00:00:00Z",
+    });
+    cluster.install(cluster.signed_as("redis", &shards).as_bytes());
+    runtime.block_on(eighth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
 }

@@ -8,7 +8,9 @@ use openraft::storage::RaftLogStorage as _;
 use openraft::{EntryPayload, RaftLogReader as _};
 use quartermaster_core::domain::engine::record::{DEMOTED_FORMAT, StoredRecord};
 use quartermaster_core::domain::name::hex;
-use quartermaster_core::domain::state::{FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11};
+use quartermaster_core::domain::state::{
+    FIRST_RULES, RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12,
+};
 use quartermaster_core::domain::stored::batch::open_batch;
 use quartermaster_testkit::Command;
 
@@ -86,6 +88,12 @@ async fn the_sixth_releases_log_is_decided_again_record_by_record() {
 async fn the_seventh_releases_log_is_decided_again_record_by_record() {
     // This digest is computed from the state chunks in the release's last checkpoint file.
     decide_again("0.7", RULES_11, 1107, "24f38d4fafb3b1eb0a068fc6ab11aa3f1b2813f8264fbd7148d7c6004ae2fcd7").await;
+}
+
+#[tokio::test]
+async fn the_eighth_releases_log_is_decided_again_record_by_record() {
+    // This digest is computed from the state chunks in the release's last checkpoint file.
+    decide_again("0.8", RULES_12, 1149, "7dbf86b71cca1130e483d77166d9e02b05b766d0ac26dd361bc07cf8abbc8c76").await;
 }
 
 /// `digest` is that of the state at record `seq`, as the release encodes it: nodes compare theirs during an upgrade.
