@@ -60,14 +60,14 @@ MUTANTS = [
     ),
     Mutant(
         "the first problems by name are listed instead of the worst",
-        "crates/core/src/projection/messages/ranking.rs",
+        "crates/core/src/projection/status/messages/ranking.rs",
         "        self.candidates.sort_by_key(|candidate| Reverse(candidate.urgency));\n",
         "",
         [["--test", "in_memory", "ranking::"]],
     ),
     Mutant(
         "the forecast assumes that a runaway pool stops tonight",
-        "crates/core/src/projection/forecast.rs",
+        "crates/core/src/projection/status/forecast.rs",
         "if is_over_today && was_over_yesterday(state, pool) {",
         "if false && was_over_yesterday(state, pool) {",
         [["--test", "in_memory", "trends::"]],
@@ -278,14 +278,14 @@ MUTANTS = [
     ),
     Mutant(
         "names of one record are taken for those of the next",
-        "crates/core/src/projection/usage.rs",
+        "crates/core/src/projection/usage/mod.rs",
         "        sums.dimensions.iter_mut().for_each(|sums| sums.numbers.clear());\n",
         "",
         [["--test", "rules", "batches"]],
     ),
     Mutant(
         "reports outside a batch are in the usage history only after a restart",
-        "crates/core/src/projection/usage.rs",
+        "crates/core/src/projection/usage/mod.rs",
         "if decoded.is_empty() {",
         "if decoded.is_empty() && matches!(record.outcome, Outcome::Counted(_)) {",
         [["--test", "rules", "batches"]],
@@ -336,7 +336,7 @@ MUTANTS = [
     ),
     Mutant(
         "one seat that is held counts as free",
-        "crates/core/src/projection/seats.rs",
+        "crates/core/src/projection/seat/mod.rs",
         "free: seat_type.count.saturating_sub(tally.held),",
         "free: seat_type.count.saturating_sub(tally.held.saturating_sub(1)),",
         [["--test", "rules", "seat_properties"]],

@@ -13,8 +13,8 @@ use quartermaster_core::domain::evolve;
 use quartermaster_core::domain::pool::{MAX_POOLS, Members, Quota};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
 use quartermaster_core::domain::stored::checkpoint::encode_chunks;
-use quartermaster_core::projection::demand;
-use quartermaster_core::projection::statement::{self, Period, split};
+use quartermaster_core::projection::accounting::demand;
+use quartermaster_core::projection::accounting::statement::{self, Period, split};
 use quartermaster_testkit::world::{DAY_MS, START, World, stamp, system};
 
 const DAYS: u64 = 365;

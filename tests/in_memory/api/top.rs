@@ -1,6 +1,6 @@
 //! Tests for the top users of a pool.
 
-use quartermaster_core::projection::pool_usage::MAX_CLOSED_DAYS;
+use quartermaster_core::projection::usage::pool_usage::MAX_CLOSED_DAYS;
 use serde_json::{Value, json};
 
 use super::estate::{DAY, Estate, lines};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::License;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::forecast::MAX_ITEMS_PER_KIND;
-use quartermaster_core::projection::pools::pools;
-use quartermaster_core::projection::slave_usage::MAX_SLAVES_PER_DAY;
+use quartermaster_core::projection::pool::pools;
+use quartermaster_core::projection::status::forecast::MAX_ITEMS_PER_KIND;
 use quartermaster_core::projection::usage::MAX_NAMES_PER_DAY;
+use quartermaster_core::projection::usage::slave_usage::MAX_SLAVES_PER_DAY;
 use quartermaster_testkit::world::{license, report, seats};
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::name::Set;
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::seat::SeatCommand;
-use quartermaster_core::projection::slave_usage::SlaveDays;
+use quartermaster_core::projection::usage::slave_usage::SlaveDays;
 use quartermaster_core::projection::usage::{UsageHistory, totals_on};
 use quartermaster_core::projection::what_if::seats::SeatReplay;
 use quartermaster_core::projection::what_if::volume::{Meter, replay};

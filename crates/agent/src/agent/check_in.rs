@@ -8,7 +8,7 @@ use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::gate::agent::MAX_PROBLEM_CHARS;
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_core::projection::sources::one_line;
+use quartermaster_core::projection::source::one_line;
 use quartermaster_types::api::AgentCheckIn;
 use tokio::time::{Instant, sleep};
 

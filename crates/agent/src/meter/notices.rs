@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 use quartermaster_client::Report;
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
-use quartermaster_core::projection::sources::one_line;
+use quartermaster_core::projection::source::one_line;
 use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp};
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;

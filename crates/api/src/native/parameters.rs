@@ -1,8 +1,8 @@
 //! The query parameters of the route table, with their types and descriptions.
 
 use quartermaster_core::domain::command::CommandKind;
-use quartermaster_core::projection::messages::Category;
-use quartermaster_core::projection::slaves::SlaveStatus;
+use quartermaster_core::projection::slave::SlaveStatus;
+use quartermaster_core::projection::status::messages::Category;
 
 use super::handlers::slave::ORDERS;
 use super::schema::{LicenseState, Outcome, PeriodPreset, PoolFilter, SeatState, Severity};

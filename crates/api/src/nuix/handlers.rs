@@ -5,7 +5,7 @@
 use hyper::StatusCode;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::seats::{self, TypeView};
+use quartermaster_core::projection::seat::{self, TypeView};
 use quartermaster_replica::View;
 use serde::Serialize;
 use serde_json::json;
@@ -52,7 +52,7 @@ pub(super) async fn licenses(call: &Call) -> Result {
     let media = Media::accepted(&call.head)?;
     let (view, caller) = optional_caller(call).await?;
     let state = &view.state;
-    let types: Vec<LicenseType> = seats::types(state)
+    let types: Vec<LicenseType> = seat::types(state)
         .filter(|view| view.seat_type.licensed)
         .map(|view| license_type(state, &view, caller.is_some()))
         .collect();

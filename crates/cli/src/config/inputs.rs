@@ -13,7 +13,7 @@ use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{MAX_NAME_CHARS, Map, Name, check_name, check_text, hex};
 use quartermaster_core::domain::slave::spelling::canonical;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_core::signing::{self, MAX_DOCUMENT_BYTES};
 use quartermaster_presentation::credentials;

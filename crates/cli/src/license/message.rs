@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use quartermaster_client::Request;
 use quartermaster_client::types::{Message, Page, Severity};
-use quartermaster_core::projection::messages::Category;
+use quartermaster_core::projection::status::messages::Category;
 use quartermaster_presentation::fields::pointer;
 
 use crate::print::{Field, Kind, format_cell, grid, plain};

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use quartermaster_core::projection::messages::Category;
+use quartermaster_core::projection::status::messages::Category;
 use quartermaster_presentation::fields::{name, names};
 use quartermaster_presentation::vendors;
 use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};

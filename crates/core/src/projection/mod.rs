@@ -1,47 +1,31 @@
-//! Read-only views, implemented as pure functions of a frozen state. They never change the state, and store nothing
-//! except the usage history, which is built from records.
+//! The read side of the license master. A *projection* is a view that is computed from the state, which in turn is the
+//! result of all events. Every node has the same state, so every node gives the same answers.
 //!
-//! A day is *observed* if the cluster has all of its data, and *unknown* if some or all of it is missing. An observed
-//! day is *provisional* while its figures can still grow.
+//! | projection | shows | is computed by |
+//! |---|---|---|
+//! | stacks | the combined quota of a kind of license, and today's usage | [`stack::stacks`] |
+//! | pools | each share of a stack, with its usage and warnings | [`pool::pools`] |
+//! | slaves | each reporter's usage, pools and features | [`slave::slaves`] |
+//! | status | what is wrong with licenses, stacks, pools and slaves | [`status::messages::messages`] |
 //!
-//! A *replay* shows how past usage would have fared after a change, and a *forecast* extends current trends into the
-//! future. For renewals, a *verdict* says whether an amount would have been enough for the demand of a past period. It
-//! is unrelated to the verdict of a source. The module `expiry` explains losses, and `source_sharing` contracts.
+//! The command `status` also shows the health of the nodes, which is not part of the state.
+//! `crates/presentation/src/health` judges that, and `crates/api/src/native/handlers/attention` combines the two.
 //!
-//! [`crate::domain`] says where the other terms are defined.
+//! [`license`], [`usage`], [`seat`], [`source`] and [`accounting`] show the subjects of the same name in
+//! [`crate::domain`], which defines their terms. [`journal`] and [`what_if`] look at the past.
+//!
+//! Projections are pure functions of a frozen state. They never change it, and store nothing except the usage history,
+//! which is built from records.
 
-pub mod about;
-pub mod allowance;
-pub mod breakdown;
-pub mod changes;
-pub mod consequences;
-pub mod day_state;
-pub mod demand;
-pub mod expiry;
-pub mod forecast;
-pub mod groups;
-pub mod headroom;
-pub mod host_name;
-pub mod hours;
-pub mod license_name;
-pub mod licensed_use;
-pub mod messages;
-pub mod missing_data;
-pub mod pool_hours;
-pub mod pool_usage;
-pub mod pools;
-pub mod seats;
+pub mod accounting;
+pub mod journal;
+pub mod license;
+pub mod pool;
+pub mod seat;
 pub mod select;
-pub mod slave_search;
-pub mod slave_usage;
-pub mod slaves;
-pub mod source_sharing;
-pub mod sources;
-pub mod statement;
-pub mod subject;
-pub mod top;
-pub mod totals;
-pub mod trail;
+pub mod slave;
+pub mod source;
+pub mod stack;
+pub mod status;
 pub mod usage;
-pub mod verdict;
 pub mod what_if;

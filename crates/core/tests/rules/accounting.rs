@@ -14,7 +14,7 @@ use quartermaster_core::domain::name::Map;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, SeatCommand};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::Day;
-use quartermaster_core::projection::statement::{Period, SeatDays, split};
+use quartermaster_core::projection::accounting::statement::{Period, SeatDays, split};
 use quartermaster_testkit::world::{DAY_MS, World, seats, system};
 
 const ALWAYS: Period = Period { from: Day(0), to: Day(u32::MAX) };

@@ -76,7 +76,7 @@ fn a_closed_day_warns_every_pool_that_was_over_and_its_slaves() {
     let state = &world.ledger.state;
     let over = state.pools.histories.values().filter(|past| past.over_days.len() == 1).count();
     assert_eq!(over, 21);
-    let slave = quartermaster_core::projection::slaves::slave(state, "S-0001999").expect("it reported");
+    let slave = quartermaster_core::projection::slave::slave(state, "S-0001999").expect("it reported");
     assert_eq!(slave.warnings.len(), 1);
     assert_eq!(slave.used_bytes, 0);
 }

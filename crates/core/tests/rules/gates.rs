@@ -19,9 +19,9 @@ use quartermaster_core::domain::slave::Report;
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::stored::checkpoint::{Loader, encode_chunks};
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::projection::demand::PastDemand;
-use quartermaster_core::projection::statement::Period;
-use quartermaster_core::projection::verdict::of_quota;
+use quartermaster_core::projection::accounting::demand::PastDemand;
+use quartermaster_core::projection::accounting::statement::Period;
+use quartermaster_core::projection::accounting::verdict::of_quota;
 use quartermaster_testkit::world::{DAY_MS, World, report, system};
 
 use crate::golden::golden_lines;

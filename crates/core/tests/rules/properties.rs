@@ -62,10 +62,10 @@ pub(crate) fn check_history(steps: &[Step]) {
     chain(&world);
     counted_once(&world);
     crate::seat_properties::check(&world);
-    for message in projection::messages::messages(&world.ledger.state) {
-        assert_eq!(projection::messages::message(&world.ledger.state, &message.id), Some(message));
+    for message in projection::status::messages::messages(&world.ledger.state) {
+        assert_eq!(projection::status::messages::message(&world.ledger.state, &message.id), Some(message));
     }
-    assert!(projection::slaves::slaves(&world.ledger.state, None).count() == world.ledger.state.slaves.len());
+    assert!(projection::slave::slaves(&world.ledger.state, None).count() == world.ledger.state.slaves.len());
 }
 
 /// Records are numbered from 1 without gaps, each continues the hash chain, and no rule panicked.

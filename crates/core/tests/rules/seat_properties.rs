@@ -159,7 +159,7 @@ pub(crate) fn check(world: &World) {
 impl Holdings {
     /// Free and held seats add up to all seats, and so do workers. None is free if licenses allow fewer than are held.
     fn check_counts(&self, state: &quartermaster_core::domain::state::State) {
-        for view in projection::seats::types(state) {
+        for view in projection::seat::types(state) {
             let of_type = self.held.values().filter(|(seat_type, _)| *seat_type == view.seat_type.name);
             let (held, workers) = of_type.fold((0, 0), |sum, (_, workers)| (sum.0 + 1, sum.1 + workers));
             assert_eq!(view.free + held, view.seat_type.count.max(held), "seats of {}", view.seat_type.name);

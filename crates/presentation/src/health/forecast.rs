@@ -4,7 +4,7 @@
 //! soon can be in both, and is then dropped from the forecast. An attention item either names one object, or has no
 //! name and summarizes several of its kind.
 
-use quartermaster_core::projection::messages::EXPIRY_DAYS;
+use quartermaster_core::projection::status::messages::EXPIRY_DAYS;
 use quartermaster_types::api::{AttentionItem, ForecastItem, ForecastKind, Timestamp};
 
 /// How far ahead an overview looks. Only license expiries are forecast beyond this.

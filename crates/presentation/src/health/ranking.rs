@@ -4,7 +4,7 @@
 //! as a pool, into one row. It stops at `MAX_ROWS` rows, but always has room for errors and for warnings that are due
 //! soon.
 
-use quartermaster_core::projection::messages::URGENT_DAYS;
+use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 use quartermaster_types::duration::DAY_MS;
 

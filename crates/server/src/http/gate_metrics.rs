@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_core::domain::gate::enforcement::{GateState, state_of};
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::missing_data::troubled_agents;
+use quartermaster_core::projection::accounting::missing_data::troubled_agents;
 use quartermaster_replica::metrics::{self, Exposition, value};
 
 /// Maximum number of hosts per user and kind of problem. With one overall limit, the many agents of a single user, or

@@ -20,14 +20,14 @@ use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::slave::transient::{is_idle, is_transient};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::NEVER;
-use quartermaster_core::projection::expiry::Coverage;
-use quartermaster_core::projection::forecast::{Basis, Item, forecast};
-use quartermaster_core::projection::license_name::display_name;
-use quartermaster_core::projection::licensed_use::{self, Grantors, exceeded};
-use quartermaster_core::projection::messages::{self, Category};
-use quartermaster_core::projection::pools::{self, PoolView};
-use quartermaster_core::projection::seats::{self, TypeView};
-use quartermaster_core::projection::slaves::needs_pool;
+use quartermaster_core::projection::license::expiry::Coverage;
+use quartermaster_core::projection::license::licensed_use::{self, Grantors, exceeded};
+use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::pool::{self, PoolView};
+use quartermaster_core::projection::seat::{self, TypeView};
+use quartermaster_core::projection::slave::needs_pool;
+use quartermaster_core::projection::status::forecast::{Basis, Item, forecast};
+use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::signing::format_name;
 use quartermaster_replica::metrics::{self, Exposition, value};
 use quartermaster_replica::{Consistency, Status, Unavailable, View};
@@ -311,7 +311,7 @@ fn volumes(text: &mut Exposition, state: &State) {
     text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
     text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
 
-    let views: Vec<PoolView<'_>> = pools::pools(state).take(MAX_SERIES).collect();
+    let views: Vec<PoolView<'_>> = pool::pools(state).take(MAX_SERIES).collect();
     let info = views.iter().map(|PoolView { pool, .. }| {
         let owner = state.pools.owners.get(&pool.name).map_or("", Name::as_str);
         (vec![pool.stack.as_str(), pool.name.as_str(), owner], value(1))
@@ -343,7 +343,7 @@ fn slaves(text: &mut Exposition, state: &State) {
     // they count neither as orphans nor as silent.
     let unpooled = state.placements.orphans.iter().filter_map(|id| state.slaves.get(id));
     let orphans = unpooled.filter(|slave| needs_pool(slave) && !is_idle(state, &slave.id)).count() as u64;
-    let violating = pools::pools(state).map(|view| view.warnings.violating).sum::<u64>();
+    let violating = pool::pools(state).map(|view| view.warnings.violating).sum::<u64>();
     let silent_before = state.now.minus_ms(state.settings.silent_after_ms);
     let overdue = state.slaves.values().filter(|slave| slave.last_report < silent_before);
     let silent = overdue.filter(|slave| !is_transient(state, slave)).count() as u64;
@@ -363,7 +363,7 @@ const CHECKOUTS: [(&str, &str); 6] = [
 ];
 
 fn seats(text: &mut Exposition, state: &State, seat_counters: &SeatCounters) {
-    let views: Vec<TypeView<'_>> = seats::types(state).take(MAX_SERIES).collect();
+    let views: Vec<TypeView<'_>> = seat::types(state).take(MAX_SERIES).collect();
     let mut seat_gauge = |name: &str, number: &dyn Fn(&TypeView<'_>) -> u64| {
         text.gauge(name, views.iter().map(|view| (vec![&view.seat_type.name], value(number(view)))));
     };

@@ -6,7 +6,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::expected_pool;
-use quartermaster_core::projection::missing_data;
+use quartermaster_core::projection::accounting::missing_data;
 use quartermaster_replica::metrics::{self, Exposition};
 
 /// Maximum number of slaves per pool and reason, so that one team's slaves cannot hide those of another.

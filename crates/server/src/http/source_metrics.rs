@@ -3,8 +3,8 @@
 //! Each function collects the series of several gauges in one pass.
 
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::source_sharing::{Expiry, Sharing, all_expiries};
-use quartermaster_core::projection::sources::{current, is_silent, is_unlicensed, one_line};
+use quartermaster_core::projection::source::sharing::{Expiry, Sharing, all_expiries};
+use quartermaster_core::projection::source::{current, is_silent, is_unlicensed, one_line};
 use quartermaster_replica::metrics::{self, Exposition, value};
 
 use super::metrics_endpoint::flag;

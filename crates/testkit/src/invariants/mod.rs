@@ -75,7 +75,7 @@ fn usage(state: &State) {
         }
     }
     for pool in state.pools.by_name.values() {
-        let shown: u64 = projection::pools::slaves_used(state, pool, None).map(|(_, bytes)| bytes).sum();
+        let shown: u64 = projection::pool::slaves_used(state, pool, None).map(|(_, bytes)| bytes).sum();
         assert_eq!(pool.used.on(today), by_pool.remove(&Some(pool.uid)).unwrap_or(0), "bytes of {}", pool.name);
         assert_eq!(pool.used.on(today), shown, "bytes of {} as they are shown", pool.name);
     }
@@ -115,7 +115,7 @@ fn pools(state: &State) {
 fn stacks(state: &State) {
     if !state.cluster_id.is_empty() {
         assert_eq!(
-            projection::groups::groups(state).iter().filter(|group| group.is_active).count(),
+            projection::stack::groups::groups(state).iter().filter(|group| group.is_active).count(),
             1,
             "one group is active"
         );

@@ -16,7 +16,7 @@ use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::seat::Session;
 use quartermaster_core::domain::seat::event::{EndCause, SeatEvent};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::license::name::display_name;
 use quartermaster_replica::{Page, Replica, Unavailable};
 
 use super::tables::SubjectFilter;

@@ -18,7 +18,8 @@ use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::backlog::result_of;
-use quartermaster_core::projection::{pools, slaves};
+use quartermaster_core::projection::pool;
+use quartermaster_core::projection::slave;
 use quartermaster_types::quantity::at_least;
 use serde_json::json;
 
@@ -117,7 +118,7 @@ pub(super) fn changes(explanation: &mut Explanation, record: &Record, before: &S
             }
             (Event::PoolCreated { name, .. } | Event::PoolEdited { name, .. } | Event::PoolDeleted { name }, 1) => {
                 for (number, state) in [("previous_quota_bytes", before), ("quota_bytes", after)] {
-                    let quota = pools::pool(state, name).map(|pool| (number.to_owned(), pool.effective_quota_bytes));
+                    let quota = pool::pool(state, name).map(|pool| (number.to_owned(), pool.effective_quota_bytes));
                     explanation.numbers.extend(quota);
                 }
             }
@@ -155,7 +156,7 @@ fn moved_slaves(explanation: &mut Explanation, pool: &Name, before: &State, afte
     let old = members_in(before);
     let new = members_in(after);
 
-    let row = |slave: &String| json!({"slave": slave, "label": slaves::label(after, slave), "pool": pool});
+    let row = |slave: &String| json!({"slave": slave, "label": slave::label(after, slave), "pool": pool});
     explanation.table("added_slaves", new.difference(&old), row);
     explanation.table("removed_slaves", old.difference(&new), row);
 }

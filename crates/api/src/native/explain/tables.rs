@@ -11,8 +11,8 @@ use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::seat::{Session, queue};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::license_name::display_name;
-use quartermaster_core::projection::pools;
+use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::pool;
 use serde_json::{Value, json};
 
 use super::{Explanation, ExplanationExt as _, HolderFilter, Subject};
@@ -228,7 +228,7 @@ fn volumes(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &S
     });
 
     // The record's own pool comes first, followed by the largest ones.
-    let mut pools: Vec<_> = pools::pools(state).filter(|view| relevant.stack(&view.pool.stack)).collect();
+    let mut pools: Vec<_> = pool::pools(state).filter(|view| relevant.stack(&view.pool.stack)).collect();
     pools.sort_by_cached_key(|view| {
         std::cmp::Reverse((relevant.has(&Subject::Pool(view.pool.name.clone())), view.effective_quota_bytes))
     });

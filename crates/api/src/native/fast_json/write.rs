@@ -181,7 +181,7 @@ mod tests {
 
     use quartermaster_core::domain::license::warning::Features;
     use quartermaster_core::domain::state::State;
-    use quartermaster_core::projection::slaves::InlineVec;
+    use quartermaster_core::projection::slave::InlineVec;
 
     use super::*;
 

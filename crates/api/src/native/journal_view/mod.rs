@@ -16,7 +16,7 @@ use quartermaster_core::domain::engine::origin::{Origin, RefusedRequest};
 use quartermaster_core::domain::engine::record::{Outcome, Record, StoredRecord};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::about::subject_name;
+use quartermaster_core::projection::journal::about::subject_name;
 use quartermaster_presentation::refusal_messages;
 use quartermaster_presentation::refusal_messages::RefusalMessage;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quartermaster_core::domain::license::warning::{FeatureStatus, Features};
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::projection::slaves::InlineVec;
+use quartermaster_core::projection::slave::InlineVec;
 use serde::{Serialize, Serializer};
 
 /// A [`super::Slave`] that borrows the names of the state.

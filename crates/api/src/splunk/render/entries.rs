@@ -14,9 +14,9 @@ use quartermaster_core::domain::pool::{self, Pool};
 use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::slave::spelling::{canonical, known_as};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::groups::{self, GroupView};
-use quartermaster_core::projection::messages::{self, Category, MessageView};
-use quartermaster_core::projection::slaves;
+use quartermaster_core::projection::slave;
+use quartermaster_core::projection::stack::groups::{self, GroupView};
+use quartermaster_core::projection::status::messages::{self, Category, MessageView};
 
 use super::fields;
 use super::value::{Acl, Content, Entry, Fields, encoded};
@@ -91,7 +91,7 @@ impl<'a> RenderContext<'a> {
             state,
             collection,
             allocated_by_stack: pool::sized_sums(state),
-            master: slaves::master_id(state),
+            master: slave::master_id(state),
             caller,
             bound_slave: caller.slave.as_ref().and_then(|slave| state.slaves.get(slave)),
             acl,

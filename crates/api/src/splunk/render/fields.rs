@@ -11,9 +11,9 @@ use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::placement;
-use quartermaster_core::projection::groups::GroupView;
-use quartermaster_core::projection::messages::MessageView;
-use quartermaster_core::projection::slaves;
+use quartermaster_core::projection::slave;
+use quartermaster_core::projection::stack::groups::GroupView;
+use quartermaster_core::projection::status::messages::MessageView;
 
 use super::entries::{RenderContext, Row};
 use super::value::{Content, Value};
@@ -138,10 +138,10 @@ fn licenses_in_use(state: &State) -> Vec<&License> {
 
 /// Returns the license status as one slave sees it. `None` stands for the license master itself.
 fn local_content(slave: Option<&Slave>, state: &State) -> Content {
-    let local = slaves::local(state, slave);
+    let local = slave::local(state, slave);
     let contact = seconds(slave.map_or(state.now, |slave| slave.last_report));
     let features = local.features.iter().map(|(name, status)| (name.clone(), Value::text(feature(status))));
-    let master = Value::Text(slaves::master_id(state));
+    let master = Value::Text(slave::master_id(state));
 
     Content::from([
         ("add_ons", Value::Nothing),
@@ -209,9 +209,9 @@ fn slave_content(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content 
     let state = context.state;
     let (id, label, requested_pool, warnings) = match slave {
         Some(slave) => (&slave.id, &slave.label, &*slave.requested_pool, warning::of_slave(state, slave).len()),
-        None => (&context.master, &state.cluster_name, "", slaves::local(state, None).warnings),
+        None => (&context.master, &state.cluster_name, "", slave::local(state, None).warnings),
     };
-    let (pools, stacks): (Vec<_>, Vec<_>) = slaves::pools_of(state, id).map(|pool| (&pool.name, &pool.stack)).unzip();
+    let (pools, stacks): (Vec<_>, Vec<_>) = slave::pools_of(state, id).map(|pool| (&pool.name, &pool.stack)).unzip();
 
     Content::from([
         ("active_pool_ids", Value::list(placement::pool_of(state, id, requested_pool).map(|pool| &pool.name))),

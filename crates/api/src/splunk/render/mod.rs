@@ -12,7 +12,7 @@ use quartermaster_core::domain::name::SlaveId;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::pools;
+use quartermaster_core::projection::pool;
 use stream::{ChunkWriter, ReaderGone};
 use value::{Entry, Feed, Value};
 
@@ -114,7 +114,7 @@ fn key(mode: Mode, out: &mut String, name: &str, value: &Value) {
 fn usage_by_slave(state: &State, pool: PoolUid) -> Box<dyn Iterator<Item = (SlaveId, u64)> + Send + '_> {
     let existing = state.pools.names.get(&pool).and_then(|name| state.pools.by_name.get(name));
     match existing {
-        Some(pool) => Box::new(pools::slaves_used(state, pool, None).filter(|(_, bytes)| *bytes > 0)),
+        Some(pool) => Box::new(pool::slaves_used(state, pool, None).filter(|(_, bytes)| *bytes > 0)),
         None => Box::new(std::iter::empty()),
     }
 }

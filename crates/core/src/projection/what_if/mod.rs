@@ -1,4 +1,4 @@
-//! What-if analysis, which replays past usage against the pools and licenses as they would be after a change.
+//! What-if analysis. A *replay* shows how past usage would have fared with the pools and licenses after a change.
 
 pub mod seats;
 pub mod volume;

@@ -20,7 +20,7 @@ use crate::domain::seat::event::SeatEvent;
 use crate::domain::seat::state::Tally;
 use crate::domain::state::State;
 use crate::domain::time::Day;
-use crate::projection::trail::Trail;
+use crate::projection::journal::trail::Trail;
 
 /// Maximum number of refused checkouts that are listed. Only the latest are listed, but all are counted.
 pub const MAX_LISTED_REFUSALS: usize = 1_000;

@@ -12,8 +12,8 @@ use crate::domain::pool::{self, Pool, PoolUid};
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::placement::{pool_for_all, pool_of};
-use crate::projection::slave_usage::COMBINED;
-use crate::projection::slave_usage::SlaveDays;
+use crate::projection::usage::slave_usage::COMBINED;
+use crate::projection::usage::slave_usage::SlaveDays;
 use crate::projection::usage::totals_on;
 
 /// A stack or pool with a quota.

@@ -11,7 +11,7 @@ use quartermaster_core::domain::license::term::LevelLimit;
 use quartermaster_core::domain::license::{Format, License, LicenseStatus, Term};
 use quartermaster_core::domain::pool::{CreatePool, Members, Quota};
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
-use quartermaster_core::projection::consequences::{Consequence, between};
+use quartermaster_core::projection::license::consequences::{Consequence, between};
 use quartermaster_testkit::world::{World, issuer, license, seats, system};
 
 /// The size of the pool `web`. The automatic pool gets the rest of the stack.

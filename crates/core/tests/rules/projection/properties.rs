@@ -8,21 +8,22 @@ use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::ledger::Ledger;
 use quartermaster_core::domain::slave::ReportStatus;
 use quartermaster_core::domain::state::{NEWEST_RULES, State};
-use quartermaster_core::projection::hours::{HOUR_MS, HOURS, Volume};
-use quartermaster_core::projection::messages::{self, Category};
-use quartermaster_core::projection::slave_search::SlaveFilter;
-use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
+use quartermaster_core::projection::pool;
+use quartermaster_core::projection::slave::search::SlaveFilter;
+use quartermaster_core::projection::slave::{self, SlaveStatus, SlaveView};
+use quartermaster_core::projection::status::forecast;
+use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::projection::usage::UsageHistory;
-use quartermaster_core::projection::{forecast, pools};
+use quartermaster_core::projection::usage::hours::{HOUR_MS, HOURS, Volume};
 use quartermaster_testkit::history::{Step, Who, run, step};
 
 fn check_lists(state: &State) {
-    for view in pools::pools(state) {
-        assert_eq!(pools::pool(state, &view.pool.name), Some(view));
+    for view in pool::pools(state) {
+        assert_eq!(pool::pool(state, &view.pool.name), Some(view));
     }
     for after in [None, Some("AA-9")] {
         let agrees = |filter: SlaveFilter, fits: &dyn Fn(&SlaveView<'_>) -> bool| {
-            let expected = slaves::slaves(state, after).filter(|view| fits(view)).map(|view| view.slave);
+            let expected = slave::slaves(state, after).filter(|view| fits(view)).map(|view| view.slave);
             assert!(filter.slaves(state, after).map(|view| view.slave).eq(expected), "{filter:?}");
         };
         for status in SlaveStatus::ALL {

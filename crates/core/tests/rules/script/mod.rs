@@ -23,7 +23,11 @@ use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::slave::{EditSlave, Level, Report, Row};
 use quartermaster_core::domain::state::NEWEST_RULES;
 use quartermaster_core::domain::time::{Moment, NEVER};
-use quartermaster_core::projection::{groups, messages, pools, slaves, usage};
+use quartermaster_core::projection::pool;
+use quartermaster_core::projection::slave;
+use quartermaster_core::projection::stack::groups;
+use quartermaster_core::projection::status::messages;
+use quartermaster_core::projection::usage;
 use quartermaster_testkit::invariants;
 use quartermaster_testkit::world::{DAY_MS, World, issuer, license};
 
@@ -321,9 +325,9 @@ impl Script {
                 }
             }
             "pools" => {
-                for view in pools::pools(state) {
+                for view in pool::pools(state) {
                     let by: Vec<_> =
-                        pools::slaves_used(state, view.pool, None).map(|(id, used)| format!(" {id}={used}")).collect();
+                        pool::slaves_used(state, view.pool, None).map(|(id, used)| format!(" {id}={used}")).collect();
                     let (used, quota) = (view.used_bytes, view.effective_quota_bytes);
                     writeln!(
                         out,
@@ -335,7 +339,7 @@ impl Script {
                 }
             }
             "slaves" => {
-                for view in slaves::slaves(state, None) {
+                for view in slave::slaves(state, None) {
                     let (slave, warnings) = (view.slave, view.warnings.len());
                     let status = view.status.name();
                     writeln!(
@@ -346,7 +350,7 @@ impl Script {
                 }
             }
             "features" => {
-                for view in slaves::slaves(state, None) {
+                for view in slave::slaves(state, None) {
                     let features = view.features.iter().map(|(name, status)| format!("{name}={status:?}"));
                     writeln!(out, "{}: {}", view.slave.id, features.collect::<Vec<_>>().join(" "))?;
                 }

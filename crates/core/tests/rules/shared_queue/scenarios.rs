@@ -11,7 +11,7 @@ use quartermaster_core::domain::seat::rules::ChangeSeatRules;
 use quartermaster_core::domain::seat::sharing::Order;
 use quartermaster_core::domain::state::{NEWEST_RULES, RULES_10};
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::verdict::has_unmet_demand;
+use quartermaster_core::projection::accounting::verdict::has_unmet_demand;
 use quartermaster_testkit::world::{START, seats, system};
 
 use super::{SIM, Site, principal};

@@ -44,7 +44,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::history;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment};
-use quartermaster_core::projection::trail::Trail;
+use quartermaster_core::projection::journal::trail::Trail;
 use quartermaster_system::identity::Signer;
 use table::Table;
 pub use verify::{VerifiedReport, verify, verify_stream};

@@ -20,7 +20,7 @@ use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::version::VersionedObject;
-use quartermaster_core::projection::seats;
+use quartermaster_core::projection::seat;
 use quartermaster_presentation::convert::name_list;
 use quartermaster_replica::Consistency;
 
@@ -57,7 +57,7 @@ pub(in crate::native) fn get_user(call: &Call) -> Result {
     let name = call.path_param(0);
     let mut user = user(state, name, state.accounts.users.get(name).ok_or_else(|| missing("user", name))?);
     if call.caller().may(Right::ManageUsers) {
-        let mentions = seats::mentions(state, &Principal::User(name.into()));
+        let mentions = seat::mentions(state, &Principal::User(name.into()));
         user.named_in = mentions.into_iter().map(|(seat_type, kind)| format!("{seat_type}: {kind}")).collect();
     } else {
         // The trust rules say which jobs may sign in as this user. They are hidden, because unrelated jobs may share a

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::is_silent;
-use quartermaster_core::projection::missing_data::{self, Shortfall};
-use quartermaster_core::projection::sources::one_line;
+use quartermaster_core::projection::accounting::missing_data::{self, Shortfall};
+use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 
 use super::sheet::{Cell, text};

@@ -8,8 +8,8 @@ use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
-use quartermaster_core::projection::day_state;
-use quartermaster_core::projection::statement::{Period, SeatDays};
+use quartermaster_core::projection::accounting::day_state;
+use quartermaster_core::projection::accounting::statement::{Period, SeatDays};
 
 use crate::error::{ApiError, BadRequest};
 use crate::native::handlers::{Call, Result, date};

@@ -7,7 +7,7 @@ use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::messages::{Category, MessageView, Shortlist, by_category};
+use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category};
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
 use super::{MAX_PER_KIND, shortlist};

@@ -153,7 +153,7 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
 }
 
 fn silent_slaves(state: &State) -> Option<AttentionItem> {
-    let mut silent = projection::missing_data::silent_slaves(state);
+    let mut silent = projection::accounting::missing_data::silent_slaves(state);
     silent.retain(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
 
     let (text, name) = match silent[..] {

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::forecast::{Basis, Item, by_kind};
-use quartermaster_core::projection::messages::Category;
+use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
+use quartermaster_core::projection::status::messages::Category;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice as _, item, option};
 

@@ -13,8 +13,8 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::changes::{self, Change};
-use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::license::changes::{self, Change};
+use quartermaster_core::projection::license::name::display_name;
 use serde_json::{Map, Value, json};
 
 use super::{Call, Result};

@@ -10,8 +10,8 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::slave::Slave;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::missing_data::troubled_agents;
-use quartermaster_core::projection::sources::one_line;
+use quartermaster_core::projection::accounting::missing_data::troubled_agents;
+use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice as _, OLD_AGENTS, item};
 
 use crate::native::handlers::list::Rows;

@@ -10,8 +10,8 @@ use quartermaster_core::domain::engine::record::{Outcome, Record};
 use quartermaster_core::domain::event::Event;
 use quartermaster_core::domain::license::{License, LicenseId};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::about::license_ids;
-use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::journal::about::license_ids;
+use quartermaster_core::projection::license::name::display_name;
 use quartermaster_replica::{PageBack, Replica};
 
 use super::changes::{MAX_SEARCHED_BYTES, events_of};

@@ -10,7 +10,7 @@ use quartermaster_core::domain::gate::policy::GatePolicy;
 use quartermaster_core::domain::pool::Quota;
 use quartermaster_core::domain::seat::event::SeatEvent;
 use quartermaster_core::domain::slave::pattern;
-use quartermaster_core::projection::license_name::display_name;
+use quartermaster_core::projection::license::name::display_name;
 use quartermaster_presentation::convert::seat_rules;
 use quartermaster_presentation::refusal_messages::truncate;
 use quartermaster_presentation::settings::SETTINGS;

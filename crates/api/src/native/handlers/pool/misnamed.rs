@@ -12,7 +12,7 @@ use quartermaster_core::domain::pool::Pool;
 use quartermaster_core::domain::slave::{Slave, pattern};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::chosen_pool;
-use quartermaster_core::projection::host_name::other_pool;
+use quartermaster_core::projection::slave::host_name::other_pool;
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};

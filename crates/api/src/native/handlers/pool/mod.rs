@@ -19,7 +19,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::pattern;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::version::VersionedObject;
-use quartermaster_core::projection::pools::{self, PoolView};
+use quartermaster_core::projection::pool::{self, PoolView};
 use quartermaster_types::quantity;
 
 use super::account::list_after;
@@ -56,7 +56,7 @@ pub(in crate::native) fn list(call: &Call) -> Result {
 
     if let Some(limit) = list::sorted(call, "fullest")? {
         let matching: Vec<&Pool> = state.pools.by_name.values().filter(matches).collect();
-        let fullest = pools::views(state, pools::fullest(state, &matching, limit));
+        let fullest = pool::views(state, pool::fullest(state, &matching, limit));
         return Ok(list::top(fullest.map(|view| to_schema(state, &view)), matching.len()));
     }
 
@@ -66,14 +66,14 @@ pub(in crate::native) fn list(call: &Call) -> Result {
         let state = &snapshot.state;
         let later = state.pools.by_name.range::<_, str>(list_after(after));
         let Rows { items, next } = Rows::collect(later.map(|(name, pool)| (name, Some(pool).filter(&matches))), limit);
-        Rows { items: pools::views(state, items).map(|view| to_schema(state, &view)).collect(), next }
+        Rows { items: pool::views(state, items).map(|view| to_schema(state, &view)).collect(), next }
     })
 }
 
 /// Returns the names of the pools that meet a condition. Conditions are defined on the API form, so every pool is
 /// converted.
 fn names_in_condition(state: &State, condition: PoolFilter) -> BTreeSet<Name> {
-    let matching = pools::pools(state).filter(|view| condition.matches(&to_schema(state, view)));
+    let matching = pool::pools(state).filter(|view| condition.matches(&to_schema(state, view)));
     matching.map(|view| view.pool.name.clone()).collect()
 }
 
@@ -149,7 +149,7 @@ pub(in crate::native) async fn move_slaves(call: &mut Call) -> Result {
 
 /// Responds with one pool, including a page of its slaves' usage that starts after the slave `after`.
 pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: StatusCode) -> Result {
-    let view = pools::pool(state, name).ok_or_else(|| missing("pool", name))?;
+    let view = pool::pool(state, name).ok_or_else(|| missing("pool", name))?;
     let mut converted = to_schema(state, &view);
 
     let (used, next) = slaves_used(state, view.pool, after);
@@ -166,7 +166,7 @@ pub(super) fn one(state: &State, name: &str, after: Option<&str>, status: Status
 fn slaves_used(state: &State, pool: &Pool, after: Option<&str>) -> (BTreeMap<String, u64>, Option<String>) {
     let mut used = BTreeMap::new();
     let mut last = None;
-    for (slave, bytes) in pools::slaves_used(state, pool, after).filter(|(_, bytes)| *bytes > 0) {
+    for (slave, bytes) in pool::slaves_used(state, pool, after).filter(|(_, bytes)| *bytes > 0) {
         if used.len() == MAX_SLAVES {
             return (used, last);
         }

@@ -13,7 +13,7 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holders};
 use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::seats::idle_seats;
+use quartermaster_core::projection::seat::idle_seats;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;

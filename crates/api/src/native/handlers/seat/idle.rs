@@ -1,7 +1,7 @@
 //! Describes a type that has free seats, but none that a new job could get. Buying more seats is rarely the remedy, so
 //! the text says what the free ones are kept for.
 
-use quartermaster_core::projection::seats::IdleSeats;
+use quartermaster_core::projection::seat::IdleSeats;
 use quartermaster_presentation::health::{Advice as _, option, with_name};
 use quartermaster_types::quantity::counted;
 

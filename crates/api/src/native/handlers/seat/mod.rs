@@ -19,9 +19,9 @@ use quartermaster_core::domain::seat::{SeatCommand, proofs, queue};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Day;
 use quartermaster_core::domain::version::VersionedObject;
-use quartermaster_core::projection::day_state;
-use quartermaster_core::projection::seats::{self, TypeView};
-use quartermaster_core::projection::statement::Period;
+use quartermaster_core::projection::accounting::day_state;
+use quartermaster_core::projection::accounting::statement::Period;
+use quartermaster_core::projection::seat::{self, TypeView};
 use quartermaster_presentation::convert::seat_rules as rules;
 use quartermaster_presentation::refusal_messages::truncate;
 
@@ -43,7 +43,7 @@ pub(in crate::native) fn list_types(call: &Call) -> Result {
     list::response(call, Some(call.view().state.seats.types.len()), |view, after, limit| {
         let names = view.state.seats.types.range::<_, str>(list_after(after)).map(|(name, _)| name);
         let types = names.map(|name| {
-            (name.clone(), seats::of_type(&view.state, name).map(|type_view| to_schema(&view.state, &type_view)))
+            (name.clone(), seat::of_type(&view.state, name).map(|type_view| to_schema(&view.state, &type_view)))
         });
         Rows::collect(types, limit)
     })
@@ -95,7 +95,7 @@ fn to_schema(state: &State, view: &TypeView<'_>) -> schema::SeatType {
 }
 
 fn find_type<'a>(state: &'a State, name: &str) -> Result<TypeView<'a>> {
-    seats::of_type(state, name).ok_or_else(|| missing("seat type", name))
+    seat::of_type(state, name).ok_or_else(|| missing("seat type", name))
 }
 
 /// Responds with one seat type, including the rules, limits and reservations that lists leave out.
@@ -109,7 +109,7 @@ pub(super) fn one(state: &State, name: &str) -> Result {
     converted.rules = Some(schema::SeatRules { order, ..rules(&state.seats.rules_of(name)) });
     converted.limits = has_order_and_limits.then(|| shown_limits(state, &view.seat_type.name));
 
-    let reservations = seats::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
+    let reservations = seat::reservations(state, &view.seat_type.name).map(|(principal, kept)| {
         schema::SeatReservation { principal: principal.to_string(), seats: kept.seats, used: kept.used }
     });
     converted.reservations = Some(reservations.collect());
@@ -182,7 +182,7 @@ pub(in crate::native) fn queue(call: &Call) -> Result {
         let later = (1_u64..).zip(queue::in_order(&state.seats, &seat_type)).filter(|(number, _)| *number > after);
         let rows = later.map(|(number, entry)| {
             let is_visible = sees_all || entry.user == user;
-            (number, is_visible.then(|| session::seat(state, &seats::queue_entry(state, entry))))
+            (number, is_visible.then(|| session::seat(state, &seat::queue_entry(state, entry))))
         });
         Rows::collect(rows, limit)
     })
@@ -197,7 +197,7 @@ pub(in crate::native) fn days(call: &Call) -> Result {
     let to = to.unwrap_or(today);
     let from = from.unwrap_or_else(|| to.back(DEFAULT_DAYS - 1));
 
-    let items: Vec<schema::SeatDay> = seats::days(state, &name.into(), Period { from, to })
+    let items: Vec<schema::SeatDay> = seat::days(state, &name.into(), Period { from, to })
         .map(|(day, stats)| seat_day(state, day, &stats, state.seats.bindings.is_external(name)))
         .collect();
     // A type that no longer exists still has its history, so the name is only checked if there is none.

@@ -22,7 +22,7 @@ use quartermaster_core::domain::seat::evidence::Ending;
 use quartermaster_core::domain::seat::queue::WaitReason;
 use quartermaster_core::domain::seat::{Checkout, OverflowPolicy, QueueEntry, SeatCommand, Session};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::seats::{self, SeatView};
+use quartermaster_core::projection::seat::{self, SeatView};
 use quartermaster_replica::metrics;
 use tokio::time::Instant;
 
@@ -179,7 +179,7 @@ const fn state_of(session: &Session) -> SeatState {
 }
 
 fn find_seat(state: &State, id: u64) -> Result<schema::Seat> {
-    let found = seats::seat(state, id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
+    let found = seat::seat(state, id).ok_or(ApiError::Refused(Refusal::SeatEnded { id }))?;
     Ok(seat(state, &found))
 }
 
@@ -276,7 +276,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
 
     let state = &call.view().state;
     let not_found = || missing("seat or place in line", &id.to_string());
-    let found = seat(state, &seats::seat(state, id).ok_or_else(not_found)?);
+    let found = seat(state, &seat::seat(state, id).ok_or_else(not_found)?);
     if !call.caller().may(Right::View) && *found.user != *call.caller().actor.user {
         return Err(not_found());
     }

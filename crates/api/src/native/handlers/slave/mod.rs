@@ -14,9 +14,9 @@ use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::slave::EditSlave;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::messages::{self, Category, MessageView};
-use quartermaster_core::projection::slave_search::{SlaveFilter, SlaveOrder};
-use quartermaster_core::projection::slaves::{self, SlaveStatus, SlaveView};
+use quartermaster_core::projection::slave::search::{SlaveFilter, SlaveOrder};
+use quartermaster_core::projection::slave::{self, SlaveStatus, SlaveView};
+use quartermaster_core::projection::status::messages::{self, Category, MessageView};
 
 use super::list::{self, Rows};
 use super::pool::owned;
@@ -66,7 +66,7 @@ pub(in crate::native) fn get_message(call: &Call) -> Result {
 }
 
 fn one(state: &State, id: &str) -> Result {
-    let found = slaves::slave(state, id).or_else(|| slaves::slave(state, &known_as(state, id)));
+    let found = slave::slave(state, id).or_else(|| slave::slave(state, &known_as(state, id)));
     Ok(respond(state, found.ok_or_else(|| missing("slave", id))?))
 }
 
@@ -77,7 +77,7 @@ fn respond(state: &State, view: SlaveView<'_>) -> Response {
 
 /// Returns a slave's label, unless that is its GUID.
 pub(super) fn own_label(state: &State, id: &str) -> Option<String> {
-    Some(slaves::label(state, id)).filter(|label| *label != id).map(str::to_owned)
+    Some(slave::label(state, id)).filter(|label| *label != id).map(str::to_owned)
 }
 
 pub(in crate::native) fn list(call: &Call) -> Result {

@@ -12,7 +12,7 @@ use quartermaster_core::domain::name::{Name, check_name};
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::host_name;
+use quartermaster_core::projection::slave::host_name;
 use quartermaster_system::zone::Zone;
 
 use crate::native::handlers::accounting::period::day_of;

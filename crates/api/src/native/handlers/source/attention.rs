@@ -4,8 +4,8 @@ use quartermaster_core::domain::source::verdict::Warnings;
 use quartermaster_core::domain::source::{Meter, Source, SourceLicense};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::source_sharing::{SharedUsage, Sharing, all_expiries};
-use quartermaster_core::projection::sources::{
+use quartermaster_core::projection::source::sharing::{SharedUsage, Sharing, all_expiries};
+use quartermaster_core::projection::source::{
     NEARLY_FULL, current, expiries, fell_from, is_due, is_silent, is_unlicensed, one_line,
 };
 use quartermaster_presentation::health::{Advice as _, item, with_name};

@@ -10,7 +10,7 @@ use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::source::survey::{Holding, holders_of};
 use quartermaster_core::domain::source::{Meter, Source};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::sources::{current, has_features};
+use quartermaster_core::projection::source::{current, has_features};
 use quartermaster_replica::needs_upgrade;
 
 use crate::native::handlers::list::Rows;

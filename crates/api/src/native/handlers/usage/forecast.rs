@@ -2,8 +2,8 @@
 
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::time::Moment;
-use quartermaster_core::projection::forecast::{Basis, Item, Quota, Trend, forecast};
-use quartermaster_core::projection::license_name::name_and_id;
+use quartermaster_core::projection::license::name::name_and_id;
+use quartermaster_core::projection::status::forecast::{Basis, Item, Quota, Trend, forecast};
 use quartermaster_types::quantity::{human, used_of};
 
 use crate::native::handlers::seat::idle;

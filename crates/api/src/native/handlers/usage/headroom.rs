@@ -11,7 +11,7 @@ use quartermaster_core::domain::name::check_name;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
-use quartermaster_core::projection::headroom::Headroom;
+use quartermaster_core::projection::pool::headroom::Headroom;
 
 use crate::native::handlers::{Call, Result, bad_body, gate};
 use crate::native::schema;

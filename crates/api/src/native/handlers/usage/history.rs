@@ -16,11 +16,13 @@ use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::time::Day;
-use quartermaster_core::projection::breakdown::{Breakdown, By, Row};
-use quartermaster_core::projection::hours::HOURS;
+use quartermaster_core::projection::accounting::day_state;
+use quartermaster_core::projection::accounting::statement::Period;
 use quartermaster_core::projection::select::smallest;
-use quartermaster_core::projection::statement::Period;
-use quartermaster_core::projection::{day_state, top, totals};
+use quartermaster_core::projection::usage::breakdown::{Breakdown, By, Row};
+use quartermaster_core::projection::usage::hours::HOURS;
+use quartermaster_core::projection::usage::top;
+use quartermaster_core::projection::usage::totals;
 use quartermaster_replica::needs_upgrade;
 
 use crate::error::{ApiError, BadRequest};

@@ -12,11 +12,12 @@ use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::source::{MAX_METER_DAYS, Source, SourceLicense};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage;
-use quartermaster_core::projection::allowance::Allowance;
-use quartermaster_core::projection::expiry::{Coverage, Loss};
-use quartermaster_core::projection::license_name::display_name;
-use quartermaster_core::projection::sources::{RENEWAL_MS, expiries, has_features};
-use quartermaster_core::projection::{licensed_use, verdict};
+use quartermaster_core::projection::accounting::verdict;
+use quartermaster_core::projection::license::allowance::Allowance;
+use quartermaster_core::projection::license::expiry::{Coverage, Loss};
+use quartermaster_core::projection::license::licensed_use;
+use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
 
 use super::super::period::count;
 use super::{PastDemand, daily_percentiles, known_bytes};

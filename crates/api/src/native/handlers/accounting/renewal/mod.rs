@@ -13,9 +13,9 @@ use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::history::SeatDay;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::demand::{PastDemand, StackDay, percentile};
-use quartermaster_core::projection::statement::Period;
-use quartermaster_core::projection::verdict::{self, has_unmet_demand};
+use quartermaster_core::projection::accounting::demand::{PastDemand, StackDay, percentile};
+use quartermaster_core::projection::accounting::statement::Period;
+use quartermaster_core::projection::accounting::verdict::{self, has_unmet_demand};
 
 use super::period::{self, CoverageNotes, bad, count};
 use super::{missing_data, sheet};

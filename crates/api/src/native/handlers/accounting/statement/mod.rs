@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::name::Name;
-use quartermaster_core::projection::statement::{Period, split};
+use quartermaster_core::projection::accounting::statement::{Period, split};
 
 use super::period::{self, CoverageNotes, bad};
 use super::sheet;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::accounting::seats::Unit;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::statement::SeatDays;
+use quartermaster_core::projection::accounting::statement::SeatDays;
 use quartermaster_types::quantity::counted;
 
 use super::{CoverageNotes, Query, Result, shares};

@@ -10,10 +10,10 @@ use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::pool::PoolUid;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::usage::placement::expected_pool;
-use quartermaster_core::projection::breakdown::{Breakdown, By};
-use quartermaster_core::projection::missing_data::{in_period, overlaps, slaves_text};
-use quartermaster_core::projection::statement::{self, Period};
+use quartermaster_core::projection::accounting::missing_data::{in_period, overlaps, slaves_text};
+use quartermaster_core::projection::accounting::statement::{self, Period};
 use quartermaster_core::projection::usage::Dimension;
+use quartermaster_core::projection::usage::breakdown::{Breakdown, By};
 use quartermaster_types::quantity::human;
 
 use super::super::missing_data;

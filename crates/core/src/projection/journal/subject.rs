@@ -4,7 +4,6 @@
 //! refer to objects by an id or a number instead. [`Subject::new`] therefore looks up everything that the name could
 //! stand for, and a record matches if it refers to any of that.
 
-use super::license_name::display_name;
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
@@ -15,6 +14,7 @@ use crate::domain::pool::PoolUid;
 use crate::domain::slave::pattern;
 use crate::domain::slave::spelling::known_as;
 use crate::domain::state::State;
+use crate::projection::license::name::display_name;
 
 /// Minimum number of digits that identify a license, which is how many a warning shows.
 const MIN_ID_DIGITS: usize = 8;

@@ -4,7 +4,6 @@
 //! A record holds the outcome of one write: its events, a batch of usage reports, a refusal, or a reference to the
 //! earlier write that it repeats. Licenses and slaves are recorded by id, and are shown by their label.
 
-use super::slaves::label;
 use crate::domain::command::CommandKind;
 use crate::domain::engine::record::{Outcome, Record};
 use crate::domain::event::Event;
@@ -12,6 +11,7 @@ use crate::domain::license::LicenseId;
 use crate::domain::name::{from_hex, hex};
 use crate::domain::objects::{Object, Relation};
 use crate::domain::state::State;
+use crate::projection::slave::label;
 
 /// Returns the name of the pool, user or other thing that a record is mainly about. Labels are those of `state`.
 #[must_use]

@@ -51,7 +51,7 @@ impl<'a> Allowance<'a> {
     }
 
     /// Formats an amount of the resource. Volumes are exact, so that different amounts never look equal.
-    pub(super) fn amount(self, amount: u64) -> String {
+    pub(in crate::projection) fn amount(self, amount: u64) -> String {
         if !matches!(self, Allowance::Quota(_) | Allowance::Audited(_) | Allowance::OtherSourcetypes) {
             return if amount == u64::MAX { "unlimited".to_owned() } else { amount.to_string() };
         }

@@ -19,11 +19,11 @@ use crate::domain::time::{Moment, NEVER};
 const MAX_FEATURES: usize = 5;
 
 /// Describes the effect of a hard expiry.
-pub(super) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
+pub(in crate::projection) const LOCKOUT: &str = "all accounts except administrators and those bound to a slave are locked out of every \
                                   API, which stops their jobs and reports";
 
 /// Returns true if accounts will be locked out when this license expires, or are now if it has expired.
-pub(super) fn ends_in_lockout(state: &State, license: &License) -> bool {
+pub(in crate::projection) fn ends_in_lockout(state: &State, license: &License) -> bool {
     license.account_grant().is_some() && locks_out(state, license.ends(state).max(state.now))
 }
 
@@ -39,7 +39,7 @@ pub struct Loss<'a> {
 
 impl Loss<'_> {
     /// Describes the loss for a message.
-    pub(super) fn text(self, is_past: bool) -> String {
+    pub(in crate::projection) fn text(self, is_past: bool) -> String {
         let verb = match (self.allowance, is_past) {
             (Allowance::Feature(_), _) => {
                 return format!("{} {}", self.allowance, if is_past { "ended" } else { "ends" });

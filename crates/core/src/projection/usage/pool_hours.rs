@@ -96,7 +96,7 @@ impl PoolHours {
 
     /// Returns a pool's usage in the current and the previous hour, and the start of that period. Returns `None` if
     /// counting has not begun.
-    pub(super) fn recent(&self, pool: &Pool, state: &State) -> Option<(u64, Moment)> {
+    pub(in crate::projection) fn recent(&self, pool: &Pool, state: &State) -> Option<(u64, Moment)> {
         let samples = self.0.as_ref()?;
         let from = start_of_hour(state.now).minus_ms(HOUR_MS);
 

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::select::{Search, smallest};
-use super::slaves::{self, SlaveStatus, SlaveView};
 use crate::domain::license::warning;
 use crate::domain::name::Name;
 use crate::domain::pool::Pool;
 use crate::domain::slave::{Slave, pattern};
 use crate::domain::state::State;
 use crate::domain::usage::{self, placement};
+use crate::projection::select::{Search, smallest};
+use crate::projection::slave::{self, SlaveStatus, SlaveView};
 
 /// A filter on slaves.
 #[derive(Debug, Clone, Default)]
@@ -73,7 +73,7 @@ impl SlaveFilter {
     }
 
     fn view<'a>(&self, state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a> {
-        let view = slaves::view(state, slave);
+        let view = slave::view(state, slave);
         match &self.within {
             Some(pools) => view.within(state, pools),
             None => view,
@@ -236,13 +236,13 @@ fn listed_by<'a>(state: &'a State, is_relevant: impl Fn(&Pool) -> bool + 'a) -> 
 
 /// Returns a predicate for orphans, which are the slaves in no pool of an active stack. It must be called with strictly
 /// ascending GUIDs.
-pub(super) fn orphan_predicate(state: &State) -> impl FnMut(&Name) -> bool + '_ {
+pub(in crate::projection) fn orphan_predicate(state: &State) -> impl FnMut(&Name) -> bool + '_ {
     let is_active = |pool: &Pool| state.licensing.active_stacks.binary_search(&pool.stack).is_ok();
     let has_catch_all = placement::pool_for_all(state).is_some();
     let mut is_listed = if has_catch_all { None } else { Some(listed_by(state, is_active)) };
     let needs_pool = |id: &Name| {
         !state.usage.slaves_with_gauges.contains(id)
-            || state.slaves.get(id).is_some_and(|slave| slaves::needs_pool(slave))
+            || state.slaves.get(id).is_some_and(|slave| slave::needs_pool(slave))
     };
 
     move |id| match &mut is_listed {

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use super::OTHER;
 use super::breakdown::Breakdown;
-use super::select::smallest;
-use super::usage::OTHER;
 use crate::domain::time::Day;
+use crate::projection::select::smallest;
 
 /// Number of preceding days over which averages and peaks are computed.
 pub const DAYS: u32 = 30;

@@ -15,10 +15,6 @@ use quartermaster_types::duration::{self, DAY_MS};
 use quartermaster_types::quantity::{counted, used_of};
 
 pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
-use super::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
-use super::license_name::name_and_id;
-use super::licensed_use::{Excess, exceeded};
-use super::slave_search;
 use crate::codec::sha256::sha256;
 use crate::domain::gate::enforcement::{self, GateState};
 use crate::domain::license::stack::Stack;
@@ -28,6 +24,10 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
+use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
+use crate::projection::license::licensed_use::{Excess, exceeded};
+use crate::projection::license::name::name_and_id;
+use crate::projection::slave::search;
 
 /// Number of days for which a warning is shown as a message.
 pub const MESSAGE_DAYS: u32 = 14;
@@ -393,6 +393,6 @@ fn ending_licenses(state: &State) -> impl Iterator<Item = Cause<'_>> {
 
 /// Returns the slaves that were in no pool when they last reported, and still are in none.
 fn orphans(state: &State) -> impl Iterator<Item = Cause<'_>> {
-    let mut is_orphan = slave_search::orphan_predicate(state);
+    let mut is_orphan = search::orphan_predicate(state);
     state.placements.orphans.iter().filter(move |id| is_orphan(id) && !transient::is_idle(state, id)).map(Cause::Orphan)
 }

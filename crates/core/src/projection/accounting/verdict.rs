@@ -14,9 +14,7 @@ use std::cmp::Reverse;
 use quartermaster_types::api::{DayState, Sufficiency, Verdict, hours_text, needed_text};
 use quartermaster_types::quantity::{at_least, counted, human};
 
-use super::allowance::Allowance;
 use super::demand::{PastDemand, StackDay};
-use super::expiry::{Coverage, Loss};
 use super::missing_data::{self, Shortfall};
 use crate::domain::accounting::late_usage;
 use crate::domain::license::License;
@@ -26,6 +24,8 @@ use crate::domain::seat::history::SeatDay;
 use crate::domain::source::survey::{Holding, holders_of};
 use crate::domain::source::{Source, SourceLicense};
 use crate::domain::time::Day;
+use crate::projection::license::allowance::Allowance;
+use crate::projection::license::expiry::{Coverage, Loss};
 
 /// Maximum number of pools that a reason names.
 const MAX_NAMED_POOLS: usize = 5;

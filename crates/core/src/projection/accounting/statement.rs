@@ -10,7 +10,6 @@ use std::sync::Arc;
 use quartermaster_types::api::DayState;
 
 use super::day_state;
-use super::usage::{Dimension, UsageHistory};
 use crate::domain::accounting::lost::is_lost;
 use crate::domain::accounting::seats::{self, SeatTime, Unit};
 use crate::domain::accounting::{MAX_DAYS, adjustment, late_usage, volume};
@@ -18,6 +17,7 @@ use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::usage::{Dimension, UsageHistory};
 
 /// Maximum length of the observed period.
 const MAX_OBSERVED_DAYS: u32 = 365;
@@ -321,7 +321,7 @@ impl SeatDays {
     }
 }
 
-pub(super) fn add<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
+pub(in crate::projection) fn add<K: Ord>(sums: &mut BTreeMap<K, u64>, key: K, amount: u64) {
     let sum = sums.entry(key).or_default();
     *sum = sum.saturating_add(amount);
 }

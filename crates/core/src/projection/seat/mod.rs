@@ -1,6 +1,5 @@
 //! Views of seat types, sessions and queues. All data in one response comes from one state.
 
-use super::statement::Period;
 use crate::domain::license::entitlement::Entitlement;
 use crate::domain::name::Name;
 use crate::domain::rules::Rules;
@@ -13,6 +12,7 @@ use crate::domain::seat::types::SeatType;
 use crate::domain::seat::{QueueEntry, Session, available, queue};
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::accounting::statement::Period;
 
 /// A seat type and how much of it is in use.
 #[derive(Debug, Clone, PartialEq, Eq)]

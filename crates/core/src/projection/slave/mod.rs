@@ -4,6 +4,9 @@
 //! product functions that its licenses enable. Searching is turned off while it is in violation. The *license master*
 //! is the cluster itself, which one vendor's API lists as a slave.
 
+pub mod host_name;
+pub mod search;
+
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;

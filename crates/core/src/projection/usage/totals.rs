@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::breakdown::Breakdown;
-use super::select::smallest;
-use super::statement::{Period, add};
+use crate::projection::accounting::statement::{Period, add};
+use crate::projection::select::smallest;
 
 /// Returns the bytes of a period, and the `limit` largest names with their bytes, the largest first.
 #[must_use]

@@ -12,10 +12,8 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use super::pools;
-use super::select::smallest;
 use super::slave_usage::COMBINED;
-use super::usage::{Dimension, OTHER, UsageHistory, totals_on};
+use super::{Dimension, OTHER, UsageHistory, totals_on};
 use crate::domain::accounting::adjustment;
 use crate::domain::accounting::volume::{self, Volume};
 use crate::domain::event::{DayTotals, DayUse};
@@ -23,6 +21,8 @@ use crate::domain::name::Name;
 use crate::domain::pool::PoolUid;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::pool;
+use crate::projection::select::smallest;
 
 /// A way to group usage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -181,7 +181,7 @@ impl<'a> Breakdown<'a> {
         let mut names: Vec<(&Name, u64)> = Vec::new();
         for &uid in pools.iter().filter(|uid| totals.pools.contains_key(*uid)) {
             match (self.by, closed_day) {
-                (By::Slave, None) => names.extend(pools::slaves_used_of(self.state, uid, None)),
+                (By::Slave, None) => names.extend(pool::slaves_used_of(self.state, uid, None)),
                 (By::Slave, Some(day)) => names.extend(self.usage.pools.slaves(day, uid)),
                 _ => names.extend(self.usage.pools.sourcetypes(closed_day, uid)),
             }

@@ -13,14 +13,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::select::smallest;
-use super::usage::MAX_NAMES_PER_DAY;
+use super::MAX_NAMES_PER_DAY;
 use crate::domain::event::Event;
 use crate::domain::name::{MAX_NAME_CHARS, Map, Name};
 use crate::domain::pool::PoolUid;
 use crate::domain::rules::Rules;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::select::smallest;
 
 /// Maximum number of closed days that are kept.
 pub const MAX_CLOSED_DAYS: usize = 35;

@@ -1,15 +1,17 @@
 //! Views of pools: their quotas, their usage, and the slaves that use them.
 
+pub mod headroom;
+
 use std::cmp::Reverse;
 use std::ops::Bound;
 
-use super::select::{fullness, smallest};
 use crate::domain::license::warning::{self, PoolWarnings};
 use crate::domain::name::{Map, Name, SlaveId};
 use crate::domain::pool::{self, Pool, PoolUid, Quota};
 use crate::domain::slave::table::SlaveKey;
 use crate::domain::state::State;
 use crate::domain::time::Day;
+use crate::projection::select::{fullness, smallest};
 
 /// A pool.
 #[derive(Debug, Clone, PartialEq, Eq)]

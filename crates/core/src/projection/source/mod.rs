@@ -2,15 +2,17 @@
 //!
 //! Each license of a source adds to the limit of one meter.
 
+pub mod sharing;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::SourceState;
 use quartermaster_types::duration::DAY_MS;
 
-use super::messages::EXPIRY_DAYS;
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
+use crate::projection::status::messages::EXPIRY_DAYS;
 
 /// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::SourceKind;
 
-use super::sources::{current, expiries, has_features, is_covered, meter_named};
+use super::{current, expiries, has_features, is_covered, meter_named};
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Source, SourceLicense};
 use crate::domain::state::State;

@@ -7,20 +7,20 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use super::select::smallest;
 use crate::domain::name::{Map, SlaveId};
 use crate::domain::rules::Rules;
 use crate::domain::slave::transient::is_transient;
 use crate::domain::state::State;
 use crate::domain::time::Day;
 use crate::domain::usage::day::first_kept;
+use crate::projection::select::smallest;
 
 /// Maximum number of slaves on a closed day that is kept. Copying this many takes a few milliseconds.
 pub const MAX_SLAVES_PER_DAY: usize = 10_000;
 /// Maximum number of known slaves, including retired ones, that are searched for active ones.
 const MAX_SEARCHED_SLAVES: usize = 100_000;
 /// The key of the combined slaves. It is not a valid name, so no slave has it.
-pub(super) const COMBINED: &str = "/";
+pub(in crate::projection) const COMBINED: &str = "/";
 
 /// Bytes by day and slave. Days of more than [`MAX_SLAVES_PER_DAY`] slaves are left out, unless they fit once the
 /// smallest transient (short-lived) slaves are combined into one entry.
@@ -102,7 +102,7 @@ impl SlaveDays {
     }
 
     /// Returns true if some slaves were combined on any day.
-    pub(super) fn has_combined(&self) -> bool {
+    pub(in crate::projection) fn has_combined(&self) -> bool {
         self.0.values().any(|slaves| slaves.contains_key(COMBINED))
     }
 

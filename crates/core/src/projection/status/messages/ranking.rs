@@ -10,7 +10,7 @@ use quartermaster_types::duration::DAY_MS;
 
 use super::{Category, Cause, MessageView, causes};
 use crate::domain::state::State;
-use crate::projection::expiry::ends_in_lockout;
+use crate::projection::license::expiry::ends_in_lockout;
 use crate::projection::select::fullness;
 
 /// A warning is urgent if it is due within this many days.

@@ -11,11 +11,6 @@ use std::collections::BTreeMap;
 
 use quartermaster_types::duration::DAY_MS;
 
-use super::expiry::Coverage;
-use super::hours::{HOUR_MS, Hours};
-use super::seats::{IdleSeats, idle_seats};
-use super::select::fullness;
-use super::usage::UsageHistory;
 use crate::domain::gate::enforcement::{GateState, state_of};
 use crate::domain::license::stack::Stack;
 use crate::domain::license::{License, LicenseStatus, warning};
@@ -24,6 +19,11 @@ use crate::domain::pool::{self, Pool};
 use crate::domain::seat::available;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
+use crate::projection::license::expiry::Coverage;
+use crate::projection::seat::{IdleSeats, idle_seats};
+use crate::projection::select::fullness;
+use crate::projection::usage::UsageHistory;
+use crate::projection::usage::hours::{HOUR_MS, Hours};
 
 /// Maximum number of items of one kind, so that thousands of pools do not hide a license.
 pub const MAX_ITEMS_PER_KIND: usize = 20;

@@ -10,13 +10,21 @@
 //! For each record, a node calls [`UsageHistory::fold_record`] and then [`UsageHistory::read_counters`]. After the last
 //! record of a batch, it calls [`UsageHistory::add`].
 
+pub mod breakdown;
+pub mod hours;
+pub mod pool_hours;
+pub mod pool_usage;
+pub mod slave_usage;
+pub mod top;
+pub mod totals;
+
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::hours::Hours;
-use super::pool_hours::PoolHours;
-use super::pool_usage::PoolUsage;
-use super::slave_usage::SlaveDays;
+use self::hours::Hours;
+use self::pool_hours::PoolHours;
+use self::pool_usage::PoolUsage;
+use self::slave_usage::SlaveDays;
 use crate::codec::dictionary::CodedText;
 use crate::codec::intern::text_hash;
 use crate::domain::accounting::MAX_DAYS;

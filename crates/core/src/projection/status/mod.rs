@@ -1,0 +1,6 @@
+//! The problems that follow from the replicated state: current ones in [`messages`], and coming ones in [`forecast`].
+//!
+//! A *forecast* extends current trends into the future.
+
+pub mod forecast;
+pub mod messages;
