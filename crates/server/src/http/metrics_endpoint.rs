@@ -26,6 +26,7 @@ use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::pool::{self, PoolView};
 use quartermaster_core::projection::seat::{self, TypeView};
 use quartermaster_core::projection::slave::needs_pool;
+use quartermaster_core::projection::stack;
 use quartermaster_core::projection::status::forecast::{Basis, Item, forecast};
 use quartermaster_core::projection::status::messages::{self, Category};
 use quartermaster_core::signing::format_name;
@@ -301,15 +302,14 @@ fn backups(text: &mut Exposition, state: &State) {
 }
 
 fn volumes(text: &mut Exposition, state: &State) {
-    let today = state.calendar.today;
     // A node that is partitioned at midnight does not see the new day start. It must not report yesterday's usage
     // as today's.
     let is_day_over = state.now >= state.calendar.ends;
     let used = |bytes: u64| if is_day_over { 0 } else { bytes };
 
-    let stacks = || state.licensing.stacks.values().take(MAX_SERIES);
-    text.gauge(metrics::STACK_QUOTA, stacks().map(|stack| (vec![&stack.id], value(stack.quota_bytes))));
-    text.gauge(metrics::STACK_USED, stacks().map(|stack| (vec![&stack.id], value(used(stack.used.on(today))))));
+    let stacks = || stack::stacks(state, None).take(MAX_SERIES);
+    text.gauge(metrics::STACK_QUOTA, stacks().map(|view| (vec![&view.stack.id], value(view.stack.quota_bytes))));
+    text.gauge(metrics::STACK_USED, stacks().map(|view| (vec![&view.stack.id], value(used(view.used_bytes)))));
 
     let views: Vec<PoolView<'_>> = pool::pools(state).take(MAX_SERIES).collect();
     let info = views.iter().map(|PoolView { pool, .. }| {
@@ -322,7 +322,7 @@ fn volumes(text: &mut Exposition, state: &State) {
         text.gauge(name, views.iter().map(|view| (vec![&view.pool.stack, &view.pool.name], value(number(view)))));
     };
     let limit = |view: &PoolView<'_>| {
-        state.licensing.stacks.get(&view.pool.stack).map_or(0, |stack| u64::from(stack.max_violations))
+        stack::stack(state, &view.pool.stack).map_or(0, |view| u64::from(view.stack.max_violations))
     };
     pool_gauge(metrics::POOL_USED, &|view| used(view.used_bytes));
     pool_gauge(metrics::POOL_QUOTA, &|view| view.effective_quota_bytes);

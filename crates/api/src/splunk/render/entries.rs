@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::License;
-use quartermaster_core::domain::license::stack::Stack;
 use quartermaster_core::domain::name::{Map, Name};
 use quartermaster_core::domain::pool::{self, Pool};
 use quartermaster_core::domain::slave::Slave;
@@ -16,6 +15,7 @@ use quartermaster_core::domain::slave::spelling::{canonical, known_as};
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::slave;
 use quartermaster_core::projection::stack::groups::{self, GroupView};
+use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::projection::status::messages::{self, Category, MessageView};
 
 use super::fields;
@@ -39,7 +39,7 @@ pub(in crate::splunk) enum Row<'a> {
     /// A slave; `None` is the license master itself, which lists itself.
     Slave(Option<&'a Arc<Slave>>),
     /// A stack.
-    Stack(&'a Stack),
+    Stack(StackView<'a>),
     /// Today's total.
     Usage,
     /// The server itself.
@@ -145,7 +145,7 @@ impl<'a> RenderContext<'a> {
                 let after = range(Bound::Included(&*self.master), Bound::Unbounded);
                 Box::new(before.chain(master).chain(after))
             }
-            Kind::Stacks => Box::new(state.licensing.stacks.values().map(Row::Stack)),
+            Kind::Stacks => Box::new(stack::stacks(state, None).map(Row::Stack)),
             Kind::Usage => Box::new(std::iter::once(Row::Usage)),
             Kind::ServerInfo => Box::new(std::iter::once(Row::Server)),
             Kind::Endpoints => Box::new(licenser_endpoints().map(Row::Endpoint)),
@@ -176,7 +176,7 @@ impl<'a> RenderContext<'a> {
                 Some(slave) => Some(Row::Slave(Some(slave))),
                 None => (canonical(&self.master) == canonical(name)).then_some(Row::Slave(None)),
             },
-            Kind::Stacks => state.licensing.stacks.get(name.to_ascii_lowercase().as_str()).map(Row::Stack),
+            Kind::Stacks => stack::stack(state, &name.to_ascii_lowercase()).map(Row::Stack),
             Kind::Usage => (name == "license_usage").then_some(Row::Usage),
             Kind::ServerInfo => (name == "server-info").then_some(Row::Server),
             Kind::Endpoints => licenser_endpoints().find(|endpoint| *endpoint == name).map(Row::Endpoint),
@@ -198,7 +198,7 @@ impl<'a> RenderContext<'a> {
             Row::Pool(pool) => pool.name.clone(),
             Row::Slave(Some(slave)) => slave.id.clone(),
             Row::Slave(None) => self.master.clone(),
-            Row::Stack(stack) => stack.id.clone(),
+            Row::Stack(view) => view.stack.id.clone(),
             Row::Usage => "license_usage".into(),
             Row::Server => "server-info".into(),
             Row::Endpoint(name) => (*name).into(),

@@ -2,7 +2,6 @@
 //! is written under both names, so that old and new clients work.
 
 use quartermaster_core::domain::account::right::rights_of;
-use quartermaster_core::domain::license::stack::Stack;
 use quartermaster_core::domain::license::warning::{self, FeatureStatus};
 use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseId, LicenseStatus};
 use quartermaster_core::domain::name::{Name, Set, from_hex, hex};
@@ -13,6 +12,7 @@ use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::placement;
 use quartermaster_core::projection::slave;
 use quartermaster_core::projection::stack::groups::GroupView;
+use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::projection::status::messages::MessageView;
 
 use super::entries::{RenderContext, Row};
@@ -222,7 +222,7 @@ fn slave_content(slave: Option<&Slave>, context: &RenderContext<'_>) -> Content 
     ])
 }
 
-fn stack_content(stack: &Stack) -> Content {
+fn stack_content(StackView { stack, .. }: &StackView<'_>) -> Content {
     Content::from([
         ("is_unlimited", Value::Flag(false)),
         ("label", Value::Text(stack.label.clone())),
@@ -235,9 +235,8 @@ fn stack_content(stack: &Stack) -> Content {
 
 fn usage_content(context: &RenderContext<'_>) -> Content {
     let state = context.state;
-    let stacks = || state.licensing.active_stacks.iter().filter_map(|stack| state.licensing.stacks.get(stack));
-    let used = stacks().map(|stack| stack.used.on(state.calendar.today)).fold(0, u64::saturating_add);
-    let quota = stacks().map(|stack| stack.quota_bytes).fold(0, u64::saturating_add);
+    let used = stack::active(state).map(|view| view.used_bytes).fold(0, u64::saturating_add);
+    let quota = stack::active(state).map(|view| view.stack.quota_bytes).fold(0, u64::saturating_add);
     Content::from([
         ("peers_usage_bytes", Value::Number(used)),
         ("quota", Value::Number(quota)),

@@ -5,10 +5,8 @@ pub(in crate::native) mod warnings;
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
-use quartermaster_core::domain::license::stack::Stack;
-use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId, LicenseStatus};
+use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId};
 use quartermaster_core::domain::name::{from_hex, hex};
-use quartermaster_core::domain::pool::unallocated_bytes;
 use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
@@ -16,6 +14,7 @@ use quartermaster_core::domain::usage::levels;
 use quartermaster_core::projection::license::licensed_use::{self, Grantors};
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::stack::groups::{self, GroupView};
+use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
 use quartermaster_presentation::convert::{name_list, term};
@@ -79,16 +78,16 @@ pub(in crate::native) async fn activate_group(call: &mut Call) -> Result {
 
 pub(in crate::native) fn list_stacks(call: &Call) -> Result {
     list::response(call, Some(call.view().state.licensing.stacks.len()), |view, after, limit| {
-        let stacks = view.state.licensing.stacks.range::<_, str>(list_after(after));
-        Rows::collect(stacks.map(|(id, stack)| (id, Some(self::stack(stack, &view.state)))), limit)
+        let stacks = stack::stacks(&view.state, after);
+        Rows::collect(stacks.map(|view| (&view.stack.id, Some(stack(view)))), limit)
     })
 }
 
 pub(in crate::native) fn get_stack(call: &Call) -> Result {
     let state = &call.view().state;
     let id = call.path_param(0);
-    let stored = state.licensing.stacks.get(id.to_lowercase().as_str()).ok_or_else(|| missing("stack", id))?;
-    Ok(Response::ok(&stack(stored, state)))
+    let view = stack::stack(state, &id.to_lowercase()).ok_or_else(|| missing("stack", id))?;
+    Ok(Response::ok(&stack(view)))
 }
 
 fn key(key: &TrustedKey) -> schema::Key {
@@ -292,37 +291,22 @@ fn one_group(state: &State, name: &str) -> Result {
     Ok(Response::ok(&group(stored)))
 }
 
-fn stack(stack: &Stack, state: &State) -> schema::Stack {
-    let is_valid_in_stack = |license: &License| {
-        license.meters().any(|meter| meter.stack == stack.id)
-            && license.status(state, state.now) == LicenseStatus::Valid
-    };
+fn stack(view: StackView<'_>) -> schema::Stack {
+    let stack = view.stack;
     schema::Stack {
         id: stack.id.to_string(),
         group: stack.group.to_string(),
-        active: stack.group == state.licensing.active_group,
+        active: view.is_active,
         label: stack.label.to_string(),
         kind: stack.kind.to_string(),
         quota_bytes: stack.quota_bytes,
-        unallocated_bytes: Some(unallocated_bytes(state, &stack.id)),
-        used_bytes: stack.used.on(state.calendar.today),
+        unallocated_bytes: Some(view.unallocated_bytes()),
+        used_bytes: view.used_bytes,
         max_violations: stack.max_violations,
         window_days: stack.window_days,
         features: name_list(&stack.features),
         sourcetypes: stack.sourcetypes.as_ref().map(name_list),
-        pools: state
-            .pools
-            .by_name
-            .values()
-            .filter(|pool| pool.stack == stack.id)
-            .map(|pool| pool.name.to_string())
-            .collect(),
-        licenses: state
-            .licensing
-            .licenses
-            .iter()
-            .filter(|(_, license)| is_valid_in_stack(license))
-            .map(|(id, _)| hex(id))
-            .collect(),
+        pools: view.pools().map(|pool| pool.name.to_string()).collect(),
+        licenses: view.licenses().map(|license| hex(&license.id)).collect(),
     }
 }
