@@ -115,13 +115,10 @@ fn may_use_prebuilt() -> Result<bool> {
 fn link(library: &Path) -> Result<()> {
     let out_dir = from_cargo("OUT_DIR")?;
 
-    // When a clone is moved, cargo corrects the search paths that build scripts have printed, but not the paths in their
-    // files. Everything in the target directory is therefore found through a search path.
-    let path = library.strip_prefix(&out_dir).unwrap_or(library);
-
     // A linker accepts a script in place of a library. The script names LZ4 again, because rustc passes that crate before
-    // RocksDB, and GNU ld does not search backwards.
-    let script = format!("INPUT(\"{}\" -l:liblz4.a)\n", path.display());
+    // RocksDB, and GNU ld does not search backwards. LZ4 is found through its crate's search path, which cargo corrects
+    // when the clone is moved.
+    let script = format!("INPUT(\"{}\" -l:liblz4.a)\n", library.display());
     fs::write(Path::new(&out_dir).join("librocksdb.a"), script)?;
     println!("cargo::rustc-link-search=native={out_dir}");
 
