@@ -71,8 +71,9 @@ impl Client {
     #[doc(hidden)]
     pub fn in_environment(config: ClientConfig, environment: Arc<dyn Environment>) -> Result<Client, ClientError> {
         // This pool only builds the requests, so it need not load the system's certificates.
-        let unused = http::builder(None)?.tls_certs_only([]).build();
-        let client = Client::assemble(&config, |_| unused.map_err(|error| ClientError::Config(error.to_string())))?;
+        let unused =
+            || http::builder(None)?.tls_certs_only([]).build().map_err(|error| ClientError::Config(error.to_string()));
+        let client = Client::assemble(&config, |_| http::Pool::new(unused))?;
         Ok(client.with_inner(Inner { environment: Some(environment), ..Inner::clone(&client.inner) }))
     }
 

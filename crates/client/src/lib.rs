@@ -265,7 +265,7 @@ pub struct Client {
 
 #[derive(Clone)]
 struct Inner {
-    http: reqwest::Client,
+    http: Arc<http::Pool>,
     environment: Option<Arc<dyn environment::Environment>>,
     proxy: Option<Proxy>,
     nodes: Vec<Url>,
@@ -353,7 +353,11 @@ impl Client {
             if needs_tls {
                 used_proxy.clone_from(&proxy);
             }
-            http::node_client(config.ca_pem.as_deref(), server_name, needs_tls, proxy.as_ref(), simulation)
+            let ca_pem = config.ca_pem.clone();
+            let server_name = server_name.map(str::to_owned);
+            http::Pool::new(move || {
+                http::node_client(ca_pem.as_deref(), server_name.as_deref(), needs_tls, proxy.as_ref(), simulation)
+            })
         })?;
 
         let keeps_connections = simulation.keeps_connections;
@@ -363,7 +367,7 @@ impl Client {
     /// Checks the configuration, and creates a client. `new_pool` is told whether any node needs TLS.
     fn assemble(
         config: &ClientConfig,
-        new_pool: impl FnOnce(bool) -> Result<reqwest::Client, ClientError>,
+        new_pool: impl FnOnce(bool) -> Result<http::Pool, ClientError>,
     ) -> Result<Client, ClientError> {
         let nodes = config.nodes.iter().map(|node| address(node)).collect::<Result<Vec<Url>, ClientError>>()?;
         if !(1..=MAX_NODES).contains(&nodes.len()) {
@@ -375,7 +379,7 @@ impl Client {
 
         let needs_tls = nodes.iter().any(|node| node.scheme() == "https");
         let inner = Inner {
-            http: new_pool(needs_tls)?,
+            http: Arc::new(new_pool(needs_tls)?),
             environment: None,
             keeps_connections: false,
             proxy: None,

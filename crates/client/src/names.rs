@@ -3,6 +3,7 @@
 //!
 //! A name may have several addresses. The process's resolver keeps them in order of preference, and connections start
 //! with the first. Each request holds an `AddressTurn`, a guard that moves that address back if the request fails.
+//! A node that responds but cannot serve also loses its turn. Its connections still work, so they must be dropped too.
 
 use std::io;
 use std::net::IpAddr;
@@ -45,6 +46,18 @@ impl AddressTurn {
         AddressTurn { host: url.domain().map(str::to_owned), address: url.domain().and_then(first_address) }
     }
 
+    /// Returns the turn of an address that has responded.
+    pub(crate) fn at(url: &Url, address: IpAddr) -> AddressTurn {
+        AddressTurn { host: url.domain().map(str::to_owned), address: Some(address) }
+    }
+
+    /// Returns true if the address is one of several that the host has. That of a proxy is not.
+    fn has_successor(&self) -> bool {
+        let (Some(host), Some(address)) = (&self.host, &self.address) else { return false };
+        let known = resolver().known(host);
+        known.len() > 1 && known.contains(address)
+    }
+
     /// Keeps the order of the addresses.
     pub fn succeed(mut self) {
         self.host = None;
@@ -78,6 +91,30 @@ fn unresolved(node: &Url) -> Option<&str> {
 }
 
 impl Client {
+    /// Returns the number of known addresses of the first node's host name, or 0 if it is an IP address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn address_count(&self) -> usize {
+        self.inner.nodes[0].domain().map_or(0, |host| resolver().known(host).len())
+    }
+
+    /// Makes the next request to the first node use the next address of its host name.
+    #[doc(hidden)]
+    pub fn use_next_address(&self) {
+        self.leave(AddressTurn::begin(&self.inner.nodes[0]));
+    }
+
+    /// Ends a turn, so that the next request makes a new connection to the host's next address. If there is none, the
+    /// connections are kept, because more handshakes would only burden a node that may be overloaded.
+    pub(crate) fn leave(&self, turn: AddressTurn) {
+        if turn.has_successor() {
+            drop(turn);
+            self.inner.http.clear();
+        } else {
+            turn.succeed();
+        }
+    }
+
     /// Returns true if there is more than one address at which to connect to a node.
     pub(crate) fn has_several_addresses(&self, node: usize) -> bool {
         let urls = self.inner.proxy.iter().map(Proxy::url).chain([&self.inner.nodes[node]]);

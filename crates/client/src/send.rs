@@ -430,7 +430,7 @@ impl Client {
         // Unless an `AddressTurn` is told of a success, the next connection starts with another IP address of its host.
         match proxy_turn {
             // Another address of the same name may lead to a node.
-            _ if !head.has_node_header() && !head.is_success() => {}
+            _ if !head.has_node_header() && !head.is_success() => drop(turn),
             // `NO_PROXY` may have bypassed the proxy, so the IP address that has responded may be the node's or the
             // proxy's. It is therefore not recorded as the preferred address of either.
             Some(proxy_turn) => {
@@ -438,6 +438,13 @@ impl Client {
                 proxy_turn.succeed();
             }
             None => turn.confirm(&response),
+        }
+        // A reused connection need not lead to the first address, so the turn that ends is that of the responding one.
+        if matches!(status, 503 | 504)
+            && !request.is_about_one_node()
+            && let Some(responder) = response.remote_addr()
+        {
+            self.leave(AddressTurn::at(&self.inner.nodes[node], responder.ip()));
         }
 
         if request.is_download && head.is_success() {
@@ -477,18 +484,18 @@ impl Client {
             }
             Credential::Bearer(token) => Some(format!("Bearer {}", token.expose())),
         };
-        if let Some(mut value) = credential.and_then(|text| HeaderValue::try_from(text).ok()) {
+        if let Some(mut value) = credential.and_then(|text| HeaderValue::from_bytes(text.as_bytes()).ok()) {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
 
-        if let Some(value) = request.key.as_deref().and_then(|key| HeaderValue::from_str(key).ok()) {
+        if let Some(value) = request.key.as_deref().and_then(|key| HeaderValue::from_bytes(key.as_bytes()).ok()) {
             headers.insert("idempotency-key", value);
         }
         if let Some((name, value)) = &request.condition {
             // An invalid value is sent as an empty one, which the node rejects. Dropping the header would make the
             // write unconditional.
-            headers.insert(name, HeaderValue::from_str(value).unwrap_or(HeaderValue::from_static("")));
+            headers.insert(name, HeaderValue::from_bytes(value.as_bytes()).unwrap_or(HeaderValue::from_static("")));
         }
 
         if let Some(reason) = &self.reason

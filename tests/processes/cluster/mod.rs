@@ -9,6 +9,7 @@ mod failover;
 mod health;
 mod membership;
 pub(crate) mod name_lookups;
+mod one_name;
 pub(crate) mod outages;
 mod prepared;
 mod replacement;

@@ -17,6 +17,7 @@ use crate::{Context, Failure, csv, print};
 
 /// Timeout for a member that the cluster's last poll did not reach.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(3);
+const NOT_RESPONDING: &str = "not responding";
 
 const NODES: [Field; 5] = [
     ("ID", "/node", Kind::Plain),
@@ -44,6 +45,12 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
     let members = &cluster.members;
     let positions = join_all(members.iter().map(|member| position(client, member))).await;
     let seq = positions.iter().filter_map(|position| position.as_ref().ok()).min().copied().unwrap_or_default();
+
+    // If its peers reach a member and this command does not, the cause probably lies on the way from here.
+    let lacks_access = members
+        .iter()
+        .zip(&positions)
+        .any(|(member, position)| is_up(member) && position.as_ref().is_err_and(|problem| problem == NOT_RESPONDING));
 
     let mut nodes = Vec::new();
     let mut problems = Vec::new();
@@ -91,7 +98,13 @@ pub(crate) async fn run(context: &Context, client: &Client) -> Result<(), Failur
         return Err(Failure::unhealthy(summary).hint("see \"Conflicting histories\" in docs/operate/rollback.md"));
     }
     if !problems.is_empty() {
-        return Err(Failure::unhealthy(problems.join("; ")).hint("see quartermaster cluster members"));
+        let hint = if lacks_access {
+            "this command must reach each node at its own address, not only through a load balancer; see \
+             quartermaster cluster members"
+        } else {
+            "see quartermaster cluster members"
+        };
+        return Err(Failure::unhealthy(problems.join("; ")).hint(hint));
     }
     Ok(())
 }
@@ -105,7 +118,7 @@ async fn position(client: &Client, member: &Member) -> Result<u64, String> {
         if is_up(member) { Ok(request_digest.await) } else { tokio::time::timeout(DOWN_TIMEOUT, request_digest).await };
     match response {
         Ok(Ok(digest)) => Ok(digest.seq),
-        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err("not responding".to_owned()),
+        Ok(Err(ClientError::NoNode { .. })) | Err(_) => Err(NOT_RESPONDING.to_owned()),
         Ok(Err(error)) => Err(format!("could not be checked: {error}")),
     }
 }

@@ -2,9 +2,11 @@
 //! and Kubernetes. This module is not part of the crate's stable API.
 
 mod error;
+mod pool;
 mod tls;
 
 pub use error::HttpError;
+pub(crate) use pool::Pool;
 use reqwest::{ClientBuilder, Response};
 pub use tls::client;
 pub(crate) use tls::node_client;

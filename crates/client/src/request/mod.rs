@@ -207,6 +207,11 @@ impl Request {
         matches!(self.path.as_slice(), [api, version, ..] if api == "api" && version == "v1")
     }
 
+    /// Returns true for a health check, metrics or a stale backup, for which another node's response is no substitute.
+    pub(crate) fn is_about_one_node(&self) -> bool {
+        !self.is_native() || (self.is_download && self.has_query("consistency"))
+    }
+
     /// Returns true if the request has this query parameter.
     pub(crate) fn has_query(&self, name: &str) -> bool {
         self.query.iter().any(|(known, _)| known == name)

@@ -118,7 +118,8 @@ pub(super) fn warning(kind: &str, text: impl Into<String>) -> AttentionItem {
 }
 
 fn errors(cluster: &Cluster, time: impl Fn(Timestamp) -> String) -> Vec<AttentionItem> {
-    const START: &str = "start the node or repair its network; replace it only if its disk is lost";
+    const START: &str =
+        "start the node or repair its network, and check its log and clock; replace it only if its disk is lost";
     let mut items = Vec::new();
     let mut add = |kind, text: String, step| {
         items.push(item(Severity::Error, Topic::Cluster, kind, text).next(step, "cluster members"));
