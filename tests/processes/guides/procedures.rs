@@ -110,10 +110,26 @@ fn the_pages_show_the_line_that_prepare_prints() {
     let printed = cluster.anonymous("cluster prepare n1.example n3.example n4.example").run().succeeds().stderr();
 
     for page in ["install", "nodes", "recovery"] {
-        let shown = block(&format!("docs/operate/{page}.md"), "/dev/stdin");
+        let shown = block(&format!("docs/operate/{page}.md"), "umask 077 && install");
         assert_contains(&printed, &shown.split_whitespace().collect::<Vec<_>>().join(" "));
     }
     assert!(!printed.contains("first set"), "{printed}");
+}
+
+#[test]
+fn the_printed_line_replaces_a_file_and_protects_it_before_writing_the_keys() {
+    let cluster = Cluster::empty();
+    let printed = cluster.anonymous("cluster prepare n1.example --out-dir nodes").run().succeeds().stderr();
+    let line = printed.lines().find(|line| line.starts_with("  ssh ")).unwrap();
+    let line = line.replace("/etc/quartermaster/", "").replace("-g quartermaster", "-g $(id -g)");
+    fs::write(cluster.path("prepared.node"), "an older file that everybody can read").unwrap();
+
+    let stand_ins = r#"
+        ssh() { command cat | eval "$2"; }
+        cat() { stat -c 'mode %a, %s bytes' prepared.node >&2; command cat; }
+        systemctl() { :; }"#;
+    shell(&cluster, &format!("{stand_ins}\n{line}")).run().succeeds().prints("mode 640, 0 bytes");
+    assert_eq!(fs::read(cluster.path("prepared.node")).unwrap(), fs::read(cluster.path("nodes/n1.node")).unwrap());
 }
 
 #[test]

@@ -182,8 +182,11 @@ pub(super) fn install_prepared(file: &Path, prepared: &PreparedNode) -> String {
 
     // A running node loads new certificates by itself.
     let next = if is_renewal { "sync" } else { "systemctl enable --now quartermaster" };
+    // The Rust coreutils cannot install from a pipe over an existing file, so an empty file gets its permissions first.
+    // The umask keeps others from opening it before then.
+    let create = format!("umask 077 && install -m 640 -g quartermaster /dev/null {SERVICE_PREPARED}");
     let command = format!(
-        "  ssh {} 'install -m 640 -g quartermaster /dev/stdin {SERVICE_PREPARED} && {next}' < {}",
+        "  ssh {} '{create} && cat > {SERVICE_PREPARED} && {next}' < {}",
         quoted(&format!("root@{}", peer_host(peer))),
         quoted(&file.to_string_lossy())
     );
