@@ -99,7 +99,8 @@ impl Response {
     /// Adds a header. An invalid header value is silently ignored.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: &str) -> Response {
-        if let Ok(value) = HeaderValue::from_str(value) {
+        // `from_str` accepts only ASCII, but a warning can contain any name.
+        if let Ok(value) = HeaderValue::from_bytes(value.as_bytes()) {
             self.headers.push((HeaderName::from_static(name), value));
         }
         self

@@ -14,9 +14,12 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::domain::seat::SeatCommand;
 use quartermaster_core::domain::state::RULES_6;
-use quartermaster_core::domain::time::Moment;
+use quartermaster_core::domain::time::{Moment, NEVER};
 use quartermaster_core::domain::version::VersionedObject;
+use quartermaster_core::projection::license::changes::only_in;
+use quartermaster_core::projection::license::timeline::{Baseline, Comparison, Timeline};
 use quartermaster_replica::{Consistency, Reply, Unavailable, View, check_rules_version, needs_upgrade};
+use quartermaster_system::zone::Zone;
 
 use super::error::{ApiError, BadRequest};
 use super::request::Head;
@@ -207,6 +210,28 @@ pub struct Preview {
     pub changes_licenses: bool,
 }
 
+impl Preview {
+    /// Returns the comparisons that show the later effects of a change of licenses.
+    pub(crate) fn later(&self, baseline: Baseline) -> Vec<Vec<Comparison>> {
+        let [before, after] = [&*self.before.state, &*self.after.state];
+        let added = if self.changes_licenses {
+            only_in(after, before).collect()
+        } else if let Some(starts) = self.starts {
+            // The preview of a license that is already installed only knows when it starts.
+            after.licensing.licenses.values().filter(|license| license.starts == starts).map(AsRef::as_ref).collect()
+        } else {
+            return Vec::new();
+        };
+
+        let zone = Zone::named(&after.settings.zone);
+        let end_of_next_day = |at: Moment| {
+            let day = zone.local(at.into()).date().checked_add_days(chrono::Days::new(2));
+            day.and_then(|day| zone.moment(day.into())).map_or(NEVER, |midnight| Moment(midnight.millis()))
+        };
+        Timeline { before, after, added, end_of_next_day: &end_of_next_day }.comparisons(baseline)
+    }
+}
+
 const fn changes_licenses(command: &Command) -> bool {
     matches!(
         command,
@@ -220,18 +245,28 @@ const fn changes_licenses(command: &Command) -> bool {
     )
 }
 
-/// Decides a command against the latest state without proposing it.
-async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
-    let mut before = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
+/// Returns the state that a dry run starts from.
+pub(crate) async fn latest_view(cx: &Context, head: &Head) -> Result<View, ApiError> {
+    let mut view = cx.replica.view(Consistency::Linearizable, head.deadline).await?;
     // The view's time may lag by a second. It is advanced, so that a dry run accepts a license that has only just
     // become valid, as a real write would.
     if let Some(now) = cx.replica.now() {
-        before = before.exactly_at(now);
+        view = view.exactly_at(now);
     }
+    Ok(view)
+}
 
-    check_rules_version(before.state.rules, &command)?;
+/// Decides a command against a view without proposing it.
+pub(crate) fn decide(view: &View, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
+    check_rules_version(view.state.rules, &command)?;
+    check_outcome(view.preview(actor, command))
+}
+
+/// Decides a command against the latest state, and keeps the states before and after it for the response.
+async fn preview(cx: &Context, head: &Head, actor: &Actor, command: Command) -> Result<Reply, ApiError> {
+    let before = latest_view(cx, head).await?;
     let changes_licenses = changes_licenses(&command);
-    let reply = check_outcome(before.preview(actor, command))?;
+    let reply = decide(&before, actor, command)?;
     let starts = outlook::later_start(&before.state, &reply.view.state);
     head.preview.get_or_init(|| Box::new(Preview { before, after: reply.view.clone(), starts, changes_licenses }));
     Ok(reply)

@@ -82,13 +82,18 @@ pub(super) async fn license(client: &Client, name: String) -> Result<String, Fai
         return Ok(digits);
     }
 
-    let licenses = client.licenses().await?;
+    license_among(&client.licenses().await?, &name)
+}
+
+/// Like [`license`], for a list that has already been read. A name that matches nothing is returned unchanged.
+pub(super) fn license_among(licenses: &[License], name: &str) -> Result<String, Failure> {
+    let digits = name.to_lowercase();
     let ids = |is_match: &dyn Fn(&License) -> bool| {
         Vec::from_iter(licenses.iter().filter(|license| is_match(license)).map(|license| license.id.clone()))
     };
     let labelled = ids(&|license| license.id.starts_with(&digits) || license.label == name);
     let named = ids(&|license| license.display_name() == name);
-    unique_id("license", &name, if labelled.is_empty() { named } else { labelled })
+    unique_id("license", name, if labelled.is_empty() { named } else { labelled })
 }
 
 pub(super) async fn key(client: &Client, name: String) -> Result<String, Failure> {

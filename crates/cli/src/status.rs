@@ -5,8 +5,8 @@
 
 use clap::Args;
 use quartermaster_client::types::{
-    Attention, AttentionItem, Cluster, Forecast, Identity, LicensedUse, Message, Page, Severity, Stack, Timestamp,
-    Topic,
+    Attention, AttentionItem, Cluster, Forecast, Identity, LicensedUse, Message, Page, Severity, Source, SourceState,
+    Stack, Timestamp, Topic, amount_text, limit_text, usage_text,
 };
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
@@ -33,7 +33,7 @@ Exits with 0 if the cluster is healthy, and with 5 otherwise.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Status {
-    /// List every licensed limit and every item that needs attention, instead of the main ones
+    /// List every licensed limit and source with its next expiry, and more of what needs attention
     #[arg(long)]
     pub(super) all: bool,
 }
@@ -48,6 +48,8 @@ struct Overview {
     cluster: Response<Cluster>,
     stacks: Option<Response<Page<Stack>>>,
     license_use: Option<Response<Page<LicensedUse>>>,
+    /// Each source with its fullest meter. Only requested for `--all`.
+    sources: Option<Response<Page<Source>>>,
     identity: Option<Response<Identity>>,
     messages: Option<Response<Page<Message>>>,
     forecast: Option<Response<Forecast>>,
@@ -62,11 +64,12 @@ impl Status {
         let overview = Overview {
             stacks: part(&client, Request::stacks().query("all", true)).await?,
             license_use: part(&client, Request::license_use()).await?,
+            sources: if self.all { fullest_meters(&client).await? } else { None },
             identity: part(&client, Request::whoami()).await?,
             messages: part(&client, worst_messages.query("plain", is_for_people)).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
             forecast: if has_leader(&cluster) { part(&client, Request::forecast()).await? } else { None },
-            attention: part(&client, Request::attention()).await?,
+            attention: part(&client, Request::attention().query("all_licenses", self.all)).await?,
             cluster,
         };
 
@@ -76,6 +79,7 @@ impl Status {
             "healthy": problems.is_empty(), "troubles": problems, "cluster": overview.cluster.json,
             "stacks": overview.stacks.as_ref().map(|stacks| stacks.part(ITEMS)),
             "license_use": overview.license_use.as_ref().map(|rows| rows.part(ITEMS)),
+            "sources": overview.sources.as_ref().map(|sources| sources.part(ITEMS)),
             "notices": overview.identity.as_ref().map(|identity| &identity.notices),
             "forecast": overview.forecast.as_ref().map(|forecast| forecast.part(pointer!(Forecast.items))),
             "messages": overview.messages.as_ref().map(|messages| messages.part(ITEMS)),
@@ -84,6 +88,16 @@ impl Status {
         context.out.either(&status, || overview.text(problems.is_empty(), &attention, self.all))?;
         check_health(&overview.cluster)
     }
+}
+
+/// Requests the sources, each with only its fullest meter. Returns `None` if the node cannot select that meter.
+async fn fullest_meters(client: &Client) -> Result<Option<Response<Page<Source>>>, Failure> {
+    let request = Request::sources().query("fullest_meter", true).query("all", true);
+    let sources = part::<Page<Source>>(client, request).await?;
+
+    // Nodes before version 0.9 ignore the parameter, and return all meters with values of any age.
+    let is_selected = |source: &Source| source.licenses.is_empty() && source.meters.len() <= 1;
+    Ok(sources.filter(|sources| sources.items.iter().all(is_selected)))
 }
 
 /// Fails with the cluster's worst problem, if it has any.
@@ -117,23 +131,43 @@ pub async fn cluster(client: &Client) -> Result<Response<Cluster>, Failure> {
 
 /// Returns a client and the cluster's state, preferring a node that knows a leader to one that is partitioned.
 async fn best_informed(client: &Client) -> Result<(Client, Response<Cluster>), Failure> {
-    let first = get_cluster(client).await?;
+    let mut first = get_cluster(client).await?;
     // Try the other nodes, unless the response is about an earlier time (`--at`).
     if !has_leader(&first) && client.answered_as_of().is_none() {
         let given = client.nodes();
+        let mut has_moved = false;
         for node in [given.clone(), client.discovered_nodes()].concat() {
             // A discovered address may belong to another cluster by now.
             let is_given = given.contains(&node);
             let node_client = client.only(&node)?;
-            if let Ok(other) = get_cluster(&node_client.failing_fast()).await
+            if let Ok(other) = search_addresses(&node_client.failing_fast()).await
                 && has_leader(&other)
                 && (is_given || other.cluster_id == first.cluster_id)
             {
                 return Ok((node_client, other));
             }
+            has_moved |= node_client.address_count() > 1;
+        }
+
+        // A name may now lead to another node, and all parts of the status should come from the same one.
+        if has_moved {
+            first = get_cluster(client).await.unwrap_or(first);
         }
     }
     Ok((client.clone(), first))
+}
+
+/// Asks the addresses of a client's only host name in turn, until one knows a leader. Returns the last response.
+async fn search_addresses(client: &Client) -> Result<Response<Cluster>, ClientError> {
+    let mut cluster = get_cluster(client).await?;
+    for _ in 1..client.address_count() {
+        if has_leader(&cluster) {
+            break;
+        }
+        client.use_next_address();
+        cluster = get_cluster(client).await?;
+    }
+    Ok(cluster)
 }
 
 async fn get_cluster(client: &Client) -> Result<Response<Cluster>, ClientError> {
@@ -160,18 +194,21 @@ impl Overview {
 
     fn text(&self, is_healthy: bool, attention: &[AttentionItem], lists_all: bool) -> String {
         let mut lines = summary(&self.cluster, is_healthy);
+        let now = self.cluster.time;
+        let rows = self.license_use.as_ref().map_or(&[][..], |rows| &rows.items);
         for Stack { id, active, used_bytes, quota_bytes, .. } in self.stacks.iter().flat_map(|stacks| &stacks.items) {
             let percent = used_bytes / (quota_bytes / 100).max(1);
             let share = if *quota_bytes > 0 { format!(" ({percent} %)") } else { String::new() };
             let group = if *active { "" } else { ", in a group that is not active" };
-            lines.push(("Stack", format!("{id}: {} today{share}{group}", used_of(*used_bytes, *quota_bytes))));
+            let row = rows.iter().find(|row| row.kind == "quota_bytes" && row.name == *id);
+            let expiry = if lists_all { expiry(row.and_then(|row| row.next_expiry), now) } else { String::new() };
+            lines.push(("Stack", format!("{id}: {} today{share}{group}{expiry}", used_of(*used_bytes, *quota_bytes))));
         }
-        if let Some(rows) = &self.license_use {
-            lines.extend(use_lines(&rows.items, lists_all));
-        }
+        lines.extend(use_lines(rows, now, lists_all));
+        let sources = self.sources.iter().flat_map(|sources| &sources.items);
+        lines.extend(sources.map(|source| ("Source", source_line(source, now))));
 
         // The forecast's notes go last, because they lie further ahead than anything that needs attention.
-        let now = self.cluster.time;
         let forecast = self.forecast.as_ref().map_or(&[][..], |forecast| &forecast.items[..]);
         let notes = health::upcoming(forecast, attention, now)
             .map(|ahead| health::item(Severity::Info, Topic::Other, "forecast", ahead.text.trim_end_matches('.')));
@@ -182,20 +219,58 @@ impl Overview {
 }
 
 /// Returns the lines about everything that is licensed except volumes, which the stacks' lines show. The further limits
-/// of seat types, such as workers, are listed only with `lists_all`.
-fn use_lines(rows: &[LicensedUse], lists_all: bool) -> Vec<(&'static str, String)> {
+/// of seat types, such as workers, and the expiries are listed only with `lists_all`.
+fn use_lines(rows: &[LicensedUse], now: Timestamp, lists_all: bool) -> Vec<(&'static str, String)> {
     let is_main = |row: &LicensedUse| matches!(&*row.kind, "level" | "accounts" | "seats");
     let mut rows = rows.iter().filter(|row| is_main(row) || (lists_all && row.kind != "quota_bytes"));
 
-    let line = |row: &LicensedUse| match row.vendor.as_deref().and_then(product) {
-        Some(product) => ("In use", format!("{product}: {}", row.text)),
-        None => ("In use", row.text.clone()),
+    let line = |row: &LicensedUse| {
+        let expiry = if lists_all { expiry(row.next_expiry, now) } else { String::new() };
+        match row.vendor.as_deref().and_then(product) {
+            Some(product) => ("In use", format!("{product}: {}{expiry}", row.text)),
+            None => ("In use", format!("{}{expiry}", row.text)),
+        }
     };
     let mut lines: Vec<_> = rows.by_ref().take(if lists_all { usize::MAX } else { MAX_USE_LINES }).map(line).collect();
     if let rest @ 1.. = rows.count() {
         lines.push(("", format!("and {rest} more: see quartermaster status --all")));
     }
     lines
+}
+
+/// Describes a source by its only meter, as in `cache: 250 shards of 400 shards`.
+fn source_line(source: &Source, now: Timestamp) -> String {
+    let mut notes = Vec::new();
+    let mut figures = "unknown use".to_owned();
+    if let Some(meter) = source.meters.first() {
+        figures = match (meter.used, meter.limit) {
+            (Some(used), Some(limit)) => usage_text(used, limit, &meter.unit),
+            (Some(used), None) => amount_text(used, &meter.unit),
+            (None, Some(limit)) => format!("{figures} of {}", limit_text(limit, &meter.unit)),
+            (None, None) => figures,
+        };
+        if meter.name != meter.unit {
+            notes.push(meter.name.as_str());
+        }
+        if source.verdict.as_ref().is_some_and(|verdict| verdict.estimated.contains(&meter.name)) {
+            notes.push("estimate");
+        }
+    }
+    if source.state != SourceState::Ok {
+        notes.push(source.state.as_str());
+    }
+
+    let notes = if notes.is_empty() { String::new() } else { format!(" ({})", notes.join(", ")) };
+    format!("{}: {figures}{notes}{}", source.name, expiry(source.next_expiry, now))
+}
+
+/// Returns the end of a line about something that may expire.
+fn expiry(time: Option<Timestamp>, now: Timestamp) -> String {
+    match time {
+        Some(time) if time > now => format!(", next expiry {}", times::minutes(time)),
+        Some(time) => format!(", a license expired {}", times::minutes(time)),
+        None => String::new(),
+    }
 }
 
 pub(super) fn format_lines(lines: Vec<(&'static str, String)>) -> String {

@@ -234,12 +234,14 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         LICENSED_IN_USE,
-        "Use of something that is licensed; absent if nobody reports it.",
+        "Use of something that is licensed; absent if nobody reports it. The kind `accounts` counts the \
+         accounts of this cluster.",
         &["vendor", "kind", "name"],
     ),
     scraped(
         LICENSED_LIMIT,
-        "Amount that the valid licenses allow; absent if it is unlimited.",
+        "Amount that the valid licenses allow; absent if it is unlimited. The kind `accounts` limits the \
+         accounts of this cluster.",
         &["vendor", "kind", "name"],
     ),
     scraped(LIMIT_EXCESS, "Usage in excess of a licensed limit; absent while within the limit.", &["kind", "name"]),

@@ -174,6 +174,12 @@ pub fn of_level(number: u64, level: &str) -> String {
     level.strip_suffix('s').map_or_else(|| format!("{number} {level}"), |noun| counted(number, noun))
 }
 
+/// Formats a licensed number of accounts, which could otherwise be mistaken for the users of the vendor's product.
+#[must_use]
+pub fn of_accounts(number: u64) -> String {
+    format!("{} of this cluster", counted(number, "account"))
+}
+
 /// Formats a quota or a licensed size in the largest unit from which [`bytes`] parses it back exactly.
 #[must_use]
 pub fn exact(amount: u64) -> String {

@@ -44,6 +44,18 @@ SILENT_SLAVES: dict[Version, tuple[str | None, ...]] = {
 }
 """The slaves and agents of each fixture that had been silent for days when it was recorded. `None` summarizes the rest."""
 
+UNTRUSTED_LICENSES = {
+    (0, 4): ["b8e02107e01ab05c64f89370676af6b84402ad2055ec1236bf42e2d6665de617"],
+    (0, 5): ["4c75536fd8b915db379a8fdd16c0c35fb81c09580e6d59df16e2e3d49000acaa"],
+    (0, 6): ["d9e55523238589fc2073e755ff8f31a1b0800cfae20ddbf199b6166a75b46590"],
+    (0, 7): ["48dfdf9650f70a853378222e0af4fe5a5551b7624465c3c11ad49d317fec2890"],
+    (0, 8): [
+        "88c8c65b4219a946b6046cc85c606f86640dc292ea792f0a63b738b6f011bae9",
+        "cf3d554f315b3e509f844bd17452d718a4882483a22d66b3fe7341d1e59985a5",
+    ],
+}
+"""The licenses that each release lists as `untrusted`."""
+
 MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ may be missing, because reports have stopped\.")
 
 PROSE_HEADINGS = ("Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags")
@@ -87,6 +99,10 @@ def corrected(recorded: Question, release: Version) -> Question:
         correct_idle_days(recorded, release)
     if release in exceptions.SILENCE_AS_LOSS:
         silence.correct(recorded)
+    if release in exceptions.ACCOUNT_WORDING:
+        reword_accounts(recorded)
+    if release in exceptions.UNTRUSTED_LICENSES:
+        add_untrusted_licenses(recorded, release)
     if release in exceptions.OLD_AGENTS:
         add_old_agents(recorded)
     if release in exceptions.UNKNOWN_REVISION:
@@ -232,6 +248,24 @@ def correct_demand(recorded: Question) -> None:
     old = "152.1 MB, including the unused quota of fixed-size pools"
     if recorded["path"].startswith("/api/v1/renewals?"):
         recorded["answer"] = json.loads(json.dumps(recorded["answer"]).replace(old, "64.1 MB"))
+
+
+def reword_accounts(recorded: Question) -> None:
+    """Says whose accounts a license limits."""
+    text = json.dumps(recorded["answer"]).replace('"20 of 50 accounts"', '"20 of 50 accounts of this cluster"')
+    old = "16 accounts need a seat, but the licenses allow only 1"
+    new = "this would exceed the licensed accounts of this cluster: 16 in use, 1 allowed"
+    recorded["answer"] = json.loads(text.replace(old, new))
+
+
+def add_untrusted_licenses(recorded: Question, release: Version) -> None:
+    """Adds the items about licenses with a distrusted key, which are the first of the warnings that can wait."""
+    if recorded["path"] != "/api/v1/attention" or recorded["status"] != 200:
+        return
+
+    items = recorded["answer"]["items"]
+    place = 0 if release in exceptions.ATTENTION_ORDER else [item["kind"] for item in items].index("host_name_mismatch")
+    items[place:place] = [{"kind": "license_untrusted", "name": name} for name in UNTRUSTED_LICENSES[release]]
 
 
 def add_old_agents(recorded: Question) -> None:

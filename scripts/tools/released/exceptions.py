@@ -34,6 +34,8 @@ PEAK_DEMAND = Releases((0, 5), (0, 5))
 ATTENTION_ITEMS = Releases((0, 4), (0, 6))
 EARLY_DAYS = Releases((0, 4), (0, 6))
 SILENCE_AS_LOSS = Releases((0, 7), (0, 7))
+ACCOUNT_WORDING = Releases((0, 7), (0, 8))
+UNTRUSTED_LICENSES = Releases((0, 4), (0, 8))
 UNNAMED_SILENCE = Releases((0, 4), (0, 7))
 
 # Parts of responses that are not compared.

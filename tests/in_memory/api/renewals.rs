@@ -163,7 +163,7 @@ async fn a_limit_that_is_exceeded_has_a_message() {
         "shards: 16 in use, but licenses allow 10",
         "feature crdt: 3 in use, but licenses allow 0",
         "seats of cad: 2 in use, but licenses allow 1",
-        "accounts: 1 in use, but licenses allow 0",
+        "accounts of this cluster: 1 in use, but licenses allow 0",
         "today's volume of sourcetypes that are not licensed: 7 bytes in use, but licenses allow 0 bytes",
     ];
     assert_eq!(messages(&estate).await, expected);

@@ -94,7 +94,8 @@ async fn a_vendors_file_is_refused_with_the_next_step() {
     {
         let (status, text) = estate.cluster.ask_as("admin", "POST", "/api/v1/licenses", &file).await;
         assert!(
-            status == 400 && ["license_of_vendor", product, "as a source"].iter().all(|part| text.contains(part)),
+            status == 400
+                && ["license_of_vendor", product, "issue --from", "as a source"].iter().all(|part| text.contains(part)),
             "{text}"
         );
     }

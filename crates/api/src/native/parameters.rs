@@ -29,6 +29,8 @@ pub(super) const AFTER: Parameter = parameter("after", Text, "Pagination cursor.
 pub(super) const AFTER_NUMBER: Parameter =
     parameter("after", Integer, "Pagination cursor. Pass the previous page's `next`.");
 pub(super) const ALL: Parameter = parameter("all", Boolean, "Stream all items.");
+pub(super) const ALL_LICENSES: Parameter =
+    parameter("all_licenses", Boolean, "List every item about a license or its limits, instead of three of each kind.");
 pub(super) const ANONYMOUS: Parameter = parameter("anonymous", Boolean, "Count refusals without naming any users.");
 pub(super) const AT: Parameter = parameter(
     "at",
@@ -73,6 +75,11 @@ pub(super) const FROM_TIME: Parameter = parameter(
     "from",
     Text,
     "The earliest date or time, such as 2026-11-30T23:59. The time zone defaults to the cluster's.",
+);
+pub(super) const FULLEST_METER: Parameter = parameter(
+    "fullest_meter",
+    Boolean,
+    "Return no licenses, and only each source's fullest meter. Its `used` is null unless it has been read recently.",
 );
 pub(super) const HOST_NAME: Parameter = parameter("host", Text, "The name of the host that the slave runs on.");
 pub(super) const INSTEAD_OF: Parameter =
@@ -124,6 +131,11 @@ pub(super) const SEQ: Parameter = parameter("seq", Integer, "The sequence number
 pub(super) const SERIES: Parameter =
     parameter("series", OneOf(&["true", "false"]), "Revoke all revisions of the license.");
 pub(super) const SESSION_STATE: Parameter = enum_filter("state", || SeatState::WORDS.to_vec());
+pub(super) const SHOWS_REPLACED: Parameter = parameter(
+    "shows_replaced",
+    OneOf(&["true", "false"]),
+    "The client shows the field `replaced`, so omit the warning that a license of the same owner is removed.",
+);
 pub(super) const SHORT_EXCERPT: Parameter = parameter(
     "short_excerpt",
     Boolean,

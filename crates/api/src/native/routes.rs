@@ -194,7 +194,7 @@ pub static ROUTES: &[Route] = &[
         .query(&[LIMIT, AFTER, ALL, filter("stack"), LICENSE_STATE, SEARCH]),
     async_route("POST", "/api/v1/licenses", INSTALL_LICENSES, |call| Box::pin(license::install(call)))
         .operation("installLicense", "Install a license, or only validate it with dry_run=true")
-        .query(&[REPLAY, INSTEAD_OF])
+        .query(&[REPLAY, INSTEAD_OF, SHOWS_REPLACED])
         .request(Shape::License)
         .response(one::<schema::License>())
         .statuses(CREATED),
@@ -206,7 +206,7 @@ pub static ROUTES: &[Route] = &[
         .query(&[REPLAY]),
     async_route("POST", "/api/v1/licenses/{id}/replace", INSTALL_LICENSES, |call| Box::pin(license::replace(call)))
         .operation("replaceLicense", "Install a license instead of this one; separate several ids with commas")
-        .query(&[REPLAY])
+        .query(&[REPLAY, SHOWS_REPLACED])
         .request(Shape::License)
         .response(one::<schema::License>())
         .statuses(CREATED),
@@ -219,6 +219,12 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/licenses/{id}/text", READ_LICENSE_TEXT, license::text)
         .operation("getLicenseText", "Download a license's original document")
         .response(Shape::Text),
+    async_route("POST", "/api/v1/license-warnings", INSTALL_LICENSES, |call| Box::pin(license::warnings::get(call)))
+        .operation("getLicenseWarnings", "Show the warnings about installing several licenses, without installing them")
+        .read_only()
+        .query(&[SHOWS_REPLACED])
+        .request(one::<schema::LicenseWarningsQuery>())
+        .response(one::<schema::LicenseWarnings>()),
     sync_route("GET", "/api/v1/license-use", VIEW, license::list_use)
         .operation("listLicenseUse", "List the use and the limit of everything that is licensed")
         .response(page::<schema::LicensedUse>())
@@ -324,7 +330,7 @@ pub static ROUTES: &[Route] = &[
     sync_route("GET", "/api/v1/sources", VIEW, source::list)
         .operation("listSources", "List the other license servers that agents monitor")
         .response(page::<schema::Source>())
-        .query(&[LIMIT, AFTER, ALL, SEARCH]),
+        .query(&[LIMIT, AFTER, ALL, SEARCH, FULLEST_METER]),
     sync_route("GET", "/api/v1/sources/{name}", VIEW, source::get)
         .operation("getSource", "Show a source with its licenses and meters")
         .response(one::<schema::Source>()),
@@ -404,7 +410,8 @@ pub static ROUTES: &[Route] = &[
             "getAttention",
             "List the items that need attention, most urgent first, each with a suggested action",
         )
-        .response(one::<schema::Attention>()),
+        .response(one::<schema::Attention>())
+        .query(&[ALL_LICENSES]),
     sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "Forecast quota overruns, violations, seat shortages and license expiry")
         .response(one::<schema::Forecast>()),

@@ -62,8 +62,9 @@ impl ReportedUsage {
         let levels = usage::levels(state);
         let used = levels.iter().filter(|(name, value)| **value > 0 && in_force::feature_of(name).is_some());
         let features = used.map(|(name, value)| Level { name: (*name).into(), value: *value }).collect();
-        let [ram, flash] = ["ram_shards", "flash_shards"].map(|name| levels.get(name).copied().unwrap_or(0));
-        ReportedUsage { total: usage::shards(&levels), ram, flash, features }
+        let [total, ram, flash] =
+            ["shards", "ram_shards", "flash_shards"].map(|name| levels.get(name).copied().unwrap_or(0));
+        ReportedUsage { total, ram, flash, features }
     }
 
     /// Returns the usage that a new license must cover: the shards, and the first feature in use that it lacks. One is

@@ -3,6 +3,7 @@
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   quartermaster license issue --seats sim=4
+  quartermaster license issue --from splunk.lic redis.json
   quartermaster license keygen --out issuer.pem
   quartermaster license sign --key issuer.pem --claims acme.toml --out acme.lic
   quartermaster license inspect acme.lic --key issuer.pem.pub

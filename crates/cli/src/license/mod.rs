@@ -2,9 +2,13 @@
 //!
 //! The field `issue` is the id of a license's series, and the *issue number* counts its revisions.
 
+mod add;
+mod batch;
 pub(super) mod group;
 pub(super) mod help;
+mod import;
 mod issue;
+mod issuer;
 pub(super) mod key;
 pub(super) mod message;
 pub(super) mod mix;
@@ -13,7 +17,6 @@ pub(super) mod stack;
 pub(super) mod summary;
 pub(super) mod vendor;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
@@ -31,12 +34,12 @@ use quartermaster_presentation::convert::term;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::vendors;
 use serde_json::{Value, json};
-use summary::{say_other_terms, summary, table};
+use summary::{say_other_terms, table};
 
 use super::dry_run::replay::Replay;
 use super::new_credential::keep_if_shown;
 use super::print::{self, Field, Kind};
-use super::{Context, Exit, Failure, Response, files, labels, now, status, warnings};
+use super::{Context, Failure, Response, files, labels, now, status, warnings};
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(super) enum KeyKind {
@@ -47,7 +50,7 @@ pub(super) enum KeyKind {
 #[derive(Debug, Subcommand)]
 #[command(after_help = EXAMPLES)]
 pub(super) enum LicenseCommand {
-    /// Sign and install your own license for a quota or seats, in one step
+    /// Sign and install your own license for a quota or seats, or copies of your vendors' licenses
     Issue(issue::Issue),
     /// Create an issuer's key pair (offline)
     Keygen {
@@ -152,7 +155,7 @@ macro_rules! volume {
     }};
 }
 
-const COLUMNS: [Field; 8] = [
+const COLUMNS: [Field; 11] = [
     ("ID", pointer!(License.id), Kind::Short),
     ("LABEL", pointer!(License.label), Kind::Plain),
     ("FORMAT", pointer!(License.format), Kind::Plain),
@@ -161,6 +164,9 @@ const COLUMNS: [Field; 8] = [
     ("QUOTA", volume!(quota_bytes), Kind::ExactBytes),
     ("STARTS", pointer!(License.starts), Kind::Plain),
     ("EXPIRES", pointer!(License.expires), Kind::Plain),
+    ("AMOUNT", "/amount", Kind::Plain),
+    ("UNIT", "/unit", Kind::Plain),
+    ("GRANTS", "/grants", Kind::Plain),
 ];
 
 const FIELDS: [Field; 19] = [
@@ -213,7 +219,7 @@ impl LicenseCommand {
             LicenseCommand::Add { files, replay, instead_of } if replay.is_requested() => {
                 replay_with(context, &files, replay, instead_of).await
             }
-            LicenseCommand::Add { files, instead_of, .. } => add(context, files, instead_of).await,
+            LicenseCommand::Add { files, instead_of, .. } => add::run(context, files, instead_of).await,
             LicenseCommand::Grant { grant } => {
                 let request = Request::grant_license(&types::GrantRequest { grant });
                 context.out.one(&context.client.connect()?.send(request).await?.json()?, &FIELDS)
@@ -228,8 +234,11 @@ impl LicenseCommand {
                         .out
                         .if_empty("no licenses found")
                         .either(&page.json, || table(page.items.iter().filter(|license| !license.unused)))
-                } else {
+                } else if context.out.is_json() {
                     context.out.list(&page.json, &COLUMNS)
+                } else {
+                    let rows: Vec<Value> = page.items.iter().map(summary::csv_row).collect();
+                    context.out.list(&json!({"items": rows}), &COLUMNS)
                 }
             }
             LicenseCommand::Show { id } => show(context, id).await,
@@ -458,71 +467,6 @@ fn terms(license: &License) -> Vec<types::Term> {
     license.terms.iter().map(term).collect()
 }
 
-async fn add(context: &Context, files: Vec<PathBuf>, instead_of: Vec<String>) -> Result<(), Failure> {
-    if files.len() > 1 && !instead_of.is_empty() {
-        return Err(Failure::usage("--instead-of accepts only one license file"));
-    }
-    let dry_run = context.client.is_dry_run();
-    let client = context.client.connect()?;
-    let replaced = replaced_ids(&client, instead_of).await?;
-
-    let bar = print::bar(files.len() as u64, "installing");
-    let mut added = Vec::new();
-    let mut failed: Vec<(PathBuf, Failure)> = Vec::new();
-    for file in files {
-        match add_one(&client, &file, &replaced, dry_run).await {
-            Ok(license) => added.push(license),
-            // The other files may still be valid. Any other kind of failure would affect them too.
-            Err(failure) if matches!(failure.exit, Exit::Refused | Exit::Usage) => failed.push((file, failure)),
-            Err(failure) => return Err(failure),
-        }
-        bar.inc(1);
-    }
-    bar.finish_and_clear();
-
-    let rows: Vec<Value> = added.iter().map(|license| license.json.clone()).collect();
-    let output = match rows.as_slice() {
-        [row] if failed.is_empty() => row.clone(),
-        _ => json!({ "items": rows }),
-    };
-    if !added.is_empty() {
-        let licenses = added.iter().map(|license| &**license);
-        context.out.either(&output, || {
-            if context.out.is_csv() { context.out.table(&rows, &COLUMNS) } else { table(licenses) }
-        })?;
-    }
-    for license in &added {
-        let verb = if dry_run { "would add" } else { "added" };
-        context.out.say(&format!("{verb} {}", summary(license)));
-        for id in &replaced {
-            context.out.say(&format!("{} license {id}", if dry_run { "would remove" } else { "removed" }));
-        }
-    }
-
-    if added.iter().flat_map(|license| &license.terms).any(|term| matches!(term, types::Term::Seats { .. })) {
-        // The licenses are already installed, so do not fail if this user may not list the others.
-        let mut installed = client.licenses().await.unwrap_or_default();
-        installed.retain(|license| !replaced.contains(&license.id));
-        let warnings: BTreeSet<String> = added.iter().flat_map(|new| mix::warnings(new, &installed)).collect();
-        warnings.iter().for_each(|warning| print::say(warning));
-    }
-    report_failures(context, &failed, !added.is_empty())
-}
-
-/// Returns the result of `license add`. If the only file failed, that is its failure. Otherwise, each failure is
-/// printed with its file name, and the last one determines the exit code.
-fn report_failures(context: &Context, failed: &[(PathBuf, Failure)], has_added_any: bool) -> Result<(), Failure> {
-    let Some((_, last)) = failed.last() else { return Ok(()) };
-    if failed.len() == 1 && !has_added_any {
-        return Err(last.clone());
-    }
-
-    for (file, failure) in failed {
-        context.out.say(&format!("{}: {}", file.display(), failure.to_string().trim_end()));
-    }
-    Err(Failure { exit: last.exit, ..Failure::refused("some licenses could not be added") })
-}
-
 /// Resolves the values of `--instead-of`, and checks that the cluster can replace licenses.
 async fn replaced_ids(client: &Client, names: Vec<String>) -> Result<Vec<String>, Failure> {
     // An older node would only respond that the route does not exist.
@@ -560,19 +504,4 @@ async fn replay_with(
         install_request(document, &replaced_ids(&client, instead_of).await?)
     };
     replay.send(context, client, request, |_| Ok(())).await
-}
-
-async fn add_one(
-    client: &Client,
-    file: &std::path::Path,
-    replaced: &[String],
-    dry_run: bool,
-) -> Result<Response<types::License>, Failure> {
-    let document = files::read(file, MAX_DOCUMENT_BYTES)?;
-    let mut request = install_request(document, replaced);
-    // Version 0.1 supports a dry run only through this parameter.
-    if dry_run {
-        request = request.query("dry_run", true);
-    }
-    Ok(Response::to(request, client).await?)
 }

@@ -32,8 +32,10 @@ pub(super) const fn request(format: Format) -> &'static str {
 /// Returns the claims inside a request body, or the file itself if it is not one.
 pub(super) fn claims(ClaimsFile(mut fields): ClaimsFile, format: Format) -> Result<ClaimsFile, Failure> {
     if ["license", "licenseKey", "licensekey"].iter().any(|name| fields.get(*name).is_some_and(Value::is_string)) {
-        return Err(Failure::usage("this request body has a license text, but no claims that can be signed")
-            .hint("write the terms to a claims file; quartermaster license sign --help lists the claims"));
+        return Err(Failure::usage("this request body has a license text, but no claims that can be signed").hint(
+            "write the terms to a claims file (see quartermaster license sign --help), or pass the vendor's GET \
+             response to quartermaster license issue --from FILE",
+        ));
     }
 
     if fields.len() == 1

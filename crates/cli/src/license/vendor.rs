@@ -51,7 +51,7 @@ pub(crate) fn claims(text: &str, format: Format) -> Result<ClaimsFile, Failure> 
 
     let description = format!("this is a vendor-issued license for {}", product(license.format));
     if license.fields.is_empty() {
-        let hint = "run `quartermaster source check` to see the terms, then write them to a claims file";
+        let hint = LicenseError::Vendor(license.format).hint();
         return Err(
             Failure::usage(format!("{description}, and only the vendor's server can read its terms")).hint(hint)
         );

@@ -170,7 +170,11 @@ impl ReportArgs {
     fn report(self) -> Result<Report, Failure> {
         let mut levels = BTreeMap::new();
         for (name, count) in self.level {
-            if !LICENSED_LEVELS.contains(&&*name) && feature_of(&name).is_none() {
+            if name == "accounts" {
+                warnings::warn(
+                    "no license limits the level `accounts`; an Immuta license limits the accounts of this cluster",
+                );
+            } else if !LICENSED_LEVELS.contains(&&*name) && feature_of(&name).is_none() {
                 warnings::warn(&format!("no license limits `{name}`; expected one of {}", LICENSED_LEVELS.join(", ")));
             }
             if levels.insert(name.clone(), count).is_some() {

@@ -11,9 +11,9 @@ use serde_json::Value;
 
 use crate::types::{
     Agent, Attention, Cents, Cluster, Forecast, Group, Headroom, HeadroomQuery, IdTokenRequest, Identity,
-    JournalRecord, Key, KnownRight, License, LicensedUse, Message, OidcStatus, Page, Pool, Renewals, Rights, Role,
-    Seat, SeatType, Settings, SignedPosition, Slave, SlaveIdentity, Source, SourceFeature, SourceHolder, Stack,
-    Statement, Token, UsageHours, User, UserGroup, WatchedLicense,
+    JournalRecord, Key, KnownRight, License, LicenseWarnings, LicenseWarningsQuery, LicensedUse, Message, OidcStatus,
+    Page, Pool, Renewals, Rights, Role, Seat, SeatType, Settings, SignedPosition, Slave, SlaveIdentity, Source,
+    SourceFeature, SourceHolder, Stack, Statement, Token, UsageHours, User, UserGroup, WatchedLicense,
 };
 use crate::{Client, ClientError, Period, Request, StatementScope};
 
@@ -188,6 +188,12 @@ reads! {
     /// Returns the use and the limit of everything that is licensed, on a single page. Requires version 0.8.
     fn license_use() -> Page<LicensedUse> {
         Request::get(["license-use"])
+    }
+
+    /// Returns the warnings about installing several licenses, without installing them. Nodes older than 0.9 respond
+    /// with status 404.
+    fn license_warnings(query: &LicenseWarningsQuery) -> LicenseWarnings {
+        Request::post(["license-warnings"]).json(query).read_only()
     }
 
     /// Returns all license groups, on a single page.

@@ -105,6 +105,9 @@ impl<'a> Draft<'a> {
         if self.creates_token() {
             call.body = token::body(self.visit, &self.values, &call.body);
         }
+        if matches!(self.action.operation, "installLicense" | "replaceLicense") {
+            call.url = call.url.with("shows_replaced", true);
+        }
 
         let condition = match self.action.subject {
             _ if !self.action.is_conditional() || !self.visit.rules.has_etags() => None,
@@ -259,7 +262,7 @@ impl<'a> Draft<'a> {
         Ok(match self.action.then {
             NextStep::Screen | NextStep::Page(_) => {
                 let record = header(&response, "quartermaster-record").unwrap_or_default();
-                let warning = api::warnings(&response).join(" ");
+                let warning = [preview::replacements(&response), api::warnings(&response)].concat().join(" ");
                 // The next page builds its success notice from the URL. The seal shows that this session has made that
                 // URL.
                 let seal = self.visit.seal(&[self.action.id, record, &warning]);

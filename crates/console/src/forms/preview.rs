@@ -35,7 +35,11 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
 
     // One JSON object may contain a license, a list of changes and a replay. Each part that is present gets a section.
     let license = match body(&response) {
-        Ok(license) => Some(Section::new("The license").block(licenses::facts(visit, &license))),
+        Ok(license) => Some(
+            Section::new("The license")
+                .block(licenses::facts(visit, &license))
+                .blocks(replacements(&response).into_iter().map(Block::text)),
+        ),
         Err(_) => None,
     };
     let changes = match body::<DryRunChanges>(&response) {
@@ -50,6 +54,12 @@ pub(super) async fn sections(visit: &Visit, action: &Action, call: &Call) -> Res
     };
     let access = access_warnings(action, visit, &response).await;
     Ok([consequences(&response), license, changes, replay, access].into_iter().flatten().collect())
+}
+
+/// Returns a sentence for each license that an installation replaces.
+pub(super) fn replacements(response: &Response) -> Vec<String> {
+    let replaced = body::<api::License>(response).map(|license| license.replaced).unwrap_or_default();
+    replaced.iter().map(|old| format!("The new license replaces {}.", old.text)).collect()
 }
 
 fn consequences(response: &Response) -> Option<Section> {

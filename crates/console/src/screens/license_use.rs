@@ -25,7 +25,7 @@ pub(super) async fn by_vendor(visit: &Visit) -> Result<Option<Section>> {
             [id] => visit.page("license").with("name", id),
             _ => visit.page("licenses"),
         };
-        Some((product(row.vendor.as_deref()?)?, tile(row).link(page)))
+        Some((product(row.vendor.as_deref()?)?, tile(visit, row).link(page)))
     });
     Ok(Some(Section::new("Licenses in use").block(Block::tiles(tiles))))
 }
@@ -54,14 +54,17 @@ fn fullness(row: &LicensedUse) -> Option<u128> {
     Some(u128::from(row.used?) * 1_000_000 / u128::from(row.limit.unwrap_or(u64::MAX).max(1)))
 }
 
-/// Shows a use in a narrow tile, where the name of its stack or seat type goes below the figures.
-fn tile(row: &LicensedUse) -> Cell {
+/// Shows a use in a narrow tile, where the name of its stack or seat type and its expiry go below the figures.
+fn tile(visit: &Visit, row: &LicensedUse) -> Cell {
     let name = &row.name;
-    let endings = [format!(" today in stack {name}"), format!(" of {name}")];
-    match endings.iter().find_map(|ending| Some((row.text.strip_suffix(ending)?, ending))) {
-        Some((figures, ending)) => cell(row, figures).note(ending.trim()),
-        None => cell(row, &row.text),
+    let endings = [format!(" today in stack {name}"), format!(" of {name}"), " of this cluster".to_owned()];
+    let figures = endings.iter().find_map(|ending| row.text.strip_suffix(ending)).unwrap_or(&row.text);
+
+    let mut note = row.text[figures.len()..].to_owned();
+    if let Some(time) = row.next_expiry {
+        note = format!("{note}, next expiry {}", visit.clock.minute(time));
     }
+    cell(row, figures).note(note.trim_start_matches([',', ' ']))
 }
 
 fn cell(row: &LicensedUse, text: &str) -> Cell {

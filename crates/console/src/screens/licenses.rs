@@ -170,7 +170,7 @@ fn term_title(term: &Term) -> Option<String> {
         Term::Volume { stack, .. } => format!("Volume for {stack}"),
         Term::Seats { seats, .. } => format!("Seats of {seats}"),
         Term::Limits { limits_of, .. } => format!("Limits of {limits_of}"),
-        Term::Accounts { .. } => "Accounts".to_owned(),
+        Term::Accounts { .. } => "Accounts of this cluster".to_owned(),
         Term::Issue { .. } => "Revision".to_owned(),
         _ => "Conditions".to_owned(),
     })
@@ -212,7 +212,7 @@ fn entitlements(visit: &Visit, license: &License) -> Cell {
     let describe = |term: &Term| match term {
         Term::Volume { quota_bytes, stack, .. } => Some(format!("{} a day in {stack}", quantity::exact(*quota_bytes))),
         Term::Seats { count, seats, .. } => Some(format!("{} × {seats} seat", grouped(*count))),
-        Term::Accounts { accounts, .. } => Some(format!("{} accounts", grouped(*accounts))),
+        Term::Accounts { accounts, .. } => Some(quantity::of_accounts(*accounts)),
         Term::Level { level, limit: Some(limit) } => Some(quantity::of_level(*limit, level)),
         Term::Level { level, limit: None } if !has_limit => Some(format!("unlimited {level}")),
         Term::Features { features } if !features.is_empty() => Some(joined(features)),

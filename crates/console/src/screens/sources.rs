@@ -2,8 +2,11 @@
 //!
 //! Servers such as FlexNet have many features, whose licenses are shown by contract.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use quartermaster_core::domain::source::MAX_SOURCES;
+use quartermaster_core::projection::select::fullness;
 use quartermaster_types::api::{
     self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, WatchedLicense,
     amount_text, limit_text,
@@ -48,6 +51,35 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         Some(features) => page.section(sources.await).section(features).section(licenses.await),
         None => page.section(licenses.await).section(sources.await),
     })
+}
+
+/// Lists the `count` fullest sources, each with its fullest meter. Returns `None` if there is no source.
+pub(super) async fn fullest(visit: &Visit, count: usize) -> Result<Option<Section>> {
+    let url = Url::api("sources").with("fullest_meter", "true").with("limit", MAX_SOURCES);
+    let mut sources = visit.api.get::<api::Page<Source>>(url).await?.items;
+    if sources.is_empty() {
+        return Ok(None);
+    }
+    sources.sort_by_key(|source| {
+        Reverse(source.meters.first().and_then(|meter| Some(fullness(meter.used?, meter.limit?))))
+    });
+
+    let rows = sources.iter().take(count).map(|source| {
+        let used = source.meters.first().map_or_else(
+            || Cell::text("unknown"),
+            |meter| {
+                let is_estimate =
+                    source.verdict.as_ref().is_some_and(|verdict| verdict.estimated.contains(&meter.name));
+                let note = if is_estimate { format!("{} (estimate)", meter.name) } else { meter.name.clone() };
+                usage(meter.used, meter.limit, &meter.unit).note(note)
+            },
+        );
+        // Some servers do not report an expiry, so a missing one must not read as "never".
+        let expiry = source.next_expiry.map_or_else(|| Cell::text(""), |time| visit.clock.end(Some(time)));
+        vec![visit.named("source", &source.name), used, expiry, state(source)]
+    });
+    let table = Table::new(&["Source", "In use", "Next expiry", "State"], rows);
+    Ok(Some(Section::new("Fullest sources").block(Block::Table(table))))
 }
 
 fn license_row(visit: &Visit, watched: &WatchedLicense) -> Vec<Cell> {

@@ -7,7 +7,7 @@ use quartermaster_types::api::{
     self as api, Cluster, Forecast, ForecastKind, Key, License, Message, Pool, SeatDay, SeatType, Severity, Slave,
 };
 
-use super::{attention, license_use, licenses, pools, seats, usage};
+use super::{attention, license_use, licenses, pools, seats, sources, usage};
 use crate::api::Result;
 use crate::list::List;
 use crate::url::Url;
@@ -47,12 +47,16 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     // A table only shows the cells that have a heading, so this keeps the first four columns of the Seats screen.
     let held = Table::new(&seats::TYPE_HEADS[..4], seats.iter().map(|seats| seats::type_row(visit, seats)));
 
+    let sources = sources::fullest(visit, SHORT_LIST_ROWS).await?;
+    let first_steps = if slave_count == 0 && sources.is_none() { first_steps(visit, &seats).await? } else { None };
+
     Ok(Page::new("", "Today")
         .lead(&format!("License day {}", cluster.day))
         .section(Section::new("").block(Block::tiles(tiles)))
         .section(needs_attention(visit))
         .section(license_use::by_vendor(visit).await?)
-        .section(first_steps(visit, slave_count, &seats).await?)
+        .section(sources)
+        .section(first_steps)
         .section(
             Section::new("Fullest pools")
                 .half()
@@ -74,11 +78,8 @@ fn needs_attention(visit: &Visit) -> Option<Section> {
     Some(section.blocks(attention::link_to_omitted(visit, &digest).map(|link| Block::Links(vec![link]))))
 }
 
-/// Returns a checklist for a new cluster, until a slave has reported or a seat has been taken.
-async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Result<Option<Section>> {
-    if slave_count > 0 {
-        return Ok(None);
-    }
+/// Returns a checklist for a cluster without slaves and sources, until a seat has been taken.
+async fn first_steps(visit: &Visit, seats: &[SeatType]) -> Result<Option<Section>> {
     for seat_type in seats {
         let url = Url::api("seats").join(&seat_type.product).join("history").with("from", visit.clock.days_ago(YEAR));
         if visit.api.get::<api::Page<SeatDay>>(url).await?.items.iter().any(|day| day.peak_used > 0) {
@@ -93,9 +94,14 @@ async fn first_steps(visit: &Visit, slave_count: u64, seats: &[SeatType]) -> Res
     let unfinished_step = |text, command| Step { text, command, is_done: false };
     let step = |text, command, is_done| Step { text, command, is_done };
     let mut steps = vec![
-        step("Issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
         step(
-            "Or, if you have a license file, trust the public key of its issuer.",
+            "Record the licenses that you own, from a vendor's file or API response.",
+            "quartermaster license issue --from FILE",
+            has_license,
+        ),
+        step("Or issue your own license with any quota.", "quartermaster license issue --quota 100GB", has_license),
+        step(
+            "Or, if a license file was signed for Quartermaster, trust the public key of its issuer.",
             "quartermaster key trust issuer.pem.pub",
             has_key,
         ),

@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -238,5 +238,13 @@ predicates! {
         counts_jobs_in_seat_history,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_13 {}
+    RULES_13 {
+        /// A report's levels are ignored if a later one of its epoch had levels, and lapsed levels do not return.
+        ignores_outdated_levels,
+        /// A final `*` in a license's sourcetype matches any ending.
+        has_sourcetype_prefixes,
+        /// A license with a distrusted key can be replaced by the same content with a trusted one, and a license that has
+        /// not begun can replace those that are not valid now.
+        replaces_inactive_licenses,
+    }
 }

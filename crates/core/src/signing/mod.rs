@@ -105,13 +105,12 @@ impl LicenseError {
             LicenseError::BadClaims { .. } => "ask the issuer to correct the claim and sign the license again",
             LicenseError::OtherSite { .. } => "send the issuer the output of `quartermaster cluster site`",
             LicenseError::Vendor(Format::Redis) => {
-                "keep the license on its server and monitor that server as a source (docs/guides/sources.md), or \
-                 restate its terms in a license that you sign: quartermaster license sign --format redis"
+                "save the server's response to GET /v1/license and run `quartermaster license issue --from FILE` to \
+                 copy its terms, or monitor the server as a source (docs/guides/sources.md)"
             }
             LicenseError::Vendor(_) => {
-                "keep the license on its server and monitor that server as a source (docs/guides/sources.md), or \
-                 sign its terms with your own key: quartermaster license sign --format splunk|elastic --key KEY \
-                 --claims FILE"
+                "run `quartermaster license issue --from FILE` to copy its terms, or monitor the vendor's server as a \
+                 source (docs/guides/sources.md)"
             }
         }
     }

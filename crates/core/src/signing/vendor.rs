@@ -4,13 +4,14 @@
 //! Our own licenses imitate the vendors' formats, so the two are told apart by their signatures. An operator can also
 //! convert a vendor's license to claims, the input of `license sign`, and sign the same terms with their own key.
 
+use quartermaster_types::license_name;
 use roxmltree::{Document, Node, ParsingOptions};
 use serde_json::{Map, Value};
 
 use super::claims::{ClaimsFile, bad};
 use super::elastic::is_vendor_signature;
 use super::splunk::{LISTS, MAX_NODES, MAX_QUOTES, PERPETUAL, text_value};
-use super::{LicenseError, MAX_DOCUMENT_BYTES, json, redis};
+use super::{LicenseError, MAX_DOCUMENT_BYTES, format_name, json, redis};
 use crate::domain::license::Format;
 use crate::domain::time::Moment;
 
@@ -25,19 +26,15 @@ const ELASTIC_CLAIMS: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VendorLicense {
     pub format: Format,
-    /// The license's fields, without the signature. Empty for Redis Enterprise, whose licenses are opaque.
+    /// The license's fields. [`VendorLicense::recognize`] leaves out the signature, and finds none in an opaque key of
+    /// Redis Enterprise.
     pub fields: Map<String, Value>,
 }
 
 /// Returns a vendor's name for its product.
 #[must_use]
-pub const fn product(format: Format) -> &'static str {
-    match format {
-        Format::Splunk => "Splunk",
-        Format::Elastic => "Elasticsearch",
-        Format::Redis => "Redis Enterprise",
-        Format::Native | Format::Immuta | Format::Nuix | Format::Builtin => "another product",
-    }
+pub fn product(format: Format) -> &'static str {
+    license_name::product(format_name(format)).unwrap_or("another product")
 }
 
 impl VendorLicense {
@@ -56,6 +53,13 @@ impl VendorLicense {
             _ => return None,
         };
         Some(VendorLicense { format, fields })
+    }
+
+    /// Returns the license in a Splunk license file, whoever has signed it.
+    #[must_use]
+    pub fn from_splunk_file(document: &Document<'_>) -> Option<VendorLicense> {
+        let payload = document.root_element().children().find(|child| child.has_tag_name("payload"))?;
+        Some(VendorLicense { format: Format::Splunk, fields: splunk_fields(payload) })
     }
 
     /// Returns the license's terms as claims, and the names of the fields that have no corresponding claim. A trial
@@ -138,7 +142,10 @@ fn splunk(text: &str) -> Option<Map<String, Value>> {
     if signature.has_attribute("key") || signature.text()?.trim().len() <= OWN_SIGNATURE_CHARS {
         return None;
     }
+    Some(splunk_fields(payload))
+}
 
+fn splunk_fields(payload: Node<'_, '_>) -> Map<String, Value> {
     let field = |element: Node<'_, '_>| {
         let name = element.tag_name().name();
         let is_list = LISTS.iter().any(|(list, _)| *list == name) || element.first_element_child().is_some();
@@ -153,7 +160,7 @@ fn splunk(text: &str) -> Option<Map<String, Value>> {
         };
         (name.to_owned(), value)
     };
-    Some(payload.children().filter(Node::is_element).map(field).collect())
+    payload.children().filter(Node::is_element).map(field).collect()
 }
 
 /// Returns the fields of an Elasticsearch license, if the vendor has signed it.

@@ -17,6 +17,7 @@ mod idempotency;
 mod issues;
 mod job_arrays;
 mod late_usage;
+mod levels;
 mod notices;
 mod oidc;
 mod password_seats;

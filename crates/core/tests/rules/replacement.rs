@@ -3,12 +3,13 @@
 use quartermaster_core::codec::sha256::sha256;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::engine::record::Outcome;
-use quartermaster_core::domain::license::{BuiltinGrant, Format, License, in_force};
+use quartermaster_core::domain::license::issuer_key::{Algorithm, TrustedKey, key_id};
+use quartermaster_core::domain::license::{BuiltinGrant, Format, License, LicenseStatus, in_force};
 use quartermaster_core::domain::refusal::Refusal;
-use quartermaster_core::domain::state::{RULES_8, RULES_9};
+use quartermaster_core::domain::state::{RULES_8, RULES_9, RULES_12, RULES_13};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_testkit::invariants;
-use quartermaster_testkit::world::{DAY_MS, START, World, license, seats, signed};
+use quartermaster_testkit::world::{DAY_MS, START, World, issuer, license, seats, signed};
 
 use crate::seat_outages::{checkout, is_done, with_seats};
 
@@ -107,4 +108,46 @@ fn a_refused_replacement_removes_nothing() {
 
     let mut older = with_seats(RULES_8, 4);
     assert!(matches!(refusal(&mut older, instead_of(&["seats"], new())), Refusal::RuleBroken { .. }));
+}
+
+#[test]
+fn a_future_license_replaces_only_licenses_that_are_not_valid() {
+    let later = |name: &str| License { starts: Moment(START + DAY_MS), ..seats(name, "review", 6, 0) };
+    for rules in [RULES_12, RULES_13] {
+        let mut world = with_seats(rules, 4);
+        install(&mut world, later("renewal"));
+        let with_valid = instead_of(&["renewal", "seats"], later("corrected"));
+        assert!(matches!(refusal(&mut world, with_valid), Refusal::NotYetValid { .. }));
+
+        let outcome = world.run(world.admin(), instead_of(&["renewal"], later("corrected")));
+        assert_eq!(is_done(&outcome), rules == RULES_13, "{outcome:?}");
+        invariants::check(&world.ledger.state);
+    }
+}
+
+#[test]
+fn the_same_content_with_a_trusted_key_replaces_a_distrusted_license() {
+    let key = TrustedKey { id: key_id(Algorithm::Ed25519, &[8; 32]), public: vec![8; 32], ..issuer() };
+    for rules in [RULES_12, RULES_13] {
+        for old in [license("a", 100), seats("a", "cad", 2, 0), signed(Format::Elastic, "a", "gold", START)] {
+            let again = License { key: Some(key.id.clone()), ..old.clone() };
+            let plain = Command::InstallLicense { license: Box::new(again.clone()), replaced: None };
+            for command in [plain, instead_of(&["a"], again)] {
+                let mut world = with_seats(rules, 4);
+                install(&mut world, old.clone());
+                accept(&mut world, Command::TrustKey(key.clone()));
+                assert!(matches!(refusal(&mut world, command.clone()), Refusal::LicenseExists { .. }));
+
+                accept(&mut world, Command::DistrustKey { key: issuer().id });
+                let pools = world.ledger.state.pools.by_name.clone();
+                world.run(world.admin(), command);
+
+                let state = &world.ledger.state;
+                let expected = if rules == RULES_13 { LicenseStatus::Valid } else { LicenseStatus::Untrusted };
+                assert_eq!(state.licensing.licenses[&old.id].status(state, state.now), expected);
+                assert_eq!(state.pools.by_name, pools);
+                invariants::check(state);
+            }
+        }
+    }
 }

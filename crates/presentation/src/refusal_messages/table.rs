@@ -337,7 +337,7 @@ pub fn describe(refusal: &Refusal) -> Description {
         )
         .command("login"),
         Refusal::NoAccountSeat { taken, seats } => conflict(
-            format!("{taken} accounts need a seat, but the licenses allow only {seats}"),
+            format!("this would exceed the licensed accounts of this cluster: {taken} in use, {seats} allowed"),
             "install a license with more seats, or disable an account first",
         )
         .command("user list"),

@@ -61,9 +61,9 @@ impl View {
             after_outage: false,
         };
 
-        // No real request has this id, so the ledger cannot mistake the dry run for a retry. The id also tells the
-        // command's record from those of any deadlines that are due.
-        let id = IntentId { node: 0, run: 0, number: u64::MAX };
+        // Neither a real request nor a dry run that led to this view has this id, so the ledger cannot mistake it for a
+        // retry. The id also tells the command's record from those of any deadlines that are due.
+        let id = IntentId { node: 0, run: 0, number: u64::MAX - ledger.state.heads.seq };
         let intent = Intent { id, actor: actor.clone(), key: None, command, origin: None };
         let mut record = None;
         ledger.apply(&stamp, [intent], |_state, applied, _reports| {

@@ -179,6 +179,7 @@ fn slaves(state: &State) {
         assert_eq!(state.placements.orphans.contains(&slave.id), slave.pool.is_none());
         assert_eq!(state.usage.slaves_with_gauges.contains(&slave.id), !slave.levels.is_empty());
     }
+    assert!(state.usage.level_reporters.keys().all(|id| state.usage.slaves_with_gauges.contains(id)));
     let counted: BTreeMap<u64, u64> =
         state.placements.histories.by_number().iter().map(|(number, history)| (*number, history.slaves)).collect();
     assert_eq!(placed, counted, "each history knows how many slaves have it");

@@ -62,6 +62,9 @@ pub struct License {
     /// Tables omit such a license. Absent if it is false.
     #[serde(default, skip_serializing_if = "super::request::is_default")]
     pub unused: bool,
+    /// In the response to an installation, the licenses that it removes. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replaced: Vec<ReplacedLicense>,
 }
 
 impl License {
@@ -71,6 +74,28 @@ impl License {
         let License { id, format, label, kind, issue, .. } = self;
         LicenseName { id, format, label, kind, issue }.to_string()
     }
+}
+
+/// A license that gives way to a new one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct ReplacedLicense {
+    /// The license id. It equals that of the new license if the same content was installed with a distrusted key.
+    pub id: String,
+    /// A description, such as "Elasticsearch platinum (4b035104)".
+    pub text: String,
+}
+
+/// The effect of installing several licenses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+pub struct LicenseWarnings {
+    /// The ids of the licenses that would be added. Those that are refused or replaced by a later one are left out.
+    pub added: Vec<String>,
+    /// The warnings that remain once all of them are added.
+    pub warnings: Vec<String>,
 }
 
 /// The use and the limit of something that is licensed.
@@ -93,6 +118,9 @@ pub struct LicensedUse {
     pub text: String,
     /// The ids of the installed licenses that have a term for it, valid ones first.
     pub licenses: Vec<String>,
+    /// The time of the next license expiry that lowers the limit; absent if there is none, and before version 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_expiry: Option<Timestamp>,
 }
 
 /// An entitlement or condition of a license.

@@ -92,6 +92,24 @@ async fn a_license_is_replaced_in_one_form() {
 }
 
 #[tokio::test]
+async fn the_preview_and_the_result_name_the_replaced_license() {
+    let desk = Desk::new().await;
+    desk.install(json!({"label": "Extra", "quota": "1GB"})).await;
+    let [old, new] = [24, 40].map(|shards| {
+        let claims = format!("owner = 'Acme'\nshards_limit = {shards}\nexpiration_date = 2030-12-31");
+        sign(Format::Redis, &issuer(), ClaimsFile::parse(&claims).unwrap(), Moment(BEGIN)).unwrap()
+    });
+    desk.act("install-license", &[("text", &old)]).await;
+
+    let preview = desk.send(&desk.get("/ui/do/install-license").await, &[("text", &new)]).await;
+    let redirect = desk.send(&preview, &[]).await;
+    for page in [preview, desk.get(redirect.headers["location"].to_str().unwrap()).await] {
+        page.is(200, "The new license replaces Redis Enterprise for Acme (");
+        assert!(!page.text.contains("removes license"));
+    }
+}
+
+#[tokio::test]
 async fn a_small_quota_needs_a_unit() {
     let desk = Desk::new().await;
     let form = desk.get("/ui/do/edit-pool?name=web").await;

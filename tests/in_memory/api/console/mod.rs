@@ -51,7 +51,9 @@ struct Answer {
 
 fn head(method: &str, target: &str, headers: Pairs) -> Head {
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let headers = headers.iter().map(|(name, value)| (name.parse().expect("a name"), value.parse().expect("a value")));
+    let headers = headers
+        .iter()
+        .map(|(name, value)| (name.parse().expect("a name"), value.as_bytes().try_into().expect("a value")));
     let raw = Raw {
         method: method.parse().expect("a method"),
         path: path.into(),
@@ -115,13 +117,19 @@ impl Answer {
 }
 
 impl Desk {
-    async fn new() -> Desk {
+    /// Signs in to a cluster that has not been used yet.
+    async fn empty() -> Desk {
         let cluster = Cluster::new();
         cluster.upgrade();
         cluster.begin();
         let mut desk =
             Desk { console: Console::new(cluster.context.clone(), Manual::default()), cluster, cookie: String::new() };
         desk.sign_in("admin").await;
+        desk
+    }
+
+    async fn new() -> Desk {
+        let desk = Desk::empty().await;
         desk.act("trust-key", &[("public_key", &issuer().public().expect("is a key").to_pem()), ("label", "issuer")])
             .await;
         desk.install(json!({"label": "Acme", "quota": "100GB", "seats": [{"type": "review", "count": 1}]})).await;

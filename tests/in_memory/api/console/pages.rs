@@ -201,6 +201,25 @@ async fn an_export_has_all_rows_and_all_columns() {
 }
 
 #[tokio::test]
+async fn today_shows_the_five_fullest_sources_instead_of_the_first_steps() {
+    let desk = Desk::empty().await;
+    let html = desk.get("/ui/").await.text;
+    assert!(html.contains("license issue --from") && !html.contains("Fullest sources"), "{html}");
+
+    for used in 1..=6 {
+        let meter = json!({"name": "<i>nodes", "unit": "nodes", "daily": false, "limit": 10, "used": used});
+        let reading = json!({"kind": "elastic", "licenses": [], "meters": [meter]}).to_string();
+        let path = format!("/api/v1/sources/es-{used}/readings");
+        assert_eq!(desk.cluster.ask_as("admin", "POST", &path, &reading).await.0, 204);
+    }
+
+    let html = desk.get("/ui/").await.text;
+    let (_, table) = html.split_once("Fullest sources").expect("a section");
+    assert_eq!(Vec::from_iter(between(table, ">es-", "<")), ["6", "5", "4", "3", "2"]);
+    assert!(table.contains("6 of 10") && !html.contains("First steps") && !html.contains("<i>"), "{html}");
+}
+
+#[tokio::test]
 async fn a_source_page_shows_the_verdict_as_text() {
     let desk = Desk::new().await;
     desk.cluster.upgrade();

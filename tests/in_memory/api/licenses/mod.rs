@@ -3,6 +3,8 @@
 mod expiry;
 mod life_cycle;
 mod names;
+mod overview;
+mod timeline;
 mod warnings;
 
 use hyper::HeaderMap;

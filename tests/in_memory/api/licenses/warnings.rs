@@ -23,25 +23,41 @@ async fn a_second_license_of_a_product_names_the_one_that_it_removes() {
 }
 
 #[tokio::test]
-async fn a_routine_renewal_of_a_product_has_no_warning() {
-    // The cluster starts on 2026-11-22, so these licenses have 80 and 100 days left.
-    let (due, not_due) = ("2027-02-10", "2027-03-02");
+async fn a_replaced_license_is_always_named_and_only_a_loss_or_another_owner_is_a_warning() {
+    let expires = "2028-02-10";
     for (format, licensee) in [(Redis, "owner"), (Elastic, "issued_to")] {
-        for (expires, second, is_renewal) in [
-            (due, claims(format, 24, LATER), true),
-            (due, claims(format, 30, LATER), true),
-            (due, claims(format, 4, LATER), false),
-            (due, claims(format, 30, due), false),
-            (due, with(claims(format, 24, LATER), licensee, "Acme Labs"), false),
-            (not_due, claims(format, 24, LATER), false),
+        for (second, expected) in [
+            (claims(format, 24, LATER), None),
+            (claims(format, 30, expires), None),
+            (claims(format, 4, LATER), Some("drop from 24 to 4")),
+            (claims(format, 24, "2027-01-01"), Some("earlier than the one that it replaces")),
+            (with(claims(format, 24, LATER), licensee, "Acme Labs"), Some("removes license")),
         ] {
             let site = Site::new().await;
-            site.install(format, claims(format, 24, expires)).await;
-            let found = site.install(format, second.clone()).await.warnings;
-            let names_removal = found.first().map(|text| text.contains("removes license"));
-            assert_eq!(names_removal, (!is_renewal).then_some(true), "{expires}, {second}: {found:?}");
+            let first = site.install(format, claims(format, 24, expires)).await;
+            let document = site.sign(format, &second);
+
+            let (plain, _) = site.send("admin", "POST /api/v1/dry-run/licenses", &document).await;
+            assert!(warnings(&plain)[0].contains("removes license"), "an older client only shows warnings");
+
+            for path in ["dry-run/licenses", "licenses"] {
+                let (response, body) =
+                    site.send("admin", &format!("POST /api/v1/{path}?shows_replaced=true"), &document).await;
+                assert_eq!(lines(&body["replaced"], &["id"]), [&*first.id]);
+                let found = warnings(&response);
+                assert_eq!(found.len(), expected.iter().len(), "{second}: {found:?}");
+                assert!(found.concat().contains(expected.unwrap_or_default()), "{second}: {found:?}");
+            }
         }
     }
+}
+
+#[tokio::test]
+async fn a_warning_can_name_an_owner_in_any_script() {
+    let site = Site::new().await;
+    site.install(Redis, with(claims(Redis, 24, LATER), "owner", "Müller 商事")).await;
+    let found = site.install(Redis, claims(Redis, 24, LATER)).await.warnings;
+    assert!(found.concat().contains("Müller 商事"), "{found:?}");
 }
 
 #[tokio::test]
@@ -137,7 +153,10 @@ async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
             "accounts null 50 40",
         ]
     );
-    assert_eq!(site.install(Immuta, renewal).await.warnings, ["from 2026-11-24 00:00, accounts drop from 50 to 40"]);
+    assert_eq!(
+        site.install(Immuta, renewal).await.warnings,
+        ["from 2026-11-24 00:00, accounts of this cluster drop from 50 to 40"]
+    );
     assert_eq!(site.install(Native, with(claims(Native, 100, LATER), "starts", "2026-11-24")).await.warnings, [""; 0]);
 }
 
@@ -145,8 +164,18 @@ async fn a_future_renewal_is_compared_with_what_it_renews_and_nothing_else() {
 async fn a_smaller_renewal_after_a_weekend_is_a_drop() {
     let site = Site::new().await;
     site.install(Native, json!({"quota": "30GB", "expires": "2026-11-27"})).await;
+    // The warnings about these pools during the gap would fill the headers.
+    for number in 0..4 {
+        site.estate.pool(&format!("{}-{number}", "long".repeat(15)), 6 << 30, &format!("slave-{number}")).await;
+    }
     let late = site.install(Native, json!({"quota": "5GB", "starts": "2026-11-30"})).await;
-    assert_eq!(late.warnings[0], "from 2026-11-30 00:00, the quota of stack enterprise drops from 30 GB to 5 GB");
+    assert_eq!(
+        Vec::from_iter(late.warnings.iter().filter(|text| text.contains("the quota of stack"))),
+        [
+            "from 2026-11-28 00:00 until 2026-11-30 00:00, the quota of stack enterprise drops from 30 GB to 0 bytes",
+            "from 2026-11-30 00:00, the quota of stack enterprise drops from 30 GB to 5 GB",
+        ]
+    );
 }
 
 #[tokio::test]
@@ -155,7 +184,7 @@ async fn the_second_part_of_a_renewal_and_a_later_addition_take_nothing_away() {
     let seats = json!([{"type": "review", "count": 5}]);
     site.install(Native, json!({"quota": "100GB", "seats": seats, "expires": TOMORROW})).await;
 
-    let volume = site.install(Native, json!({"quota": "100GB", "starts": "2026-11-24", "expires": "2027-01-31"})).await;
+    let volume = site.install(Native, json!({"quota": "100GB", "starts": "2026-11-24", "expires": LATER})).await;
     assert_eq!(volume.warnings, ["from 2026-11-24 00:00, seats of review drop from 5 to 0"]);
     assert_eq!(site.install(Native, json!({"seats": seats, "starts": "2026-11-24"})).await.warnings, [""; 0]);
 
@@ -164,7 +193,7 @@ async fn the_second_part_of_a_renewal_and_a_later_addition_take_nothing_away() {
     let (response, _) = site.send("admin", &format!("DELETE /api/v1/licenses/{}", later.id), "").await;
     assert_eq!(
         warnings(&response)[0],
-        "from 2027-06-01 00:00, the quota of stack enterprise drops from 10 GB to 0 bytes"
+        "from 2027-06-01 00:00, the quota of stack enterprise drops from 110 GB to 100 GB"
     );
 }
 

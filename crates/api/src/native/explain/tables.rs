@@ -11,8 +11,10 @@ use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_core::domain::name::{Name, hex};
 use quartermaster_core::domain::seat::{Session, queue};
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::usage::level;
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::pool;
+use quartermaster_types::quantity::of_accounts;
 use serde_json::{Value, json};
 
 use super::{Explanation, ExplanationExt as _, HolderFilter, Subject};
@@ -140,7 +142,7 @@ pub(super) fn license(license: &License, state: &State) -> Value {
     let volumes =
         license.meters().map(|meter| format!("{} a day for {}", super::volume(meter.quota_bytes), meter.stack));
     let seats = license.seat_grants().map(|grant| format!("{} of {}", grant.count, grant.seat_type));
-    let accounts = license.account_grant().map(|grant| format!("{} accounts", grant.seats + grant.soft_seats));
+    let accounts = license.account_grant().map(|grant| of_accounts(grant.seats + grant.soft_seats));
     let levels = license.levels().filter_map(|level| Some(format!("{} {}", level.limit?, level.level)));
     json!({
         "license": hex(&license.id), "label": license.label, "state": standing(license.status(state, state.now)),
@@ -248,7 +250,7 @@ fn volumes(explanation: &mut Explanation, relevant: SubjectFilter<'_>, state: &S
 
     if let Some(Subject::Gauge(gauge)) = relevant.0.first() {
         let slaves = state.usage.slaves_with_gauges.iter().filter_map(|id| state.slaves.get(id));
-        let levels = slaves.flat_map(|slave| slave.levels.iter().map(move |level| (slave, level)));
+        let levels = slaves.flat_map(|slave| level::of_slave(state, slave).iter().map(move |level| (slave, level)));
         // A gauge, stored as a `level`, is a current value that a slave reports. One that reports the use of a feature
         // is shown only if that feature is the subject. All others, such as shard counts, are always shown, because a
         // limit may apply to their sum.

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::term::LevelLimit;
-use super::{BuiltinGrant, Format, License, Term};
+use super::{BuiltinGrant, Format, License, Term, replacement};
 use crate::codec::sha256::sha256;
 use crate::domain::cluster::policy::{self, Choice, Policy};
 use crate::domain::event::Event;
@@ -166,6 +166,9 @@ pub(in crate::domain) fn check_time(state: &State, license: &License) -> Result<
 
 /// Installs a checked license in place of the one in force.
 pub(in crate::domain) fn install(state: &State, license: License) -> Result<Vec<Event>, Refusal> {
+    if replacement::is_signed_again(state, &license) {
+        return replacement::decide(state, &license, &[license.id]);
+    }
     if state.licensing.licenses.contains_key(&license.id) {
         return Err(Refusal::LicenseExists { license: license.id });
     }

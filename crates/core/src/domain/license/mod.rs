@@ -292,6 +292,10 @@ pub(super) fn install(state: &State, license: &License) -> Result<Vec<Event>, Re
         return in_force::install(state, license);
     }
 
+    if replacement::is_signed_again(state, &license) {
+        return replacement::decide(state, &license, &[license.id]);
+    }
+
     // A numbered revision immediately and permanently replaces earlier ones, so it must be valid now.
     if state.rules.has_extended_licenses() && license.is_numbered() {
         in_force::check_time(state, &license)?;

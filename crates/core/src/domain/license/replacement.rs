@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{License, LicenseId, in_force};
+use super::{License, LicenseId, LicenseStatus, in_force};
 use crate::domain::event::Event;
 use crate::domain::evolve;
 use crate::domain::name::{check_range, hex};
@@ -28,7 +28,15 @@ impl Draft {
     }
 }
 
-/// Installs `license` instead of the `replaced` ones. It must be valid now, because they stop counting immediately.
+/// Returns true if the same content is installed with a key that is no longer trusted. The two have the same id, so the
+/// new one can only be installed as a replacement.
+pub(super) fn is_signed_again(state: &State, license: &License) -> bool {
+    state.rules.replaces_inactive_licenses()
+        && state.licensing.licenses.get(&license.id).is_some_and(|installed| !installed.is_trusted(state))
+}
+
+/// Installs `license` instead of the `replaced` ones. They stop counting immediately, so if one of them is valid now,
+/// the new license must be too.
 pub(in crate::domain) fn decide(
     state: &State,
     license: &License,
@@ -37,20 +45,32 @@ pub(in crate::domain) fn decide(
     if !state.rules.replaces_licenses() {
         return Err(Refusal::RuleBroken { what: "replacing licenses requires rules version 9".into() });
     }
-    let replaced = find_all(state, replaced)?;
-    if state.licensing.licenses.contains_key(&license.id) {
-        return Err(Refusal::LicenseExists { license: license.id });
+    let mut replaced = find_all(state, replaced)?;
+    if let Some(installed) = state.licensing.licenses.get(&license.id) {
+        if !is_signed_again(state, license) {
+            return Err(Refusal::LicenseExists { license: license.id });
+        }
+        replaced.retain(|old| old.id != license.id);
+        replaced.push(installed);
     }
-    in_force::check_time(state, license)?;
+
+    let is_valid = |old: &&License| old.status(state, state.now) == LicenseStatus::Valid;
+    if !state.rules.replaces_inactive_licenses() || replaced.iter().any(is_valid) {
+        in_force::check_time(state, license)?;
+    }
 
     // The removals come first, because an installation assigns sessions to the licenses that exist at that point.
     let mut draft = Draft { state: state.clone(), events: Vec::new() };
     draft.apply(replaced.iter().map(|old| Event::LicenseRemoved { license: old.id }));
+    if is_signed_again(state, license) {
+        // A new signature does not count as a deletion, which can be final for an account license.
+        draft.state.accounts.licenses = state.accounts.licenses.clone();
+    }
     let installation = super::install(&draft.state, license)?;
     draft.apply(installation);
 
     // The other effects of a removal depend on what the new license provides.
-    for old in replaced {
+    for old in replaced.into_iter().filter(|old| old.id != license.id) {
         super::check_not_last(&draft.state, old)?;
         let deletions = super::pool_deletions(&draft.state, old);
         draft.apply(deletions);

@@ -207,7 +207,7 @@ pub struct Slave {
     pub epochs: Epochs,
     /// Hashes of the slave's closed epochs.
     pub closed_epochs: Vec<u64>,
-    /// The last reported gauges.
+    /// The last reported levels, even if they have lapsed. Read them with `usage::level::of_slave`.
     pub levels: Vec<Level>,
 }
 
@@ -259,6 +259,7 @@ pub(super) fn forgotten(state: &mut State, id: &SlaveId) {
     }
     state.placements.orphans.remove(id);
     state.usage.slaves_with_gauges.remove(id);
+    state.usage.level_reporters.remove(id);
     state.placements.histories.release(slave.placement);
     super::accounting::forgotten::slave_removed(state, &slave);
 }

@@ -49,6 +49,7 @@ use crate::domain::source::verdict::Verdict;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::late::DayQuotas;
+use crate::domain::usage::level::LevelReporter;
 use crate::domain::usage::report_ids::ReportIds;
 use crate::domain::{accounting, fair_use, gate, job, seat};
 
@@ -157,6 +158,8 @@ enum Chunk {
     Notices(Vec<Arc<accounting::notice::StoredNotice>>),
     /// The orders, limits and turns of seat types (since rules version 11).
     Sharing(Vec<sharing::Entry>),
+    /// What is known about the reports of slaves with levels (since rules version 13).
+    LevelReporters(Vec<(SlaveId, LevelReporter)>),
 }
 
 /// Seat data without the large collections.
@@ -216,6 +219,7 @@ fn chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
         .chain(late_usage)
         .chain(notices)
         .chain(chunked(state.seats.sharing.entries(), |part| Chunk::Sharing(part.collect())))
+        .chain(chunked(state.usage.level_reporters.clone().into_iter(), |part| Chunk::LevelReporters(part.collect())))
         .chain(std::iter::once(Chunk::End))
 }
 
@@ -368,7 +372,12 @@ fn limit_chunks(state: &State) -> impl Iterator<Item = Chunk> + '_ {
 /// Returns true if an encoded chunk holds slaves or report ids. Only the chunk's variant tag is read.
 #[must_use]
 pub fn is_about_slaves(chunk: &[u8]) -> bool {
-    let kinds = [Chunk::Slaves(Vec::new()), Chunk::PoolUsers(Vec::new()), Chunk::ReportIds(Vec::new())];
+    let kinds = [
+        Chunk::Slaves(Vec::new()),
+        Chunk::PoolUsers(Vec::new()),
+        Chunk::ReportIds(Vec::new()),
+        Chunk::LevelReporters(Vec::new()),
+    ];
     kinds.iter().any(|kind| codec::encode(CHUNK_FORMAT, kind).get(1) == chunk.get(1))
 }
 
@@ -491,6 +500,7 @@ fn load(state: &mut State, chunk: Chunk) {
                 state.placements.pool_users.insert((pool, id.into()));
             }
         }
+        Chunk::LevelReporters(reporters) => state.usage.level_reporters.extend(reporters),
         Chunk::ReportIds(ids) => ids.into_iter().for_each(|(at, id)| state.report_ids.insert(id, at)),
         Chunk::Tokens(tokens) => tokens.into_iter().for_each(|token| state.accounts.tokens.insert(token)),
         Chunk::TokenUse(uses) => uses.into_iter().for_each(|(id, at)| state.accounts.tokens.set_last_used(id, at)),

@@ -7,15 +7,14 @@ use std::sync::Arc;
 
 use super::day::PoolUsage;
 use super::report::{CountedReport, ReportRef};
-use super::{id_hash, late, placement, sequence};
-use crate::codec::dictionary::CodedText;
+use super::{id_hash, late, level, placement, sequence};
 use crate::domain::accounting::forgotten;
 use crate::domain::license::stack::DayCounter;
 use crate::domain::name::{Name, SlaveId, is_name};
 use crate::domain::pool::PoolUid;
 use crate::domain::rules::Rules;
 use crate::domain::slave::spelling::is_uuid;
-use crate::domain::slave::{Epochs, Level, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
+use crate::domain::slave::{Epochs, PoolBytes, REPORT_ID_MEMORY_MS, Range, ReportStatus, Slave};
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 
@@ -70,7 +69,14 @@ pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: 
         remember_id(state, report);
     }
 
+    let mut has_levels = !report.levels.is_empty();
+    let mut before = None;
     let change = if let Some(slave) = state.slaves.reporter_mut(counted) {
+        has_levels |= !slave.levels.is_empty();
+        if has_levels {
+            before = Some(Arc::clone(slave));
+        }
+
         let slave = Arc::make_mut(slave);
         let change = SlaveChange { placement: Some(slave.placement), ..SlaveChange::default() };
         slave.add_report(counted, now, day, is_today, change)
@@ -86,8 +92,8 @@ pub(super) fn update_slave(state: &mut State, counted: &CountedReport<'_>, day: 
     if change.is_first_today && state.rules.labels_slaves_by_host() {
         label_by_host(state, report);
     }
-    if !report.levels.is_empty() {
-        state.usage.slaves_with_gauges.insert(report.slave.into());
+    if has_levels {
+        level::reported(state, before.as_deref(), counted);
     }
     update_pool(state, report.slave, counted.pool, day, &change);
 }
@@ -126,14 +132,10 @@ impl Slave {
         is_today: bool,
         mut change: SlaveChange,
     ) -> SlaveChange {
-        let ReportRef { sequence, epoch, pool: requested, levels, .. } = &counted.report;
+        let ReportRef { sequence, epoch, pool: requested, .. } = &counted.report;
         self.last_report = now;
         if let Some(sequence) = *sequence {
             sequence::mark_counted(&mut self.epochs, epoch, sequence, now);
-        }
-        if !levels.is_empty() {
-            let level = |(name, value): &(CodedText<'_>, u64)| Level { name: name.text().into(), value: *value };
-            self.levels = levels.iter().map(level).collect();
         }
         if is_today {
             self.add_usage(counted, day, &mut change);
@@ -232,7 +234,11 @@ fn touch(state: &mut State, counted: &CountedReport<'_>) {
     if let Some(slave) = state.slaves.reporter_mut(counted)
         && slave.last_report != now
     {
+        let before = (!slave.levels.is_empty()).then(|| Arc::clone(slave));
         Arc::make_mut(slave).last_report = now;
+        if before.is_some() {
+            level::reported(state, before.as_deref(), counted);
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::late::{self, DayQuotas};
+use super::level::LevelReporter;
 use super::report::CountedReport;
 use crate::domain::accounting::volume;
 use crate::domain::event::{DayClosed, DayTotals, DayUse, Event};
@@ -33,6 +34,9 @@ pub struct Usage {
     /// included.
     #[serde(skip)]
     pub late_quotas: Map<Day, Arc<DayQuotas>>,
+    /// The slaves with levels that have reported under rules version 13 or later.
+    #[serde(skip)]
+    pub level_reporters: Map<SlaveId, LevelReporter>,
 }
 
 /// Returns the earliest day that is retained or still accepts late reports.

@@ -21,6 +21,7 @@ pub mod batch;
 pub mod day;
 pub mod late;
 pub(super) mod legacy;
+pub mod level;
 pub mod placement;
 pub mod report;
 pub mod report_ids;
@@ -198,7 +199,7 @@ impl<'s, 'a> BatchCounter<'s, 'a> {
                 if let Some(pool) = self.pool_for(&counted.report, day, bytes) {
                     counted.pool = Some(pool.uid);
                     counted.stack = pool.stack.clone();
-                    counted.disallowed = disallowed(pool.sourcetypes, &counted.report.rows);
+                    counted.disallowed = disallowed(self.state.rules, pool.sourcetypes, &counted.report.rows);
                 }
                 counted.bytes = bytes;
                 shape::squash(&mut counted.report.rows, self.state.settings.squash_threshold);
@@ -442,25 +443,27 @@ pub(super) fn id_hash(slave: &str, id: &str) -> u64 {
 }
 
 /// Returns the sum of each level (a gauge, such as a number of shards) across all slaves that have reported recently.
+///
+/// The `shards` of a slave that reports no such total are the sum of its RAM and flash shards.
 #[must_use]
 pub fn levels(state: &State) -> BTreeMap<&str, u64> {
     let mut sums = BTreeMap::new();
+    let mut add = |name, value| {
+        let sum: &mut u64 = sums.entry(name).or_default();
+        *sum = sum.saturating_add(value);
+    };
+
     for slave in live(state, &state.usage.slaves_with_gauges) {
-        for level in &slave.levels {
-            let sum: &mut u64 = sums.entry(level.name.as_str()).or_default();
-            *sum = sum.saturating_add(level.value);
+        let levels = level::of_slave(state, slave);
+        let has_total = levels.iter().any(|level| level.name.as_str() == "shards");
+        for level in levels {
+            add(level.name.as_str(), level.value);
+            if !has_total && matches!(level.name.as_str(), "ram_shards" | "flash_shards") {
+                add("shards", level.value);
+            }
         }
     }
     sums
-}
-
-/// Returns the total number of shards in these [`levels`]. If no slave reports `shards`, this is the sum of the RAM and
-/// flash shards.
-#[must_use]
-pub fn shards(levels: &BTreeMap<&str, u64>) -> u64 {
-    let level = |name| levels.get(name).copied();
-    level("shards")
-        .unwrap_or_else(|| level("ram_shards").unwrap_or(0).saturating_add(level("flash_shards").unwrap_or(0)))
 }
 
 fn live<'a>(state: &'a State, slaves: &'a Set<SlaveId>) -> impl Iterator<Item = &'a Arc<Slave>> {

@@ -1,10 +1,12 @@
 //! Validation and totals for a single report, which do not depend on the state.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::report::{ReportRef, RowRef, RowRefs};
 use crate::codec::dictionary::CodedText;
 use crate::domain::name::{MAX_NAME_CHARS, Name, Set, is_name};
+use crate::domain::rules::Rules;
 use crate::domain::slave::{
     MAX_LEVELS_PER_REPORT, MAX_ROW_BYTES, MAX_ROW_NAME_BYTES, MAX_ROWS_PER_REPORT, ReportRefusal,
 };
@@ -47,9 +49,15 @@ pub(in crate::domain) fn sum(rows: &[RowRef<'_>]) -> Option<u64> {
 }
 
 /// Returns the number of bytes whose sourcetype is not allowed. If `allowed` is `None`, all sourcetypes are allowed.
-pub(in crate::domain) fn disallowed(allowed: Option<&Set<Name>>, rows: &[RowRef<'_>]) -> u64 {
+pub(in crate::domain) fn disallowed(rules: u32, allowed: Option<&Set<Name>>, rows: &[RowRef<'_>]) -> u64 {
     let Some(allowed) = allowed else { return 0 };
-    rows.iter().filter(|row| !allowed.contains(row.sourcetype.text())).map(|row| row.bytes).sum()
+
+    let prefixes = LazyCell::new(|| Vec::from_iter(allowed.iter().filter_map(|name| name.strip_suffix('*'))));
+    let is_allowed = |sourcetype: &str| {
+        allowed.contains(sourcetype)
+            || (rules.has_sourcetype_prefixes() && prefixes.iter().any(|prefix| sourcetype.starts_with(prefix)))
+    };
+    rows.iter().filter(|row| !is_allowed(row.sourcetype.text())).map(|row| row.bytes).sum()
 }
 
 /// If there are more distinct rows than `threshold`, removes the host and source from each row and merges the rows

@@ -23,6 +23,7 @@ use crate::domain::slave::transient::host_of;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment};
 use crate::domain::usage::is_silent;
+use crate::domain::usage::level::sends_only_levels;
 use crate::domain::usage::placement::expected_pool;
 
 /// The shortest silence that is listed. An agent that runs from a daily timer is healthy, even on a day of 25 hours.
@@ -173,14 +174,15 @@ fn notice_shortfalls(stored: &StoredNotice, period: Period) -> Vec<Shortfall<'_>
     unsettled_days(stored, period).chunk_by(|day, next| day.0 + 1 == next.0).map(shortfall).collect()
 }
 
-/// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first.
+/// Returns the slaves that have been silent for at least [`MIN_SILENCE_MS`] and since when, the newest first. Those that
+/// send only levels are left out, because they lack no volume.
 fn long_silences(state: &State) -> Vec<(Moment, &str)> {
     let hosts = silent_hosts(state);
     let stopped = stopped_hosts(state);
     let mut hosts_without_slaves = hosts.clone();
     hosts_without_slaves.retain(|host, _| stopped.contains(host));
     let mut silences = Vec::new();
-    for slave in state.slaves.values() {
+    for slave in state.slaves.values().filter(|slave| !sends_only_levels(state, slave)) {
         let team_host = host_of(&slave.id);
         hosts_without_slaves.remove(team_host.unwrap_or(&slave.id));
 

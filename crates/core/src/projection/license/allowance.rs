@@ -69,7 +69,7 @@ impl fmt::Display for Allowance<'_> {
             Allowance::Users(seat_type) => write!(f, "concurrent users of {seat_type}"),
             Allowance::Holds(seat_type) => write!(f, "legal holds of {seat_type}"),
             Allowance::Audited(seat_type) => write!(f, "today's audited data of {seat_type}"),
-            Allowance::Accounts => f.write_str("accounts"),
+            Allowance::Accounts => f.write_str("accounts of this cluster"),
             Allowance::Level(level) => f.write_str(level),
             Allowance::Feature(feature) => write!(f, "feature {feature}"),
             Allowance::OtherSourcetypes => f.write_str("today's volume of sourcetypes that are not licensed"),

@@ -4,22 +4,13 @@
 //! column for each field. [`between`] names the columns, and compares the tables of both states cell by cell.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
-use std::sync::Arc;
 
-use super::allowance::Allowance;
-use super::licensed_use::{main_allowances, valid_licenses};
+use super::licensed_use::valid_licenses;
 use crate::domain::account::license as accounts;
-use crate::domain::license::validity::end_of;
-use crate::domain::license::{License, LicenseId, LicenseStatus, outlook};
+use crate::domain::license::{License, LicenseId, LicenseStatus};
 use crate::domain::name::Name;
 use crate::domain::pool::{self, Members};
 use crate::domain::state::State;
-use crate::domain::time::{Moment, NEVER};
-
-/// A license follows another if it starts at most this long after the other's end. Issuers use different time zones,
-/// and a contract may resume after a long weekend.
-const HANDOVER_MS: u64 = 5 * 24 * 3_600_000;
 
 /// The value of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,56 +57,13 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> impl Iterator<Item = 
         .chain(compare("pool", ["quota_bytes", "slaves", "over", "in_violation"], states.map(pools)))
 }
 
-/// Returns the two states to compare for a write that adds or removes a license that `starts` later.
-///
-/// Both are as of that time, so the expiries of unrelated licenses cancel out. For an added license, the first state is
-/// one in which its `handover` has not happened. A renewal of 70 GB that follows 100 GB is therefore a drop to 70 GB,
-/// and not a rise from 0.
-#[must_use]
-pub fn at_start(before: &State, after: &State, starts: Moment) -> [State; 2] {
-    let old = &before.licensing.licenses;
-    let new = &after.licensing.licenses;
-    if old.values().any(|license| license.starts == starts && !new.contains_key(&license.id)) {
-        return [before, after].map(|state| outlook::as_of(state, starts));
-    }
-
-    // Many renewals start on the same day. The preview of one that is already installed cannot tell which it is.
-    let starting = new.values().filter(|license| license.starts == starts);
-    let added = starting.filter(|license| old.len() == new.len() || !old.contains_key(&license.id));
-    let affected = added.flat_map(|license| main_allowances(license)).collect();
-
-    let period = starts.minus_ms(HANDOVER_MS).max(after.now.plus_ms(1))..=end_of(starts);
-    let mut postponed = after.clone();
-    for license in handover(after, &period, affected) {
-        let mut kept = License { expires: NEVER, ..license.clone() };
-        postponed.licensing.deadlines.remove(&(license.ends(after), license.id));
-        if period.contains(&license.starts) {
-            postponed.licensing.deadlines.remove(&(license.starts, license.id));
-            kept.starts = NEVER;
-        }
-        postponed.licensing.licenses.insert(license.id, Arc::new(kept));
-    }
-    [&postponed, after].map(|state| outlook::as_of(state, starts))
-}
-
-/// Returns the licenses that end or start in a period, and add to the `affected` allowances or to each other's. For
-/// example, one license for volume and seats may be followed by one for each.
-fn handover<'a>(
-    state: &'a State,
-    period: &RangeInclusive<Moment>,
-    mut affected: BTreeSet<Allowance<'a>>,
-) -> Vec<&'a License> {
-    let all = state.licensing.licenses.values();
-    let due = all.filter(|license| period.contains(&license.starts) || period.contains(&license.ends(state)));
-    let mut others: Vec<_> = due.map(|license| (&**license, main_allowances(license))).collect();
-
-    let mut related = Vec::new();
-    while let Some(index) = others.iter().position(|(_, allowances)| !allowances.is_disjoint(&affected)) {
-        let (license, allowances) = others.swap_remove(index);
-        affected.extend(allowances);
-        related.push(license);
-    }
-    related
+/// Returns the licenses that only the first state has. A license that is signed again with another key keeps its id, but
+/// counts as a different one.
+pub fn only_in<'a>(state: &'a State, other: &State) -> impl Iterator<Item = &'a License> {
+    let all = state.licensing.licenses.values().map(AsRef::as_ref);
+    all.filter(|license: &&License| {
+        other.licensing.licenses.get(&license.id).is_none_or(|same| same.key != license.key)
+    })
 }
 
 /// Returns the fields that differ. For an object that is added or removed, the first field is always listed, and the

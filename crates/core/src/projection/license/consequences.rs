@@ -15,6 +15,7 @@ use super::licensed_use::{self, Grantors, LicensedUse, main_allowances, valid_li
 use super::name::{display_name, name_and_id};
 use crate::domain::account::license::{self as accounts, locks_out};
 use crate::domain::license::in_force::{edition, in_force, is_fallback, product_of};
+use crate::domain::license::validity::end_of;
 use crate::domain::license::{Format, License, LicenseStatus, RESET_FEATURE};
 use crate::domain::name::{Name, Set};
 use crate::domain::pool::{self, Pool};
@@ -37,6 +38,8 @@ pub enum Consequence<'a> {
     Untrusted(&'a License),
     /// This new license expires before one that it replaces.
     EarlierExpiry(&'a License),
+    /// A new license counts at the same time as another of its series, so it is probably a second copy.
+    Overlap { new: &'a License, other: &'a License },
     /// Elasticsearch gets a license type with fewer features.
     Edition { before: &'a License, after: &'a License },
     /// A limit drops. `used` is `None` if nobody reports the use.
@@ -71,7 +74,8 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> 
         all.push(Consequence::Lockout);
     }
     all.extend(changes.iter().filter_map(|change| lost_license(before, change)));
-    all.extend(earlier_expiry(before, after));
+    all.extend(earlier_expiries(before, after));
+    all.extend(overlaps(before, after));
     all.extend(lower_edition(before, after));
     all.extend(lowered_limits(before, after));
     all.extend(fewer_soft_accounts(before, after));
@@ -98,8 +102,7 @@ pub fn between<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> 
 
 fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequence<'a>> {
     let license = before.licensing.licenses.get(change.license?)?;
-    let had_value = matches!(license.status(before, before.now), LicenseStatus::Valid | LicenseStatus::NotYetValid);
-    if !had_value || is_fallback(license) {
+    if !has_value(before, license) || is_fallback(license) {
         return None;
     }
 
@@ -113,13 +116,52 @@ fn lost_license<'a>(before: &'a State, change: &Change<'a>) -> Option<Consequenc
     }
 }
 
-fn earlier_expiry<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
-    let new = valid_licenses(after).find(|new| !before.licensing.licenses.contains_key(&new.id))?;
-    let mut replaced = valid_licenses(before).filter(|old| !after.licensing.licenses.contains_key(&old.id));
-    let lasted_longer = |old: &License| {
-        !is_fallback(old) && old.expires > new.expires && !main_allowances(old).is_disjoint(&main_allowances(new))
-    };
-    replaced.any(lasted_longer).then_some(Consequence::EarlierExpiry(new))
+fn earlier_expiries<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    let replaced = changes::only_in(before, after).filter(|old| has_value(before, old) && !is_fallback(old));
+    let mut earlier = BTreeMap::new();
+    for old in replaced {
+        let successors = changes::only_in(after, before).filter(|new| share_allowance(old, new));
+        // If several licenses are added together, one of the same series is the old one's successor.
+        let successor = successors.max_by_key(|new| (share_series(old, new), new.expires));
+        if let Some(new) = successor.filter(|new| new.expires < old.expires) {
+            earlier.insert(new.id, Consequence::EarlierExpiry(new));
+        }
+    }
+    earlier.into_values().collect()
+}
+
+/// Returns the licenses that begin to count beside another of their series, because they are added or trusted again.
+fn overlaps<'a>(before: &'a State, after: &'a State) -> Vec<Consequence<'a>> {
+    let all = after.licensing.licenses.values().map(|license| &**license);
+    let (mut known, added): (Vec<&License>, Vec<&License>) = all
+        .filter(|license| has_value(after, license))
+        .partition(|license| before.licensing.licenses.get(&license.id).is_some_and(|old| old.is_trusted(before)));
+
+    let mut overlaps = Vec::new();
+    for new in added {
+        let is_concurrent =
+            |other: &License| end_of(new.starts.max(other.starts)) < end_of(new.expires.min(other.expires));
+        let other =
+            known.iter().find(|other| share_series(new, other) && is_concurrent(other) && share_allowance(new, other));
+        overlaps.extend(other.map(|&other| Consequence::Overlap { new, other }));
+        known.push(new);
+    }
+    overlaps
+}
+
+/// Returns true if a license is valid, or will be.
+fn has_value(state: &State, license: &License) -> bool {
+    matches!(license.status(state, state.now), LicenseStatus::Valid | LicenseStatus::NotYetValid)
+}
+
+/// Returns true if the issuer's own id is the same, whoever has signed the licenses.
+#[must_use]
+pub fn share_series(one: &License, other: &License) -> bool {
+    !one.issue.is_empty() && one.issue == other.issue && one.format == other.format
+}
+
+fn share_allowance(one: &License, other: &License) -> bool {
+    !main_allowances(one).is_disjoint(&main_allowances(other))
 }
 
 fn lower_edition<'a>(before: &'a State, after: &'a State) -> Option<Consequence<'a>> {
@@ -237,6 +279,12 @@ impl fmt::Display for Consequence<'_> {
             Consequence::EarlierExpiry(license) => {
                 write!(f, "the new license expires at {}, which is earlier than the one that it replaces", license.expires)
             }
+            Consequence::Overlap { new, other } => write!(
+                f,
+                "licenses {} and {} have the same series id and overlap, so both count; if one is a copy, remove it",
+                name_and_id(new),
+                name_and_id(other)
+            ),
             Consequence::Untrusted(license) => write!(f, "license {} becomes invalid", name_and_id(license)),
             Consequence::Edition { before, after } => {
                 write!(f, "the edition drops from {} to {}, which has fewer features", display_name(before), after.kind)

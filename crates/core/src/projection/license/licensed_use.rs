@@ -6,7 +6,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartermaster_types::quantity::{of_level, used_of};
+use quartermaster_types::quantity::{of_accounts, of_level, used_of};
 
 use super::allowance::{Allowance, stated_levels};
 use crate::domain::account::license as accounts;
@@ -84,6 +84,7 @@ impl<'a> LicensedUse<'a> {
         let allowance = self.allowance;
         let amount = |number: u64| match allowance {
             Allowance::Level(name) => of_level(number, name),
+            Allowance::Accounts => of_accounts(number),
             _ => format!("{number} {allowance}"),
         };
 
@@ -150,23 +151,13 @@ pub(super) fn valid_licenses(state: &State) -> impl Iterator<Item = &License> {
     all.filter(|license: &&License| license.status(state, state.now) == LicenseStatus::Valid)
 }
 
-/// Returns one of the sums of [`usage::levels`], or `None` if no slave reports it.
-#[must_use]
-pub fn level(reported: &BTreeMap<&str, u64>, name: &str) -> Option<u64> {
-    // Slaves may report RAM and flash shards instead of a total.
-    if name == "shards" && (reported.contains_key("ram_shards") || reported.contains_key("flash_shards")) {
-        return Some(usage::shards(reported));
-    }
-    reported.get(name).copied()
-}
-
 /// Returns the levels of these licenses. They are not added up, because their products have one license at a time.
 fn levels<'a>(state: &'a State, licenses: &[&'a License]) -> Vec<LicensedUse<'a>> {
     let reported = LazyCell::new(|| usage::levels(state));
     let mut rows = Vec::new();
     for license in licenses {
         for term in stated_levels(license) {
-            let used = level(&reported, &term.level);
+            let used = reported.get(term.level.as_str()).copied();
             // Every cluster starts with this license, even at a site without Elasticsearch.
             if used.is_none() && is_fallback(license) {
                 continue;

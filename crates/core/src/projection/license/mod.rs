@@ -6,3 +6,4 @@ pub mod consequences;
 pub mod expiry;
 pub mod licensed_use;
 pub mod name;
+pub mod timeline;

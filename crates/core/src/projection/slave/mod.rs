@@ -16,10 +16,10 @@ use smallvec::SmallVec;
 use crate::domain::license::warning::{self, Features};
 use crate::domain::name::Name;
 use crate::domain::pool::{Pool, PoolUid};
-use crate::domain::slave::Slave;
+use crate::domain::slave::{Level, Slave};
 use crate::domain::state::State;
 use crate::domain::time::Day;
-use crate::domain::usage::{self, placement};
+use crate::domain::usage::{self, level, placement};
 
 /// The status of a slave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +63,7 @@ pub struct SlaveView<'a> {
     pub used_bytes: u64,
     /// Bytes today of sourcetypes that its stack does not allow.
     pub disallowed_bytes: u64,
+    pub levels: &'a [Level],
     /// Bytes today by the name of the pool, in order. Deleted pools have their last name; usage in no pool has an empty
     /// one.
     pub used_by_pool: InlineVec<(Name, u64)>,
@@ -146,6 +147,7 @@ pub(super) fn view<'a>(state: &'a State, slave: &'a Arc<Slave>) -> SlaveView<'a>
         slave,
         used_bytes: slave.used.on(today),
         disallowed_bytes: slave.disallowed.on(today),
+        levels: level::of_slave(state, slave),
         used_by_pool: used_by_pool(state, slave),
         warnings,
         active_pool,

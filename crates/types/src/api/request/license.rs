@@ -40,3 +40,42 @@ impl GrantRequest {
         GrantRequest { grant: grant.into() }
     }
 }
+
+/// A request for the warnings about installing several licenses.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct LicenseWarningsQuery {
+    /// Up to 100 licenses, in the order of their installation.
+    pub licenses: Vec<PlannedLicense>,
+}
+
+impl LicenseWarningsQuery {
+    /// Creates the request body.
+    #[must_use]
+    pub const fn new(licenses: Vec<PlannedLicense>) -> LicenseWarningsQuery {
+        LicenseWarningsQuery { licenses }
+    }
+}
+
+/// A license that is about to be installed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "server", derive(utoipa::ToSchema))]
+#[cfg_attr(not(feature = "server"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+pub struct PlannedLicense {
+    /// The signed document.
+    pub document: String,
+    /// The ids of the installed licenses to remove in the same step.
+    #[serde(default)]
+    pub instead_of: Vec<String>,
+}
+
+impl PlannedLicense {
+    /// Creates an entry of a [`LicenseWarningsQuery`].
+    #[must_use]
+    pub fn new(document: impl Into<String>, instead_of: Vec<String>) -> PlannedLicense {
+        PlannedLicense { document: document.into(), instead_of }
+    }
+}

@@ -17,17 +17,22 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 /// excess only causes one warning.
 const FAR_OVER_FACTOR: u64 = 2;
 
-pub(super) fn items(state: &State) -> Vec<AttentionItem> {
+/// Returns the worst items of each category, and up to `max_licenses` of those about licenses and their limits.
+pub(super) fn items(state: &State, max_licenses: usize) -> Vec<AttentionItem> {
     // `LicenseWindow` messages report single past days over quota. They are skipped, because the message with the
     // pool's warning count covers them.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
 
     let mut items = Vec::new();
     // Fetch one message more than is listed, because the summary of the rest takes its severity from that one.
-    for Shortlist { messages, total } in by_category(state, &categories, MAX_PER_KIND + 1) {
-        items.extend(messages.iter().take(MAX_PER_KIND).map(|message| of_message(state, message)));
-        if let Some(worst_omitted) = messages.get(MAX_PER_KIND) {
-            items.push(summary(state, worst_omitted, total - MAX_PER_KIND));
+    for Shortlist { messages, total } in by_category(state, &categories, max_licenses + 1) {
+        let limit = match messages[0].category {
+            Category::LicenseExpired | Category::LicenseExpiring | Category::LimitExceeded => max_licenses,
+            _ => MAX_PER_KIND,
+        };
+        items.extend(messages.iter().take(limit).map(|message| of_message(state, message)));
+        if let Some(worst_omitted) = messages.get(limit) {
+            items.push(summary(state, worst_omitted, total - limit));
         }
     }
     items

@@ -10,9 +10,11 @@ mod unused_quota;
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
-use quartermaster_core::domain::license::{Format, LicenseStatus};
+use quartermaster_core::domain::license::{Format, LicenseStatus, MAX_LICENSES};
+use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection;
+use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice as _, item, option};
 use quartermaster_system::zone::Zone;
@@ -37,6 +39,7 @@ const SILENT_MS: u64 = 3 * 86_400_000;
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
     let usage = &call.view().usage;
+    let max_licenses = if call.head.flag("all_licenses")? { MAX_LICENSES } else { MAX_PER_KIND };
     let mut items = Vec::new();
     let mut has_leader = true;
 
@@ -56,12 +59,13 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
 
     items.extend(no_license(state));
+    items.extend(untrusted_licenses(state, max_licenses));
     items.extend(unused_quota::unlisted_slaves(state));
     items.extend(limited_accounts(state));
     items.extend(misnamed::attention(state, MAX_PER_KIND));
     items.extend(misnamed::host_attention(state, MAX_PER_KIND));
     items.extend(late::attention(state));
-    items.extend(messages::items(state));
+    items.extend(messages::items(state, max_licenses));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
@@ -72,7 +76,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         items.extend(agent::outdated(state));
     }
 
-    items.extend(attention::items(state, has_leader, MAX_PER_KIND));
+    items.extend(attention::items(state, has_leader, MAX_PER_KIND, max_licenses));
     items.extend(token_attention::items(state, call.caller(), MAX_PER_KIND));
     items.extend(notices(state).iter().take(MAX_PER_KIND).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
@@ -123,9 +127,30 @@ fn no_license(state: &State) -> Option<AttentionItem> {
     // A cluster that only monitors other license servers needs no license.
     (!has_license && state.sources.is_empty()).then(|| {
         item(Severity::Warn, Topic::License, "no_license", "no valid license is installed")
-            .next("trust the issuer's key, then install a license", "license add FILE")
+            .next("record a vendor's license with license issue --from FILE, or trust an issuer's key and install its license", "license add FILE")
             .offer(Remedy::InstallLicense, "")
     })
+}
+
+/// Returns warnings for up to `limit` licenses whose key has been distrusted, and a summary of the rest.
+fn untrusted_licenses(state: &State, limit: usize) -> Vec<AttentionItem> {
+    let warning = |text: String| item(Severity::Warn, Topic::License, "license_untrusted", text);
+    let all = state.licensing.licenses.values();
+    let mut untrusted = all.filter(|license| license.status(state, state.now) == LicenseStatus::Untrusted);
+
+    let mut items = Vec::new();
+    for license in untrusted.by_ref().take(limit) {
+        let id = hex(&license.id);
+        let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
+        let step = "replace it with a license that is signed with a trusted key, or remove it";
+        items.push(warning(text).next(step, &format!("license show {id:.12}")).about(&id));
+    }
+
+    if let rest @ 1.. = untrusted.count() {
+        let summary = warning(format!("more licenses whose key is no longer trusted: {rest}"));
+        items.push(summary.next("list the licenses", "license list").summarizes(rest));
+    }
+    items
 }
 
 /// Returns warnings for accounts that have reached a daily limit today.

@@ -6,6 +6,7 @@
 
 pub(crate) mod replay;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -15,6 +16,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::{self, Change};
 use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::license::timeline::{Baseline, Comparison};
 use serde_json::{Map, Value, json};
 
 use super::{Call, Result};
@@ -67,14 +69,20 @@ fn with_fields(response: Response, added: Value) -> Response {
 
 /// Returns what a write would change. A request that submits no command, such as a leader transfer, changes nothing.
 fn differences(preview: Option<&Preview>) -> schema::DryRunChanges {
-    let Some(Preview { before, after, starts, .. }) = preview else {
+    let Some(preview @ Preview { before, after, .. }) = preview else {
         return schema::DryRunChanges { changes: Vec::new(), more_changes: 0 };
     };
 
-    // If the write installs a license that starts in the future, the changes at that time follow the immediate ones.
-    let future = starts.map(|starts| changes::at_start(&before.state, &after.state, starts));
+    // The later effects of a change of licenses follow the immediate ones.
+    let mut future: Vec<_> = preview.later(Baseline::PreviousTime).into_iter().flatten().collect();
+    future.sort_by_key(|comparison| comparison.from);
+    let later = future.iter().flat_map(|Comparison { from, before, after }| {
+        changes::between(before, after).map(|change| (change, Some(*from)))
+    });
+    // If one future license replaces another, both have a comparison for the same time.
+    let mut seen = BTreeSet::new();
     let later =
-        future.iter().flat_map(|[without, with]| changes::between(without, with)).map(|change| (change, *starts));
+        later.filter(|(change, from)| seen.insert((*from, change.kind, change.name, change.license, change.field)));
     let immediate = changes::between(&before.state, &after.state).map(|change| (change, None));
 
     let mut all = immediate.chain(later);

@@ -2,8 +2,11 @@
 
 pub(in crate::native) mod warnings;
 
+use std::collections::BTreeMap;
+
 use hyper::StatusCode;
 use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::in_force::is_fallback;
 use quartermaster_core::domain::license::issuer_key::TrustedKey;
 use quartermaster_core::domain::license::{BuiltinGrant, License, LicenseId};
 use quartermaster_core::domain::name::{from_hex, hex};
@@ -11,8 +14,11 @@ use quartermaster_core::domain::refusal::Refusal;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::domain::usage::levels;
+use quartermaster_core::projection::license::allowance::Allowance;
+use quartermaster_core::projection::license::changes::only_in;
+use quartermaster_core::projection::license::expiry::Coverage;
 use quartermaster_core::projection::license::licensed_use::{self, Grantors};
-use quartermaster_core::projection::license::name::display_name;
+use quartermaster_core::projection::license::name::{display_name, name_and_id};
 use quartermaster_core::projection::stack::groups::{self, GroupView};
 use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::signing::format_name;
@@ -119,6 +125,10 @@ fn id_in_path(call: &Call) -> Result<LicenseId> {
     from_hex(call.path_param(0)).ok_or_else(|| missing("license", call.path_param(0)))
 }
 
+fn parse_ids<'a>(ids: impl Iterator<Item = &'a str>) -> Result<Vec<LicenseId>> {
+    ids.map(|id| from_hex(id).ok_or_else(|| missing("license", id))).collect()
+}
+
 fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
     let stored = from_hex(id).and_then(|id| state.licensing.licenses.get(&id));
     stored.map(AsRef::as_ref).ok_or_else(|| missing("license", id))
@@ -141,6 +151,7 @@ fn license(license: &License, state: &State) -> schema::License {
         installed: Some(license.installed.into()),
         terms: license.terms.iter().map(term).collect(),
         unused: is_unused(license, state),
+        replaced: Vec::new(),
     }
 }
 
@@ -184,13 +195,15 @@ pub(in crate::native) fn list_licenses(call: &Call) -> Result {
 /// Lists the use and the limit of everything that is licensed, or with `?license=`, of what one license adds to.
 pub(in crate::native) fn list_use(call: &Call) -> Result {
     let state = &call.view().state;
-    let wanted = call.head.param("license").map(from_hex);
+    let wanted = call.head.param("license").map(str::to_ascii_lowercase);
+    let is_wanted = |id: &String| wanted.as_ref().is_some_and(|prefix| !prefix.is_empty() && id.starts_with(prefix));
+    let expiries = next_expiries(state);
     let grantors = Grantors::new(state);
 
     let mut items = Vec::new();
     for row in licensed_use::all(state) {
-        let licenses = grantors.of(row.allowance);
-        if wanted.is_some_and(|wanted| licenses.iter().all(|license| wanted != Some(license.id))) {
+        let licenses: Vec<String> = grantors.of(row.allowance).iter().map(|license| hex(&license.id)).collect();
+        if wanted.is_some() && !licenses.iter().any(is_wanted) {
             continue;
         }
 
@@ -202,10 +215,24 @@ pub(in crate::native) fn list_use(call: &Call) -> Result {
             used: row.used,
             limit: row.limit,
             text: row.text(),
-            licenses: licenses.iter().map(|license| hex(&license.id)).collect(),
+            licenses,
+            next_expiry: expiries.get(&row.allowance).copied().map(Into::into),
         });
     }
     Ok(list::whole(items))
+}
+
+/// Returns the next expiry that lowers each allowance. A license that has been renewed in full lowers none.
+fn next_expiries(state: &State) -> BTreeMap<Allowance<'_>, Moment> {
+    let coverage = Coverage::new(state);
+    let mut expiries = BTreeMap::new();
+    for license in state.licensing.licenses.values().filter(|license| license.ends(state) > state.now) {
+        for loss in coverage.losses(license) {
+            let earliest = expiries.entry(loss.allowance).or_insert(license.expires);
+            *earliest = license.expires.min(*earliest);
+        }
+    }
+    expiries
 }
 
 /// Installs a license. A preview also succeeds for a license that is already installed.
@@ -217,7 +244,7 @@ pub(in crate::native) async fn install(call: &mut Call) -> Result {
     }
 
     let (reply, id) = call.install_license("native", text, &body).await?;
-    installed_license(&reply, &id)
+    installed_license(call, &reply, &id)
 }
 
 async fn preview_install(call: &mut Call, text: &str) -> Result {
@@ -234,7 +261,7 @@ async fn preview_install(call: &mut Call, text: &str) -> Result {
     let starts = Some(verified.starts).filter(|starts| *starts > view.state.now);
     let unchanged = || Preview { before: view.clone(), after: view.clone(), starts, changes_licenses: false };
     call.head.preview.get_or_init(|| Box::new(unchanged()));
-    Ok(Response::ok(&schema::License { installed: None, ..license(&verified, &view.state) }))
+    Ok(Response::ok(&schema::License { installed: None, replaced: replaced(call), ..license(&verified, &view.state) }))
 }
 
 /// Installs a license instead of those in the path. This is a route of its own, because an older node would ignore a
@@ -243,24 +270,33 @@ pub(in crate::native) async fn replace(call: &mut Call) -> Result {
     let body = call.body.read(&call.head, call.cx.limits.license_bytes).await?;
 
     let text = &text::decode(&body).map_err(not_text)?;
-    let mut replaced: Vec<LicenseId> = Vec::new();
-    for id in call.path_param(0).split(',') {
-        replaced.push(from_hex(id).ok_or_else(|| missing("license", id))?);
-    }
+    let replaced = parse_ids(call.path_param(0).split(','))?;
 
     let command = move |license: Box<License>| Command::InstallLicense { license, replaced: Some(replaced) };
     let (reply, id) = call.submit_license("native", text, &body, command).await?;
-    installed_license(&reply, &id)
+    installed_license(call, &reply, &id)
 }
 
 fn not_text(error: impl std::fmt::Display) -> ApiError {
     bad_body(format!("a license must be text, but the body is {error}"))
 }
 
-fn installed_license(reply: &Reply, id: &LicenseId) -> Result {
+/// Returns the licenses that the request's installation removes, except the free one that nobody has asked for.
+fn replaced(call: &Call) -> Vec<schema::ReplacedLicense> {
+    let Some(preview) = call.head.preview.get() else { return Vec::new() };
+    let removed = only_in(&preview.before.state, &preview.after.state).filter(|old| !is_fallback(old));
+    let described = removed.map(|old| {
+        let is_signed_again = preview.after.state.licensing.licenses.contains_key(&old.id);
+        let prefix = if is_signed_again { "the distrusted copy of " } else { "" };
+        schema::ReplacedLicense { id: hex(&old.id), text: format!("{prefix}{}", name_and_id(old)) }
+    });
+    described.collect()
+}
+
+fn installed_license(call: &Call, reply: &Reply, id: &LicenseId) -> Result {
     let state = &reply.view.state;
     let stored = state.licensing.licenses.get(id).ok_or_else(|| missing("license", &hex(id)))?;
-    Ok(Response::json(StatusCode::CREATED, &license(stored, state)))
+    Ok(Response::json(StatusCode::CREATED, &schema::License { replaced: replaced(call), ..license(stored, state) }))
 }
 
 /// Revokes a license, whether or not it is installed. With `?series=true`, revokes all revisions of the license,
@@ -278,7 +314,7 @@ pub(in crate::native) async fn grant(call: &mut Call) -> Result {
     let names = || BuiltinGrant::ALL.map(BuiltinGrant::name).join(", ");
     let grant = known.ok_or_else(|| bad_body(format!("grant must be one of {}", names())))?;
     let reply = call.submit(Command::GrantBuiltin { grant }, &body).await?;
-    installed_license(&reply, &grant.id())
+    installed_license(call, &reply, &grant.id())
 }
 
 fn group(view: GroupView) -> schema::Group {

@@ -1,91 +1,180 @@
-//! Adds the consequences of a change of licenses to its response, as warnings.
+//! Turns the consequences of a change of licenses into warnings.
 
+use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 use quartermaster_core::domain::account::user::Right;
-use quartermaster_core::domain::license::in_force::{in_force, product_of};
-use quartermaster_core::domain::name::from_hex;
-use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::license::changes;
-use quartermaster_core::projection::license::consequences::{self, Consequence};
+use quartermaster_core::domain::command::Command;
+use quartermaster_core::domain::license::LicenseId;
+use quartermaster_core::domain::license::in_force::product_of;
+use quartermaster_core::domain::name::{from_hex, hex};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::projection::license::changes::only_in;
+use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
+use quartermaster_core::projection::license::timeline::{Baseline, Comparison};
 use quartermaster_system::zone::Zone;
-use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 
+use super::{Result, bad_body, parse_ids};
 use crate::Call;
+use crate::error::ApiError;
+use crate::native::schema;
 use crate::response::Response;
-use crate::submit::Preview;
+use crate::submit::{Preview, decide, latest_view};
 
 /// Maximum number of warnings of one kind, so that many pools or licenses do not displace the other kinds.
 const MAX_PER_KIND: usize = 4;
-/// Maximum length of all warnings together. By default, nginx rejects a response whose headers exceed 4 KB.
+/// Maximum length of all warnings about one license. By default, nginx rejects a response whose headers exceed 4 KB.
 const MAX_WARNING_BYTES: usize = 1_500;
-/// A license that expires within this time is due for renewal. Earlier, a second license for the same product is more
-/// likely meant as an addition.
-const RENEWAL_PERIOD_MS: u64 = 90 * DAY_MS;
+/// Maximum number of licenses that are judged together.
+const MAX_PLANNED_LICENSES: usize = 100;
+
+/// The consequences that begin at one time, each with its warning.
+type Period<'a> = Vec<(Consequence<'a>, String)>;
 
 /// Adds the warnings, if the request has changed licenses or is a dry run of such a change.
-pub(in crate::native) fn add(call: &Call, mut response: Response) -> Response {
-    let Some(Preview { before, after, starts, changes_licenses: true }) = call.head.preview.get().map(AsRef::as_ref)
-    else {
-        return response;
-    };
+pub(in crate::native) fn add(call: &Call, response: Response) -> Response {
+    let Some(preview) = call.head.preview.get().filter(|preview| preview.changes_licenses) else { return response };
 
-    let later = starts.map(|starts| (starts, changes::at_start(&before.state, &after.state, starts)));
-    let mut periods = vec![(String::new(), consequences::between(&before.state, &after.state))];
-    if let Some((starts, [without, with])) = &later {
-        let time = Zone::named(&after.state.settings.zone).format((*starts).into(), "%F %R");
-        periods.push((format!("from {time}, "), consequences::between(without, with)));
+    let named: Vec<LicenseId> = call.path_params.iter().flat_map(|ids| ids.split(',')).filter_map(from_hex).collect();
+    warnings(call, preview, &named, 1).iter().fold(response, |response, text| response.with_warning(text))
+}
+
+/// Returns the warnings about installing several licenses, as if that were one change.
+pub(in crate::native) async fn get(call: &mut Call) -> Result {
+    let (schema::LicenseWarningsQuery { licenses }, _) = call.json().await?;
+    if licenses.len() > MAX_PLANNED_LICENSES {
+        return Err(bad_body(format!("at most {MAX_PLANNED_LICENSES} licenses can be judged together")));
     }
 
-    let mut room = MAX_WARNING_BYTES;
-    let mut omitted = 0;
-    let mut is_incomplete = false;
-    for (prefix, mut all) in periods {
-        if is_routine_renewal(&all, &after.state) {
-            continue;
-        }
-        all.retain(|consequence| !is_requested(call, consequence));
-        if !call.caller().may(Right::View) {
-            is_incomplete |= !all.iter().all(is_about_license);
-            all.retain(is_about_license);
-        }
-        for kind in all.chunk_by(|one, other| discriminant(one) == discriminant(other)) {
-            omitted += kind.len();
-            for text in kind.iter().take(MAX_PER_KIND).map(|consequence| format!("{prefix}{consequence}")) {
-                let Some(left) = room.checked_sub(text.len()) else { break };
-                response = response.with_warning(&text);
-                room = left;
-                omitted -= 1;
+    let before = latest_view(&call.cx, &call.head).await?;
+    let mut after = before.clone();
+    let mut named = Vec::new();
+    for planned in &licenses {
+        let ids = parse_ids(planned.instead_of.iter().map(String::as_str))?;
+        let replaced = (!ids.is_empty()).then(|| ids.clone());
+        let result = call.read_license(&planned.document).await.and_then(|license| {
+            decide(&after, &call.caller().actor, Command::InstallLicense { license: Box::new(license), replaced })
+        });
+        match result {
+            Ok(reply) => {
+                after = reply.view;
+                named.extend(ids);
             }
+            Err(error @ ApiError::Unavailable(_)) => return Err(error),
+            // A license that is refused does not keep the others from being installed.
+            Err(_) => {}
         }
     }
 
-    if omitted > 0 {
-        response = response.with_warning(&format!("this change has {}", counted(omitted as u64, "more such effect")));
+    let added = only_in(&after.state, &before.state).map(|license| hex(&license.id)).collect();
+    let preview = Preview { before, after, starts: None, changes_licenses: true };
+    Ok(Response::ok(&schema::LicenseWarnings { added, warnings: warnings(call, &preview, &named, licenses.len()) }))
+}
+
+/// Returns the warnings that the caller may see. The request removes the `named` licenses explicitly, and stands for
+/// this number of `writes`.
+fn warnings(call: &Call, preview: &Preview, named: &[LicenseId], writes: usize) -> Vec<String> {
+    let later = preview.later(Baseline::Handover);
+    let mut periods = periods(preview, &later);
+
+    let mut is_incomplete = false;
+    for period in &mut periods {
+        period.retain(|(consequence, _)| !is_expected(call, preview, named, consequence));
+        if !call.caller().may(Right::View) {
+            is_incomplete |= !period.iter().all(|(consequence, _)| is_about_license(consequence));
+            period.retain(|(consequence, _)| is_about_license(consequence));
+        }
     }
+
+    let mut texts = shortened(&periods, writes);
     if is_incomplete {
-        response = response.with_warning("this change affects limits or pools; the details need the `view` permission");
+        texts.push("this change affects limits or pools; the details need the `view` permission".to_owned());
     }
-    response
+    texts
 }
 
-/// Returns true for the removal of a license that the request names, which is no surprise.
-fn is_requested(call: &Call, consequence: &Consequence<'_>) -> bool {
-    let Consequence::Removed(license) = consequence else { return false };
-    call.path_params.iter().flat_map(|ids| ids.split(',')).any(|id| from_hex(id) == Some(license.id))
+/// Returns the immediate consequences, and then the later ones. Each appears once, with the time for which it holds.
+fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period<'a>> {
+    let between = |before, after| -> Period<'a> {
+        consequences::between(before, after).into_iter().map(|one| (one.clone(), one.to_string())).collect()
+    };
+    let texts_of = |period: &Period<'_>| -> BTreeSet<String> { period.iter().map(|(_, text)| text.clone()).collect() };
+    let zone = Zone::named(&preview.after.state.settings.zone);
+    let time = |at: Moment| zone.format(at.into(), "%F %R");
+
+    let mut periods = vec![between(&preview.before.state, &preview.after.state)];
+    let immediate = texts_of(&periods[0]);
+    // If one future license replaces another, both have a comparison for the same time.
+    let mut seen = BTreeSet::new();
+    for comparisons in later {
+        let found: Vec<_> = comparisons.iter().map(|states| between(&states.before, &states.after)).collect();
+        let texts: Vec<_> = found.iter().map(texts_of).collect();
+
+        for (index, mut period) in found.into_iter().enumerate() {
+            let from = comparisons[index].from;
+            let continues = |text: &String| immediate.contains(text) || (index > 0 && texts[index - 1].contains(text));
+            period.retain(|(_, text)| !continues(text) && seen.insert((from, text.clone())));
+
+            for (_, text) in &mut period {
+                let end = (index..texts.len()).find(|next| !texts[*next].contains(&*text));
+                let until = end.map(|end| format!(" until {}", time(comparisons[end].from))).unwrap_or_default();
+                *text = format!("from {}{until}, {text}", time(from));
+            }
+            periods.push(period);
+        }
+    }
+    periods
 }
 
-/// Returns true if the only consequence is that a product's license gives way to its renewal.
-fn is_routine_renewal(all: &[Consequence<'_>], after: &State) -> bool {
-    let [Consequence::Removed(old)] = all else { return false };
-    let Some(new) = product_of(old).and_then(|product| in_force(after, product)) else { return false };
-    let was_due = old.expires <= after.now.plus_ms(RENEWAL_PERIOD_MS);
-    was_due && new.owner == old.owner && new.starts <= after.now && new.expires > old.expires
+/// Returns the warnings that fit the limits for a number of writes, and one that counts the rest.
+fn shortened(periods: &[Period<'_>], writes: usize) -> Vec<String> {
+    let mut candidates = Vec::new();
+    for (index, period) in periods.iter().enumerate() {
+        let kinds = period.chunk_by(|(one, _), (other, _)| discriminant(one) == discriminant(other));
+        let shown = kinds.flat_map(|kind| kind.iter().take(MAX_PER_KIND * writes));
+        candidates.extend(shown.enumerate().map(|(rank, (_, text))| (index, rank, text)));
+    }
+
+    // The periods take turns, so that the details of a short gap do not displace the lasting drop after it.
+    candidates.sort_by_key(|(_, rank, _)| *rank);
+    let mut room = MAX_WARNING_BYTES * writes;
+    candidates.retain(|(_, _, text)| {
+        let Some(left) = room.checked_sub(text.len()) else { return false };
+        room = left;
+        true
+    });
+    candidates.sort_unstable();
+
+    let mut texts: Vec<String> = candidates.into_iter().map(|(_, _, text)| text.clone()).collect();
+    let omitted = periods.iter().map(Vec::len).sum::<usize>() - texts.len();
+    if omitted > 0 {
+        texts.push(format!("this change has {}", counted(omitted as u64, "more such effect")));
+    }
+    texts
+}
+
+/// Returns true for a removal that is no surprise. Either the request names the license, or its successor has the same
+/// owner and the client names it in the result.
+fn is_expected(call: &Call, preview: &Preview, named: &[LicenseId], consequence: &Consequence<'_>) -> bool {
+    let Consequence::Removed(old) = consequence else { return false };
+    if named.contains(&old.id) {
+        return true;
+    }
+
+    let product = product_of(old);
+    let added = only_in(&preview.after.state, &preview.before.state);
+    let mut successors =
+        added.filter(|new| share_series(old, new) || (product.is_some() && product_of(new) == product));
+    // The users of older clients learn of the removal only through its warning.
+    call.head.flag("shows_replaced").unwrap_or(false) && successors.any(|new| new.owner == old.owner)
 }
 
 /// Returns true for the consequences that reveal no quota, pool or usage.
 const fn is_about_license(consequence: &Consequence<'_>) -> bool {
-    use Consequence::{EarlierExpiry, Edition, Lockout, Removed, RemovedForGood, Untrusted};
-    matches!(consequence, Lockout | Removed(_) | RemovedForGood(_) | Untrusted(_) | EarlierExpiry(_) | Edition { .. })
+    use Consequence::{EarlierExpiry, Edition, Lockout, Overlap, Removed, RemovedForGood, Untrusted};
+    matches!(
+        consequence,
+        Lockout | Removed(_) | RemovedForGood(_) | Untrusted(_) | EarlierExpiry(_) | Overlap { .. } | Edition { .. }
+    )
 }

@@ -133,7 +133,7 @@ fn slave(view: SlaveView<'_>) -> schema::QuickSlave {
         first_report: slave.first_report.to_string(),
         last_report: slave.last_report.to_string(),
         silent: view.status == SlaveStatus::Silent,
-        levels: slave.levels.iter().map(|level| (level.name.clone(), level.value)).collect(),
+        levels: view.levels.iter().map(|level| (level.name.clone(), level.value)).collect(),
     }
 }
 

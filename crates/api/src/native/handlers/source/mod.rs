@@ -8,6 +8,7 @@ pub(crate) mod feature;
 pub(super) mod survey;
 pub(super) mod verdict;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{Day, Moment, NEVER};
 use quartermaster_core::projection::accounting::demand::Records;
 use quartermaster_core::projection::accounting::statement::Period;
+use quartermaster_core::projection::select::fullness;
 use quartermaster_core::projection::source::sharing::{LicenseCopy, copies};
 use quartermaster_core::projection::source::{current, expiries, meter_named, state_of};
 use quartermaster_presentation::refusal_messages;
@@ -174,11 +176,12 @@ fn description(licenses: &[schema::SourceLicense], meters: &[schema::SourceMeter
 
 pub(in crate::native) fn list(call: &Call) -> Result {
     let search = list::search(call);
+    let convert = if call.head.flag("fullest_meter")? { with_fullest_meter } else { source };
     let total = search.is_empty().then(|| call.view().state.sources.len());
     list::response(call, total, move |view, after, limit| {
         let later = view.state.sources.iter().filter(|(name, _)| after.is_none_or(|after| name.as_str() > after));
         Rows::collect(
-            later.map(|(name, one)| (name, search.is_in(name).then(|| source(name, one, view.state.now)))),
+            later.map(|(name, one)| (name, search.is_in(name).then(|| convert(name, one, view.state.now)))),
             limit,
         )
     })
@@ -283,6 +286,29 @@ fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
         }
     };
     schema::Source {
+        licenses: source.description.licenses.iter().map(license).collect(),
+        meters: source.description.meters.iter().map(with_value).collect(),
+        ..without_lists(name, source, now)
+    }
+}
+
+/// Describes a source for an overview, which has no use for what may be thousands of features.
+fn with_fullest_meter(name: &str, source: &Source, now: Moment) -> schema::Source {
+    // Among equally full meters, the largest is most likely the whole, such as a stack rather than one of its pools.
+    let fullest = source.description.meters.iter().min_by_key(|one| {
+        let share = current(source, one, now).map(|used| one.limit.map(|limit| fullness(used, limit)));
+        Reverse((share, one.limit))
+    });
+    let fullest = fullest.map(|one| schema::SourceMeter {
+        used: current(source, one, now),
+        read_at: source.series.get(&one.name).map(|series| series.at.into()),
+        ..meter(one)
+    });
+    schema::Source { meters: Vec::from_iter(fullest), ..without_lists(name, source, now) }
+}
+
+fn without_lists(name: &str, source: &Source, now: Moment) -> schema::Source {
+    schema::Source {
         name: name.to_owned(),
         kind: source.kind.as_str().into(),
         state: state_of(source, now),
@@ -290,8 +316,8 @@ fn source(name: &str, source: &Source, now: Moment) -> schema::Source {
         tried_at: source.tried.into(),
         read_at: source.read.map(Into::into),
         next_expiry: expiries(source, now).map(|license| license.expires).min().map(Into::into),
-        licenses: source.description.licenses.iter().map(license).collect(),
-        meters: source.description.meters.iter().map(with_value).collect(),
+        licenses: Vec::new(),
+        meters: Vec::new(),
         verdict: (*source.verdict != Verdict::default()).then(|| source_verdict(&source.verdict)),
     }
 }

@@ -12,6 +12,7 @@ mod ranking;
 use std::cell::LazyCell;
 
 use quartermaster_types::duration::{self, DAY_MS};
+use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
 
 pub use self::ranking::{Shortlist, URGENT_DAYS, by_category, worst};
@@ -24,8 +25,9 @@ use crate::domain::pool::{self, Pool, PoolHistory};
 use crate::domain::slave::transient;
 use crate::domain::state::State;
 use crate::domain::time::{Day, Moment, NEVER};
+use crate::projection::license::allowance::Allowance;
 use crate::projection::license::expiry::{Coverage, LOCKOUT, Loss, ends_in_lockout};
-use crate::projection::license::licensed_use::{Excess, exceeded};
+use crate::projection::license::licensed_use::{Excess, Grantors, exceeded};
 use crate::projection::license::name::name_and_id;
 use crate::projection::slave::search;
 
@@ -293,13 +295,13 @@ impl<'a> Cause<'a> {
 
         let id = hex(&self.id(state));
         let [pool, slave, stack] = self.names().map(Name::from);
-        let plain = self.plain(state).unwrap_or_else(|| description.clone());
+        let plain = self.plain(state, &description).unwrap_or_else(|| description.clone());
         let license = self.license();
         MessageView { id, category: self.category(), created, description, plain, pool, slave, stack, license }
     }
 
     /// Returns the human-readable text, if it differs from the vendor's wording.
-    fn plain(&self, state: &State) -> Option<String> {
+    fn plain(&self, state: &State, description: &str) -> Option<String> {
         let distance = |license: &License| duration::rough(license.expires.seconds().abs_diff(state.now.seconds()));
         Some(match self {
             Cause::PoolOver { pool, quota } => {
@@ -321,6 +323,9 @@ impl<'a> Cause<'a> {
             }
             Cause::Expired(license, losses) => {
                 self.expiry_text(state, license, &format!("expired {} ago", distance(license)), losses)
+            }
+            Cause::Exceeded(Excess { allowance: level @ Allowance::Level(_), .. }) => {
+                format!("{} {description}", product(Grantors::new(state).vendor(*level)?)?)
             }
             Cause::Warned(..) | Cause::Exceeded(_) | Cause::Orphan(_) | Cause::GateClosed(_) => return None,
         })

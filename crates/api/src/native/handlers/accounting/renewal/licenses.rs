@@ -15,7 +15,6 @@ use quartermaster_core::domain::usage;
 use quartermaster_core::projection::accounting::verdict;
 use quartermaster_core::projection::license::allowance::Allowance;
 use quartermaster_core::projection::license::expiry::{Coverage, Loss};
-use quartermaster_core::projection::license::licensed_use;
 use quartermaster_core::projection::license::name::display_name;
 use quartermaster_core::projection::source::{RENEWAL_MS, expiries, has_features};
 
@@ -86,7 +85,7 @@ fn of_cluster(past: &PastDemand<'_>, horizon: Moment) -> Vec<ExpiringLicense> {
     let state = past.state;
     let coverage = Coverage::new(state);
     let levels = LazyCell::new(|| usage::levels(state));
-    let level = |name: &str| licensed_use::level(&levels, name);
+    let level = |name: &str| levels.get(name).copied();
 
     let due = state.licensing.licenses.values().filter(|license| license.expires <= horizon);
     let listed = due.filter_map(|license| {

@@ -1,0 +1,74 @@
+//! Warns once about all the licenses that a command installs.
+//!
+//! Each license takes a write of its own, whose warnings know nothing of the licenses that follow. The first half of a
+//! renewal would look like a drop. So the node judges all of them in advance, and its warnings replace those of the
+//! writes if exactly the predicted licenses were added.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+use quartermaster_client::types::{License, LicenseWarnings, LicenseWarningsQuery, PlannedLicense};
+use quartermaster_client::{Client, ClientError, Request};
+
+use crate::{Context, Response, print, warnings};
+
+/// The warnings of the single writes. They are global, because a client only takes a plain function to show them.
+static HELD_WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// The installations of one command. Dropping it prints the warnings, so a command that fails halfway shows them too.
+pub(super) struct Batch {
+    client: Client,
+    is_dry_run: bool,
+    prediction: Option<LicenseWarnings>,
+    added: BTreeSet<String>,
+}
+
+impl Batch {
+    pub(super) async fn begin(context: &Context, client: &Client, planned: Vec<PlannedLicense>) -> Batch {
+        let is_dry_run = context.client.is_dry_run();
+        let mut batch = Batch { client: client.clone(), is_dry_run, prediction: None, added: BTreeSet::new() };
+        if planned.len() < 2 {
+            return batch;
+        }
+        if is_dry_run {
+            print::say("note: a dry run judges each license alone, without the others in this command");
+            return batch;
+        }
+
+        // An older node lacks this route. Any other problem is left for the writes to report.
+        let request = Request::license_warnings(&LicenseWarningsQuery::new(planned)).query("shows_replaced", true);
+        batch.prediction = client.send(request).await.and_then(|reply| reply.read()).ok();
+        batch.client = client.clone().with_warnings(|text| {
+            HELD_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
+        });
+        batch
+    }
+
+    /// Sends a request that installs a license. The caller must name the licenses that it replaces.
+    pub(super) async fn install(&mut self, mut request: Request) -> Result<Response<License>, ClientError> {
+        // Version 0.1 supports a dry run only through this parameter.
+        if self.is_dry_run {
+            request = request.query("dry_run", true);
+        }
+        let license = Response::<License>::to(request.query("shows_replaced", true), &self.client).await?;
+        self.added.insert(license.id.clone());
+        Ok(license)
+    }
+}
+
+impl Drop for Batch {
+    fn drop(&mut self) {
+        let mut texts = std::mem::take(&mut *HELD_WARNINGS.lock().unwrap_or_else(PoisonError::into_inner));
+        if let Some(prediction) = self.prediction.take()
+            && BTreeSet::from_iter(prediction.added) == self.added
+        {
+            texts = prediction.warnings;
+        } else if !texts.is_empty() && self.added.len() > 1 {
+            print::say("note: each license was judged without those that follow it, which may make up for a drop");
+        }
+
+        for text in texts {
+            warnings::warn(&text);
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! A vendor's license, and how it relates to an installed one.
+
+use std::sync::LazyLock;
+
+use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
+use quartermaster_core::domain::license::issuer_key::Algorithm;
+use quartermaster_core::domain::license::{Format, LicenseId};
+use quartermaster_core::domain::name::{Map, from_hex, hex};
+use quartermaster_core::domain::time::Moment;
+use quartermaster_core::signing::keys::{KeyError, SigningKey};
+use quartermaster_core::signing::{self, SignError, format_name};
+
+use super::terms::Terms;
+use crate::Failure;
+
+/// Claims are checked by signing them and reading the result. These keys serve only that purpose, so that a run that
+/// changes nothing needs none of the operator's.
+static SCRATCH_KEYS: [LazyLock<Result<SigningKey, KeyError>>; 2] = [
+    LazyLock::new(|| SigningKey::generate(Algorithm::Ed25519)),
+    LazyLock::new(|| SigningKey::generate(Algorithm::Rsa2048)),
+];
+
+pub(super) struct Original {
+    /// The name of the input.
+    pub(super) file: String,
+    pub(super) terms: Terms,
+    /// The copy as it would be in an empty cluster.
+    pub(super) license: License,
+    now: Moment,
+}
+
+impl Original {
+    pub(super) fn new(file: &str, terms: Terms, now: Moment) -> Result<Original, Failure> {
+        let mut original = Original { file: file.to_owned(), terms, license: License::default(), now };
+        original.license = original.preview(None)?;
+        Ok(original)
+    }
+
+    pub(super) fn algorithm(&self) -> Algorithm {
+        if self.terms.format == Format::Elastic { Algorithm::Rsa2048 } else { Algorithm::Ed25519 }
+    }
+
+    /// Returns true if a cluster holds only one license of this product.
+    pub(super) const fn is_exclusive(&self) -> bool {
+        matches!(self.terms.format, Format::Redis | Format::Elastic)
+    }
+
+    pub(super) fn describe(&self) -> String {
+        format!("{} in {}", self.terms.name, self.file)
+    }
+
+    /// Signs a new copy, whose hidden terms are those of `copy`.
+    pub(super) fn sign(&self, key: &SigningKey, copy: Option<&License>) -> Result<String, SignError> {
+        signing::sign(self.terms.format, key, self.terms.claims(copy), self.now)
+    }
+
+    /// Returns the license that [`Original::sign`] would produce.
+    pub(super) fn preview(&self, copy: Option<&License>) -> Result<License, Failure> {
+        let key = SCRATCH_KEYS[usize::from(self.algorithm() == Algorithm::Rsa2048)].as_ref().map_err(Clone::clone)?;
+        let signed = self.sign(key, copy).and_then(|document| Ok(signing::inspect(&document, &Map::new())?.license?));
+        let license = signed.map_err(|error| Failure::usage(format!("{}: {error}", self.describe())))?;
+
+        let state = if license.expires <= self.now {
+            LicenseState::Expired
+        } else if license.starts > self.now {
+            LicenseState::NotYetValid
+        } else {
+            LicenseState::Valid
+        };
+        Ok(License {
+            id: hex(&license.id),
+            format: format_name(license.format).to_owned(),
+            state,
+            label: license.label.to_string(),
+            owner: license.owner.to_string(),
+            kind: license.kind.to_string(),
+            issue: license.issue.to_string(),
+            created: license.created.into(),
+            starts: license.starts.into(),
+            expires: license.expires.unless_never(),
+            terms: crate::license::terms(&license),
+            ..License::default()
+        })
+    }
+
+    /// Returns true if `other` is a copy of this license, with the same or other terms.
+    pub(super) fn has_copy(&self, other: &License) -> bool {
+        let own = &self.license;
+        let mut ids = std::iter::once(&own.issue).chain(&self.terms.alias);
+        own.format == other.format
+            && match self.terms.format {
+                Format::Redis => (own.starts, own.expires) == (other.starts, other.expires),
+                Format::Elastic | Format::Nuix => own.issue == other.issue,
+                // A renewal can have the same id.
+                _ => ids.any(|id| id.eq_ignore_ascii_case(&other.issue)) && self.overlap_ms(other) > 0,
+            }
+    }
+
+    /// Returns true if only the terms can tell whether `other` is a copy. A Splunk file has only a `guid`, and the
+    /// response of an older Splunk has only a hash.
+    pub(super) fn may_have_copy(&self, other: &License) -> bool {
+        let is_hash = |license: &License| from_hex::<{ size_of::<LicenseId>() }>(&license.issue).is_some();
+        self.terms.format == Format::Splunk
+            && self.terms.alias.is_none()
+            && (&self.license.format, self.license.created) == (&other.format, other.created)
+            && is_hash(&self.license) != is_hash(other)
+    }
+
+    /// Returns true if the copy already has all terms that the input states.
+    pub(super) fn agrees_with(&self, copy: &License) -> bool {
+        let Ok(new) = self.preview(Some(copy)) else { return false };
+        // The API does not list Immuta's features, but the id is a hash of all claims.
+        if self.terms.format == Format::Immuta {
+            return new.id == copy.id;
+        }
+
+        // Splunk's server replaces `+` in a label with a space. Redis's label is not a term.
+        let has_same_label =
+            self.terms.format == Format::Redis || new.label.replace('+', " ") == copy.label.replace('+', " ");
+        let mut old_terms = copy.terms.clone();
+        old_terms.retain(|term| !matches!(term, Term::Cluster { .. } | Term::Issue { .. }));
+
+        // Splunk's server also lists features that a file only implies.
+        if let ([Term::Volume { features: new, .. }], [Term::Volume { features: old, .. }]) =
+            (&*new.terms, &mut *old_terms)
+        {
+            let (fewer, more) = if self.terms.is_response { (&*old, new) } else { (new, &*old) };
+            if fewer.iter().all(|feature| more.contains(feature)) {
+                old.clone_from(new);
+            }
+        }
+
+        has_same_label
+            && new.terms == old_terms
+            && (&new.owner, &new.kind, new.starts, new.expires) == (&copy.owner, &copy.kind, copy.starts, copy.expires)
+    }
+
+    /// Returns true if `other` may be this license, typed in by hand, so that the two would count twice.
+    pub(super) fn resembles(&self, other: &License) -> bool {
+        let is_alike = |term: &Term| match (&self.license.terms[0], term) {
+            (Term::Volume { quota_bytes: own, .. }, Term::Volume { quota_bytes, .. }) => own == quota_bytes,
+            (Term::Accounts { accounts: own, .. }, Term::Accounts { accounts, .. }) => own == accounts,
+            (Term::Seats { seats: own, .. }, Term::Seats { seats, .. }) => own == seats,
+            _ => false,
+        };
+        self.overlap_ms(other) > 0 && other.terms.iter().any(is_alike)
+    }
+
+    /// Returns true if both licenses grant the same kind of thing, so that this one can take the place of `other`.
+    pub(super) fn can_replace(&self, other: &License) -> bool {
+        if self.is_exclusive() {
+            return self.license.format == other.format;
+        }
+        let kind = std::mem::discriminant(&self.license.terms[0]);
+        other.terms.iter().any(|term| std::mem::discriminant(term) == kind)
+    }
+
+    pub(super) fn overlap_ms(&self, other: &License) -> u64 {
+        let starts = self.license.starts.max(other.starts).millis();
+        end_ms(&self.license).min(end_ms(other)).saturating_sub(starts)
+    }
+
+    /// Joins the stack of another license for the same sourcetypes. A file does not name such a stack, and the name
+    /// that we derive is not Splunk's, so files and responses would otherwise fill two stacks.
+    pub(super) fn join_stack<'a>(&mut self, others: impl Iterator<Item = &'a License>) -> Result<(), Failure> {
+        let Some((own_stack, own_types)) = derived_stack(&self.license) else { return Ok(()) };
+        let stacks = others.filter_map(derived_stack).filter(|(_, types)| *types == own_types);
+        if let Some((stack, _)) = stacks.min_by_key(|(stack, _)| *stack != own_stack) {
+            self.terms.stated.insert("stack_id".to_owned(), stack.into());
+            self.license = self.preview(None)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a license's stack and sourcetypes, if the name of the stack is derived from them.
+fn derived_stack(license: &License) -> Option<(&str, &[String])> {
+    let Term::Volume { stack, sourcetypes, .. } = license.terms.first()? else { return None };
+    stack.starts_with("fixed-sourcetype_").then_some((stack, sourcetypes))
+}
+
+pub(super) fn end_ms(license: &License) -> u64 {
+    license.expires.map_or(u64::MAX, Timestamp::millis)
+}

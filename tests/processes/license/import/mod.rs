@@ -1,0 +1,297 @@
+//! `license issue --from`.
+
+mod round_trip;
+mod samples;
+
+use std::fmt::Display;
+use std::fs::{self, File};
+
+use quartermaster_testkit::{Command, Output};
+use samples::*;
+use serde_json::{Value, json};
+
+use crate::harness::Cluster;
+
+const SPLUNK: &str = "/services/licenser/licenses?output_mode=json&count=0";
+
+/// Saves the inputs as files, and returns the command that imports them.
+fn command(cluster: &Cluster, inputs: &[&dyn Display], flags: &str) -> Command {
+    let mut command = cluster.command(&format!("license issue -o json {flags} --from"));
+    for (number, input) in inputs.iter().enumerate() {
+        let path = cluster.path(&format!("input-{number}"));
+        fs::write(&path, input.to_string()).expect("cannot write the file");
+        command = command.arg(path);
+    }
+    command.env("HOME", cluster.path("home"))
+}
+
+fn import(cluster: &Cluster, inputs: &[&dyn Display], flags: &str) -> Output {
+    let output = command(cluster, inputs, flags).run();
+    output.does_not_print(SECRET);
+    output
+}
+
+#[track_caller]
+fn actions(output: &Output) -> String {
+    let result = output.succeeds().json();
+    Vec::from_iter(
+        result["items"].as_array().expect("a list").iter().map(|item| item["action"].as_str().expect("a string")),
+    )
+    .join(" ")
+}
+
+/// Returns everything that the command can write. A license that is installed again has a later time of installation.
+fn written(cluster: &Cluster) -> [Value; 2] {
+    ["/api/v1/licenses", "/api/v1/keys"].map(|path| cluster.get(0, path))
+}
+
+fn quota_gb(cluster: &Cluster) -> u64 {
+    cluster.get(0, "/api/v1/stacks/enterprise")["quota_bytes"].as_u64().expect("a number") >> 30
+}
+
+#[track_caller]
+fn assert_same_except(served: &Value, given: &Value, except: &str) {
+    for (field, value) in given.as_object().expect("an object") {
+        assert!(served[field] == *value || except.split(' ').any(|name| name == field), "{field} of {served}");
+    }
+}
+
+#[test]
+fn one_command_serves_all_five_licenses_on_another_node() {
+    let cluster = Cluster::start(3);
+    let search = elastic(json!({"status": "active"}));
+    let all: [&dyn Display; 5] =
+        [&splunk_list(&[splunk()]), &search, &redis(), &json!([immuta()]), &json!([nuix_with_token()])];
+    let empty = written(&cluster);
+
+    import(&cluster, &all, "").exits(6).prints("accounts of this cluster").prints("--limit-accounts");
+    assert_eq!(actions(&import(&cluster, &all, "--limit-accounts --dry-run")), ["created"; 5].join(" "));
+    assert_eq!(written(&cluster), empty);
+    assert!(!cluster.path("home/.config/quartermaster/issuer.pem").exists());
+
+    import(&cluster, &all, "--limit-accounts").succeeds().prints("signatures are not checked");
+    assert_same_except(&cluster.get(2, SPLUNK)["entry"][0]["content"], &splunk(), "license_hash");
+    assert_same_except(&cluster.get(2, "/_license")["license"], &search["license"], "issuer");
+    let not_copied = "license key cluster_name ram_shards_in_use flash_shards_in_use";
+    assert_same_except(&cluster.get(2, "/v1/license"), &redis(), not_copied);
+    assert_eq!(cluster.get(2, "/admin/license"), json!([immuta()]));
+    assert_same_except(&cluster.get(2, "/svc/licenses")[0], &nuix_with_token(), "count workers source location");
+
+    let before = written(&cluster);
+    let elsewhere = command(&cluster, &all, "").env("HOME", cluster.path("laptop")).run();
+    assert_eq!(actions(&elsewhere), ["unchanged"; 5].join(" "));
+    assert_eq!(written(&cluster), before);
+}
+
+#[test]
+fn a_file_and_a_response_are_the_same_license() {
+    let file = splunk_file();
+    let old_response = splunk_list(&[splunk()]);
+    let response = splunk_list(&[with(splunk(), json!({"guid": GUID}))]);
+    let forms: [&dyn Display; 3] = [&file, &old_response, &response];
+    for first in forms {
+        let cluster = Cluster::start(1);
+        assert_eq!(actions(&import(&cluster, &[first, &file, &old_response, &response], "")), "created");
+        for form in forms {
+            assert_eq!(actions(&import(&cluster, &[form], "")), "unchanged");
+        }
+
+        // A second purchase with equal terms is another license.
+        let two = splunk_list(&[splunk(), with(splunk(), json!({"license_hash": "B2".repeat(32)}))]);
+        assert_eq!(actions(&import(&cluster, &[&two], "")), "unchanged created");
+        assert_eq!(actions(&import(&cluster, &[&two], "")), "unchanged unchanged");
+        assert_eq!(quota_gb(&cluster), 200);
+    }
+}
+
+#[test]
+fn hidden_terms_keep_their_installed_values() {
+    let cluster = Cluster::start(1);
+    import(&cluster, &[&nuix()], "").succeeds().prints("the expiry of Nuix review is unknown");
+    let detailed = with(immuta(), json!({"softSeats": 3, "hardExpiration": true, "licenseKey": SECRET}));
+    let limited = splunk_file()
+        .replace(">enterprise<", ">fixed-sourcetype<")
+        .replace("<sourcetypes/>", "<sourcetypes><sourcetype>itsi_*</sourcetype></sourcetypes>");
+    let full: [&dyn Display; 4] = [&nuix_with_token(), &detailed, &elastic(json!({"signature": SECRET})), &limited];
+    import(&cluster, &full, "--limit-accounts").succeeds().does_not_print("is unknown");
+
+    let mut version_7 = elastic(json!({"status": "active", "type": "platinum", "max_nodes": 16}));
+    version_7["license"].as_object_mut().expect("an object").remove("max_resource_units");
+    let stack = json!({"type": "fixed-sourcetype", "sourcetypes": ["itsi_*"], "stack_id": "fixed-sourcetype_0A1B"});
+    let partial: [&dyn Display; 4] = [&nuix(), &immuta(), &version_7, &splunk_list(&[with(splunk(), stack)])];
+    assert_eq!(actions(&import(&cluster, &partial, "")), ["unchanged"; 4].join(" "));
+
+    let more: [&dyn Display; 2] =
+        [&with(nuix(), json!({"configuredCount": 20})), &with(immuta(), json!({"seats": 30}))];
+    assert_eq!(actions(&import(&cluster, &more, "--limit-accounts")), "replaced replaced");
+    let seats =
+        json!({"configuredCount": 20, "expiry": END * 1_000, "concurrentUserLimit": 9, "canChooseWorkers": false});
+    assert_same_except(&cluster.get(0, "/svc/licenses")[0], &seats, "");
+    let accounts = json!({"seats": 30, "softSeats": 3, "hardExpiration": true});
+    assert_same_except(&cluster.get(0, "/admin/license/2"), &accounts, "");
+}
+
+#[test]
+fn licenses_that_are_not_owned_or_not_current_are_skipped() {
+    let cluster = Cluster::start(1);
+    let changes = [
+        json!({"group_id": "Free"}),
+        json!({"group_id": "Forwarder"}),
+        json!({"group_id": "Trial"}),
+        json!({"features": ["ResetWarnings"]}),
+        json!({"expiration_time": START + 1, "label": "Last year"}),
+    ];
+    let inputs: [&dyn Display; 7] = [
+        &splunk_list(&changes.map(|change| with(splunk(), change))),
+        &elastic(json!({"type": "basic"})),
+        &elastic(json!({"type": "trial"})),
+        &elastic(json!({"start_date_in_millis": (END - 9) * 1_000})),
+        &with(redis(), json!({"activation_date": "2089-01-01T00:00:00Z"})),
+        &with(immuta(), json!({"deleted": true})),
+        &with(nuix_with_token(), json!({"expiry": START * 1_000})),
+    ];
+    let before = written(&cluster);
+
+    let output = import(&cluster, &inputs, "");
+    assert_eq!(actions(output.prints("skipped Splunk Last year").prints("has not begun")), ["skipped"; 11].join(" "));
+    assert_eq!(written(&cluster), before);
+}
+
+#[test]
+fn changed_terms_replace_a_current_future_or_distrusted_copy() {
+    let cluster = Cluster::start(1);
+    let current = |gb: u64| with(splunk(), json!({"guid": GUID, "quota": gb << 30}));
+    let renewal =
+        |gb| with(current(gb), json!({"creation_time": END, "expiration_time": LATER_END, "status": "EXPIRED"}));
+    let accounts = with(immuta(), json!({"hardDelete": true}));
+    let first =
+        import(&cluster, &[&splunk_list(&[current(100), renewal(100)]), &accounts, &redis()], "--limit-accounts");
+    assert_eq!(actions(&first), ["created"; 4].join(" "));
+
+    assert_eq!(actions(&import(&cluster, &[&splunk_list(&[renewal(300)])], "")), "replaced");
+    assert_eq!(quota_gb(&cluster), 100);
+    let early = with(renewal(300), json!({"creation_time": END - 3_600}));
+    import(&cluster, &[&splunk_list(&[early])], "").exits(6).prints("--add");
+    import(&cluster, &[&splunk_file(), &splunk_list(&[current(150)])], "").exits(6).prints("different terms");
+
+    cluster.run(&format!("key distrust {} --yes", first.json()["keys"][0]["id"].as_str().unwrap())).succeeds();
+    let all: [&dyn Display; 3] = [&splunk_list(&[current(150), renewal(300)]), &accounts, &redis()];
+    let again = command(&cluster, &all, "--limit-accounts").env("HOME", cluster.path("laptop")).run();
+    assert_eq!(actions(&again), ["replaced"; 4].join(" "));
+    assert_eq!(quota_gb(&cluster), 150);
+    assert_eq!(cluster.get(0, "/admin/license/licenseStatus")["hardSeats"], 25);
+    assert_eq!(cluster.get(0, "/v1/license")["expired"], false);
+}
+
+#[test]
+fn a_possibly_retyped_copy_needs_a_decision() {
+    let cluster = Cluster::start(1);
+    let issue =
+        |flags: &str| cluster.command(&format!("license issue {flags}")).env("HOME", cluster.path("home")).run();
+    let inputs: [&dyn Display; 3] = [&redis(), &splunk_file(), &nuix()];
+    issue("--quota 50GB --seats cad=12").succeeds();
+    assert_eq!(actions(&import(&cluster, &inputs, "--dry-run")), "created created created");
+
+    issue("--quota 100GB --seats review=3").succeeds();
+    let before = written(&cluster);
+    import(&cluster, &inputs, "").exits(6).prints("local-quota").prints("local-seats-review");
+    import(&cluster, &inputs, "--instead-of local-quota").exits(6);
+    import(&cluster, &inputs, "--instead-of local-qouta --add").exits(2).prints("not found");
+    assert_eq!(written(&cluster), before);
+
+    for expected in ["created created replaced", "unchanged unchanged unchanged"] {
+        assert_eq!(actions(&import(&cluster, &inputs, "--instead-of local-quota --add")), expected);
+        assert_eq!(quota_gb(&cluster), 100);
+        assert_eq!(cluster.get(0, "/api/v1/seats/review")["count"], 15);
+    }
+}
+
+#[test]
+fn a_retyped_copy_provides_the_expiry_that_its_replacement_hides() {
+    let cluster = Cluster::start(1);
+    let claims = json!({"shortname": "review", "description": "typed", "count": 8, "expiry": END * 1_000});
+    cluster.install(cluster.signed_as("nuix", &claims).as_bytes());
+
+    let padded = with(nuix(), json!({"shortname": " review "}));
+    assert_eq!(actions(&import(&cluster, &[&padded], "--instead-of typed")), "replaced");
+    assert_same_except(&cluster.get(0, "/svc/licenses")[0], &json!({"configuredCount": 12, "expiry": END * 1_000}), "");
+    assert_eq!(actions(&import(&cluster, &[&nuix()], "")), "unchanged");
+}
+
+#[test]
+fn a_cluster_holds_one_license_of_redis_and_of_elasticsearch() {
+    let cluster = Cluster::start(1);
+    let standby = with(redis(), json!({"cluster_name": "standby.example"}));
+    import(&cluster, &[&redis(), &standby], "").exits(6).prints("as sources");
+    import(&cluster, &[&elastic(json!({})), &elastic(json!({"uid": "search-2"}))], "").exits(6).prints("as sources");
+    assert_eq!(actions(&import(&cluster, &[&redis(), &redis()], "")), "created");
+
+    let renewal = with(redis(), json!({"expiration_date": "2091-01-01T00:00:00Z"}));
+    import(&cluster, &[&renewal], "")
+        .succeeds()
+        .prints("replacing Redis Enterprise for Acme")
+        .does_not_print("warning");
+    import(&cluster, &[&with(renewal, json!({"owner": "Other"}))], "--add").exits(6).prints("another owner");
+    import(&cluster, &[&redis()], "").exits(6).prints("ends later");
+    assert_eq!(actions(&import(&cluster, &[&redis()], "--instead-of Acme")), "replaced");
+}
+
+#[test]
+fn one_bad_input_installs_nothing() {
+    let cluster = Cluster::start(1);
+    let before = written(&cluster);
+    let page = with(splunk_list(&[splunk()]), json!({"paging": {"total": 31, "perPage": 30, "offset": 30}}));
+    let cases: [(&dyn Display, &str); 13] = [
+        (&"", "empty"),
+        (&"<!DOCTYPE html><html><body>502 Bad Gateway<br></body></html>", "web page"),
+        (&"<response><messages><msg type=\"ERROR\">Unauthorized</msg></messages></response>", "error response"),
+        (&json!({"error": {"type": "security_exception"}, "status": 401}), "error response"),
+        (&format!("HTTP/1.1 200 OK\r\n\r\n{}", nuix()), "HTTP headers"),
+        (&redis().to_string()[..300].to_owned(), "truncated"),
+        (&splunk_file().replace("</license>", ""), "truncated"),
+        (&page, "count=0"),
+        (&"<feed><totalResults>31</totalResults></feed>", "count=0"),
+        (&redis()["key"].as_str().unwrap().to_owned(), "GET /v1/license"),
+        (&with(nuix(), json!({"configuredCount": null})), "configuredCount"),
+        (&splunk_file().replace("107374182400", "many"), "quota"),
+        (&"<a b='/>'><!--</a>-->".repeat(50_000), "nested too deeply"),
+    ];
+    for (input, cause) in cases {
+        import(&cluster, &[&redis(), input], "").exits(2).prints("input-1").prints(cause);
+    }
+    assert_eq!(written(&cluster), before);
+
+    // Only the cluster knows this rule.
+    import(&cluster, &[&redis(), &splunk_file().replace(">60<", ">0<")], "").fails().prints("input-1");
+    assert_eq!(written(&cluster)[0], before[0]);
+}
+
+#[test]
+fn standard_input_and_files_from_windows_give_the_same_result() {
+    let cluster = Cluster::start(1);
+    for text in [splunk_file(), format!("{:#}", redis())] {
+        import(&cluster, &[&text], "").succeeds();
+
+        let marked = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n"));
+        for bytes in [marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), marked.into_bytes()] {
+            fs::write(cluster.path("saved"), bytes).unwrap();
+            let piped = command(&cluster, &[], "").arg("-").stdin(File::open(cluster.path("saved")).unwrap());
+            assert_eq!(actions(&piped.run()), "unchanged");
+        }
+    }
+}
+
+#[test]
+fn drops_are_judged_once_all_copies_are_installed() {
+    let cluster = Cluster::start(1);
+    let list = |first_gb: u64, second_gb: u64| {
+        let second = with(splunk(), json!({"license_hash": "B2".repeat(32), "quota": second_gb << 30}));
+        splunk_list(&[with(splunk(), json!({"quota": first_gb << 30})), second])
+    };
+    import(&cluster, &[&list(100, 50)], "").succeeds();
+
+    import(&cluster, &[&list(40, 110)], "--dry-run").succeeds().prints("alone").prints("from 150 GB to 90 GB");
+    let all: [&dyn Display; 5] = [&list(40, 110), &elastic(json!({})), &redis(), &immuta(), &nuix()];
+    import(&cluster, &all, "--limit-accounts").succeeds().does_not_print("warning");
+    import(&cluster, &[&list(10, 120)], "").succeeds().prints("from 150 GB to 130 GB").does_not_print("to 120 GB");
+}
