@@ -27,7 +27,7 @@ struct Site {
 }
 
 static SITE: LazyLock<Site> = LazyLock::new(|| {
-    let [ca, node] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+    let [ca, node] = [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
     let vendor = KeyPair::generate_for(&rcgen::PKCS_ED25519).expect("a key");
     let claims = json!({
         "starts": "2026-01-01T00:00:00Z", "expires": "2026-12-31T23:59:59Z", "releases_until": "2026-12-31T23:59:59Z",

@@ -15,7 +15,7 @@ use super::transcripts::{license, public_key};
 fn headers(reason: &'static str) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert("authorization", basic("admin", PASSWORD).parse().expect("a value"));
-    headers.insert("quartermaster-reason", reason.parse().expect("a value"));
+    headers.insert("quartermaster-reason", reason.as_bytes().try_into().expect("a value"));
     headers.insert("x-request-id", "r7".parse().expect("a value"));
     headers.insert(USER_AGENT, "curl/8".parse().expect("a value"));
     headers

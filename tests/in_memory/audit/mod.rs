@@ -32,7 +32,7 @@ pub(crate) struct Keys {
 impl Keys {
     /// The node's certificate is valid until this year begins, whatever the machine's clock says.
     pub(crate) fn of(cluster: &str, until: i32) -> Keys {
-        let [ca_key, key] = [(); 2].map(|()| KeyPair::generate().expect("a key"));
+        let [ca_key, key] = [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key"));
         let mut authority = CertificateParams::default();
         authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let ca = authority.self_signed(&ca_key).expect("a CA").pem();
