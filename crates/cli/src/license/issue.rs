@@ -32,7 +32,7 @@ use crate::{Context, Failure, Response, now, warnings};
 /// The owner of every license that this command issues. Licenses with another owner are never replaced.
 const OWNER: &str = "self-issued";
 /// The stack that a quota is added to, and its license group.
-const STACK: &str = "enterprise";
+pub(super) const STACK: &str = "enterprise";
 const GROUP: &str = "Enterprise";
 
 const EXAMPLES: &str = "\

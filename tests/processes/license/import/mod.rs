@@ -207,6 +207,19 @@ fn a_possibly_retyped_copy_needs_a_decision() {
 }
 
 #[test]
+fn a_retyped_total_needs_a_decision() {
+    let cluster = Cluster::start(1);
+    let two = splunk_list(&[splunk(), with(splunk(), json!({"license_hash": "B2".repeat(32)}))]);
+    cluster.run("license issue --quota 300GB").succeeds();
+    assert_eq!(actions(&import(&cluster, &[&two], "--dry-run")), "created created");
+
+    cluster.run("license issue --quota 200GB").succeeds();
+    import(&cluster, &[&two], "").exits(6).prints("local-quota");
+    assert_eq!(actions(&import(&cluster, &[&two], "--instead-of local-quota")), "created replaced");
+    assert_eq!(quota_gb(&cluster), 200);
+}
+
+#[test]
 fn a_retyped_copy_provides_the_expiry_that_its_replacement_hides() {
     let cluster = Cluster::start(1);
     let claims = json!({"shortname": "review", "description": "typed", "count": 8, "expiry": END * 1_000});

@@ -229,7 +229,8 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
         line += &format!(", until {}", times::minutes(expires));
     }
     for old in &step.replaced {
-        line += &format!(", replacing {}", name_and_id(old));
+        let name = if old.id == license.id { "its distrusted copy".to_owned() } else { name_and_id(old) };
+        line += &format!(", replacing {name}");
     }
     say(&plain(&line));
 

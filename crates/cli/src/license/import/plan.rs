@@ -10,7 +10,7 @@ use quartermaster_core::signing::vendor::product;
 use super::Import;
 use super::original::{Original, end_ms};
 use crate::Failure;
-use crate::license::issue::check_not_for_program;
+use crate::license::issue::{STACK, check_not_for_program};
 use crate::print::{Kind, format_cell};
 
 const SOURCES_HINT: &str = "monitor the other servers as sources (docs/guides/sources.md)";
@@ -102,6 +102,10 @@ impl<'a> Plan<'a> {
         installed: &[License],
         rules: u32,
     ) -> Vec<Failure> {
+        // People also type in one license for the sum of several.
+        let quotas = self.steps.iter().filter_map(|step| current_quota(&step.original.license));
+        let total_quota = quotas.fold(0, u64::saturating_add);
+
         let mut problems = Vec::new();
         for step in &mut self.steps {
             let Some(new) = &step.new else { continue };
@@ -113,8 +117,12 @@ impl<'a> Plan<'a> {
                 problems.extend(unnamed.and_then(|old| check_successor(original, new, old).err()));
             } else if !options.add {
                 let counting = self.unmatched.iter().filter(|other| other.state != LicenseState::Expired);
-                let mut doubles = counting
-                    .filter(|other| original.has_copy(other) || (step.copy.is_none() && original.resembles(other)));
+                let is_retyped = |other: &License| {
+                    original.resembles(other)
+                        || (current_quota(new).is_some() && current_quota(other) == Some(total_quota))
+                };
+                let mut doubles =
+                    counting.filter(|other| original.has_copy(other) || (step.copy.is_none() && is_retyped(other)));
                 problems.extend(doubles.next().map(|other| possible_double(original, other)));
             }
 
@@ -217,8 +225,10 @@ fn possible_double(original: &Original, other: &License) -> Failure {
     let message =
         format!("{} may already be installed as {}, and would count twice", original.describe(), name_and_id(other));
     let when = if leaves_gap(&original.license, other) { "once the new one has begun, " } else { "" };
-    Failure::refused(message)
-        .hint(format!("add --add to keep both, or {when}--instead-of {} to replace it", short_id(other)))
+    Failure::refused(message).hint(format!(
+        "for a renewal or another purchase, use --add; otherwise, {when}replace it with --instead-of {}",
+        short_id(other)
+    ))
 }
 
 fn check_replacement(original: &Original, new: &License, old: &License, rules: u32) -> Result<(), Failure> {
@@ -233,6 +243,12 @@ fn check_replacement(original: &Original, new: &License, old: &License, rules: u
             .hint("see the progress of the upgrade: quartermaster cluster upgrade"));
     }
     Ok(())
+}
+
+/// Returns what a license adds to Splunk's main stack now.
+fn current_quota(license: &License) -> Option<u64> {
+    let Term::Volume { stack, quota_bytes, .. } = license.terms.first()? else { return None };
+    (license.state == LicenseState::Valid && stack == STACK).then_some(*quota_bytes)
 }
 
 fn leaves_gap(new: &License, old: &License) -> bool {

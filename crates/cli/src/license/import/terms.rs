@@ -182,7 +182,7 @@ impl Terms {
             self.stated.insert(claim.to_owned(), owned.clone());
         }
         if self.stated["count"] == 0 {
-            self.skip = Some("it has no seats");
+            self.skip = Some("it has no seats; if a copy is installed, that stays until you remove it");
         }
 
         self.take(fields, "shortname description audited auditThreshold");
