@@ -344,10 +344,10 @@ pub const ALL: &[Metric] = &[
     ),
     scraped(
         MISSING_DATA,
-        "1 while a slave lacks data for a recent day (`unreadable` or `gap`), or may lack it (`silent`); absent otherwise.",
-        &["pool", "slave", "reason"],
+        "1 while a slave is known to lack data for a recent day (`unreadable` or `gap`), or may lack it (`silent`); absent otherwise.",
+        &["pool", "slave", "reason", "slave_name"],
     ),
-    scraped(SLAVE_SILENT, "1 for the slaves of each pool that have fallen silent most recently; absent otherwise.", &["pool", "slave"]),
+    scraped(SLAVE_SILENT, "1 while a slave is silent; absent otherwise.", &["pool", "slave", "slave_name"]),
     scraped(SLAVES, "Number of slaves by state; a slave can be in several states.", &["state"]),
     recorded(USAGE_REPORTS, Counter, "Usage reports handled by this node, by result.")
         .labelled(&["result"], &[&["accepted"], &["duplicate"], &["late"], &["refused"]]),
@@ -398,7 +398,7 @@ pub const ALL: &[Metric] = &[
     recorded(RAFT_SNAPSHOT_INDEX, Gauge, "Index of the last entry in this node's newest snapshot."),
     recorded(RAFT_PURGED_INDEX, Gauge, "Index of the last entry that was purged from this node's log."),
     recorded(RAFT_QUORUM_ACK_AGE, Gauge, "Time since a quorum last acknowledged this leader."),
-    scraped(RAFT_PEER_LAG, "Number of entries by which a peer lags; reported only by the leader, once the peer has responded to it.", &["peer"]),
+    scraped(RAFT_PEER_LAG, "Number of entries by which a peer lags; reported only by the leader, once the peer has accepted an entry or a snapshot from it.", &["peer"]),
     recorded(RAFT_PROPOSALS, Counter, "Writes proposed through this node, by result.")
         .labelled(&["result"], &[&["applied"], &["failed"], &["forwarded"], &["timed_out"]]),
     recorded(RAFT_PROPOSALS_PENDING, Gauge, "Number of writes waiting to be applied on this node."),

@@ -349,7 +349,7 @@ async fn a_scrape_passes_promtool() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scrape_names_twenty_silent_slaves_of_each_pool() {
+async fn a_scrape_names_the_newest_silent_slaves() {
     let estate = Estate::new();
     for pool in 0..300 {
         estate.pool(&format!("p{pool}"), 1, &format!("p{pool}-*")).await;
@@ -360,15 +360,37 @@ async fn a_scrape_names_twenty_silent_slaves_of_each_pool() {
     estate.report("p7-newest", 0).await;
     estate.run_until(3 * DAY);
 
+    let text = scrape(estate).await;
+    for (metric, count) in [("quartermaster_slave_silent{", 8_000), ("quartermaster_slave_missing_data{", 300 * 20)] {
+        assert_eq!(text.matches(metric).count(), count);
+        assert!(text.contains(&format!("{metric}pool=\"p7\",slave=\"p7-newest\"")));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_silent_slave_keeps_its_series_and_name_while_others_follow() {
+    let guid = "4F2C0A11-0000-4000-8000-000000000001";
+    let estate = Estate::new();
+    estate.report_rows(guid, serde_json::json!([{"bytes": 1, "host": "idx-1"}])).await;
+    estate.at(DAY);
+    for number in 0..130 {
+        estate.report(&format!("web-{number}"), 1).await;
+    }
+    estate.run_until(3 * DAY);
+
+    let text = scrape(estate).await;
+    assert_eq!(text.matches("quartermaster_slave_silent{").count(), 131);
+    assert!(text.contains(&format!(r#"slave="{guid}",slave_name="idx-1"}} 1"#)), "{text}");
+    assert!(text.contains(r#"slave="web-7",slave_name="web-7"} 1"#), "{text}");
+    assert!(text.contains(r#"reason="silent",slave_name="web-"#), "{text}");
+}
+
+async fn scrape(estate: Estate) -> String {
     let state = ServerState::new(estate.cluster.context, None, Limits::default());
     let address: SocketAddr = "127.0.0.1:0".parse().expect("is an address");
     let listener =
         Listener::start(state.clone(), ListenerKind::Metrics, address, None, &Handle::current()).await.expect("binds");
-    let text = Server { state, listener }.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await;
-    for metric in ["quartermaster_slave_silent{", "quartermaster_slave_missing_data{"] {
-        assert_eq!(text.matches(metric).count(), 300 * 20);
-        assert!(text.contains(&format!("{metric}pool=\"p7\",slave=\"p7-newest\"")));
-    }
+    Server { state, listener }.send(&[b"GET /metrics HTTP/1.0\r\n\r\n"]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -172,7 +172,7 @@ fn an_unreadable_directory_is_named_on_the_host_and_in_the_cluster_until_it_is_b
         cluster.run(command).succeeds().prints("cannot read");
     }
     let metrics = || cluster.request(0, "GET", "/metrics", b"").expect("a response").text();
-    assert!(metrics().contains(&format!("slave=\"{}\",reason=\"unreadable\"}} 1", Agent::SLAVE)));
+    assert!(metrics().contains(&format!("slave=\"{}\",reason=\"unreadable\",slave_name=", Agent::SLAVE)));
 
     fs::remove_file(&agent.logs).expect("removed");
     fs::rename(&hidden, &agent.logs).expect("renamed");
