@@ -5,12 +5,15 @@ route:
   group_by: [cluster, namespace, service, alertname]
   repeat_interval: 24h
   routes:
-    # Other alerts also end when their problem gets worse or can no longer be seen, so their end is not announced.
-    - matchers: ['alertname=~"NoLeader|InsufficientMembers|MemberDown"']
-      receiver: mail-with-recovery
-    # Slaves that fail together fall silent over the course of a report interval.
+    # These warnings also end when their problem gets worse or time passes, so their end is not announced. Each object needs
+    # its own group, or Alertmanager would take a warning that returns for a duplicate.
+    - matchers: ['alertname=~".*Near(Quota|Limit)?|.*Soon|NoFaultToleranceLeft|SeatCheckoutsDenied"']
+      receiver: mail-firing-only
+      group_by: [cluster, namespace, service, alertname, stack, pool, source, meter, product, reason]
+    # Slaves that fail together fall silent over the course of a report interval. Further changes are collected for an hour.
     - matchers: ['alertname="SlavesSilent"']
       group_wait: 2m
+      group_interval: 1h
 receivers:
   - name: mail
     email_configs:
@@ -23,7 +26,9 @@ receivers:
         headers: { Subject: '{{ template "quartermaster.title" . }}' }
         text: '{{ template "quartermaster.text" . }}'
         html: ""
-  - name: mail-with-recovery
+        # Without this, an alert that returns is not sent while another one of its group is firing.
+        send_resolved: true
+  - name: mail-firing-only
     email_configs:
       - <<: *mail
-        send_resolved: true
+        send_resolved: false

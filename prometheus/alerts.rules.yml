@@ -4,7 +4,8 @@
 # a node, and `pod` is its name on Kubernetes.
 # The external label `manual` is the base URL of the runbook links, such as https://n1.example:8089/ui/manual.
 # The annotation `runbook_text` is Markdown, with links relative to `runbook_url`. The manual's page of alerts is generated
-# from it, with a section for each comment that starts with "Alerts:".
+# from it, with a section for each comment that starts with "Alerts:". Notifications include it too, so its commands use
+# placeholders such as POOL instead of examples.
 groups:
   - name: quartermaster.recording
     interval: 30s
@@ -161,7 +162,7 @@ groups:
             If the stack has unallocated quota, increase the pool's quota before midnight. Otherwise see
             [StackNearQuota](#stacknearquota). A `MAX` pool only gets what the other pools leave, which may be zero.
 
-                quartermaster pool edit web --quota 600GB
+                quartermaster pool edit POOL --quota SIZE
 
             To stop a team's logs before its pool exceeds the quota, set up a [budget](../guides/budgets.md).
       - alert: PoolWarningsNearLimit
@@ -202,7 +203,7 @@ groups:
             The pool has used most of today's [budget](../guides/budgets.md), 90% by default. Reduce its volume, or ask for a larger quota
             before its gate closes. In warn-only mode, the gate does not close, and this alert lasts until the end of the day.
 
-                quartermaster usage history --top --pool web
+                quartermaster usage history --top --pool POOL
       - alert: PoolGateClosed
         expr: max by (job, cluster, namespace, service, stack, pool, owner) (quartermaster_pool_gate_until_timestamp_seconds{state="closed"} and on (job, cluster, namespace, service, instance) quartermaster:nodes:current)
         for: 30s
@@ -215,7 +216,7 @@ groups:
             The pool has spent today's [budget](../guides/budgets.md), and at least one shipper is diverting its logs. The gate reopens at the
             end of the license day. To reopen it earlier, raise the quota or open it for a while:
 
-                quartermaster pool open web --until 2h
+                quartermaster pool open POOL --until DURATION
 
             If the pool stays closed, `agent list` shows which host has not followed.
       # Without a majority, no agent can check in.
@@ -243,7 +244,7 @@ groups:
             at least three minutes). Check the host and its credentials. If the host is gone, forget it, and consider making its
             agents [ephemeral](budgets.md#agents-and-teams-that-come-and-go).
 
-                quartermaster agent forget node1
+                quartermaster agent forget HOST
       # Idle reservations are intended, so a type that has some and no queue is judged by its seats in use. So are
       # the types of nodes before 0.6. A type with only a few seats is often full, so it also needs a queue.
       - alert: SeatsNearlyGone
@@ -263,9 +264,9 @@ groups:
             Release any seats that are no longer needed, and check whether the workers have run out. A shorter
             [lease](seats.md#rules) frees the seats of crashed clients sooner.
 
-                quartermaster seat sessions --type review
-                quartermaster seat release 17
-                quartermaster seat rules review --lease 5m
+                quartermaster seat sessions --type TYPE
+                quartermaster seat release ID
+                quartermaster seat rules TYPE --lease DURATION
 
             For a type that is [bound to another license server](../guides/flexnet.md), this alert also counts the seats that others use, have
             reserved or are waiting for at that server. `source holders TYPE` lists them.
@@ -288,7 +289,7 @@ groups:
             | `no_seats` | no seat was free; see [SeatsNearlyGone](#seatsnearlygone). For a bound type, the reading may also have been [stale](#seatreadingstale) |
             | `no_workers` | too few of the licensed workers were free |
             | `expired` | the license for this seat type has expired |
-            | `unserved` | a client left the queue without a seat, because its wait timed out or it got a signal |
+            | `unserved` | a client left the queue without a seat, because its wait timed out, or it got a signal after waiting for over five minutes |
       # Without a majority, no agent can report, so all readings would appear stale.
       - alert: SeatReadingStale
         expr: min by (job, cluster, namespace, service, product, source, feature) (quartermaster_seats_reading_stale and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 1
@@ -303,27 +304,30 @@ groups:
             queue is paused. Check that the agent is running, and that the source still lists the feature. Run `source check` on
             the agent's machine to see why the server cannot be read.
 
-                quartermaster source show eda
-                quartermaster source check eda
+                quartermaster source show NAME
+                quartermaster source check NAME
 
             While the reading is stale, two metrics are absent: `quartermaster_seats_outside`, the seats that others hold, and
             `quartermaster_seats_unmatched`, the seats that jobs hold but that the server does not list on their hosts.
       # Without a majority, no slave can report, so all of them would appear silent. The value is the cluster's total.
-      # Nodes before 0.8 export no names, and get one alert for all slaves.
+      # Nodes before 0.8 export no names, and get one alert for all slaves. Those of 0.8 export no `slave_name`, so their
+      # series only count if no newer node has one for the same slave.
       - alert: SlavesSilent
         expr: >-
-          max by (job, cluster, namespace, service, pool, slave) (quartermaster_slave_silent and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+          max by (job, cluster, namespace, service, pool, slave, slave_name) (
+            (quartermaster_slave_silent{slave_name!=""} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+            or on (job, cluster, namespace, service, slave) (quartermaster_slave_silent and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1))
           * on (job, cluster, namespace, service) group_left () max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
           or on (job, cluster, namespace, service) max by (job, cluster, namespace, service) (quartermaster_slaves{state="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ with $labels.slave }}Slave {{ . }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
+          summary: "{{ with or $labels.slave_name $labels.slave }}Slave {{ . }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
           description: 'Silent slaves in all pools: {{ $value | printf "%.0f" }}.'
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#slavessilent'
           runbook_text: |
             A slave has not reported for 15 minutes (configurable with `settings set --silent-after`). Check its machine and its
-            credentials. Each pool has alerts for the 20 slaves that fell silent last, and `slave list --state silent` shows all.
+            credentials. `slave list --state silent` shows all silent slaves and their ids.
 
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
             A slave named `TEAM@HOST` only falls silent with
@@ -332,18 +336,21 @@ groups:
             If a slave is gone for good, remove it; its past usage stays in the totals. A slave that has reported usage today cannot
             be removed until the license day has ended.
 
-                quartermaster slave forget 4F2C0A11
-                quartermaster slave forget --silent-for 7d
+                quartermaster slave forget SLAVE
+                quartermaster slave forget --silent-for DURATION
       - alert: UsageDataMissing
-        expr: max by (job, cluster, namespace, service, pool, slave, reason) (quartermaster_slave_missing_data{reason!="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+        expr: >-
+          max by (job, cluster, namespace, service, pool, slave, slave_name, reason) (
+            (quartermaster_slave_missing_data{reason!="silent",slave_name!=""} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1)
+            or on (job, cluster, namespace, service, slave, reason) (quartermaster_slave_missing_data{reason!="silent"} and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1))
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Slave {{ $labels.slave }} lacks usage data ({{ $labels.reason }})
+          summary: Slave {{ or $labels.slave_name $labels.slave }} lacks usage data ({{ $labels.reason }})
           description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
           runbook_text: |
-            The slave's agent cannot read a log or a counter (`unreadable`), or has lost a part of one (`gap`). `status` and the
+            The slave's agent cannot read a log or a counter (`unreadable`), or has lost a part of a log (`gap`). `status` and the
             statement name the cause. [Missing data](statements.md#missing-data) says how to clear each reason. A slave that has
             merely stopped reporting raises [SlavesSilent](#slavessilent) instead.
       - alert: SlavesOrphaned
@@ -357,7 +364,7 @@ groups:
             Some slaves are reporting usage but do not belong to any pool in the active license group. Add them to a pool, or make
             one pool accept all remaining slaves with `--slave '*'`:
 
-                quartermaster pool edit web --append --slave 4F2C0A11
+                quartermaster pool edit POOL --append --slave SLAVE
       - alert: DayRolloverMissed
         expr: time() - max by (job, cluster, namespace, service) (quartermaster_day_rollover_timestamp_seconds) > 25 * 3600
         for: 15m
@@ -543,6 +550,9 @@ groups:
             catching up, wait. If it has no leader that a majority has confirmed, check that it can reach the other nodes' peer
             ports (8090). If it was removed from the cluster, stop it. If it reports `busy`, see
             [troubleshooting](../operate/troubleshooting.md#troubleshooting).
+
+            A node that is new, or has been down for a long time, first has to install a snapshot. Wait unless `status` reports
+            that the snapshot cannot be delivered.
       # The four cases are: half of the targets are down; half of the voters are down or not targets; a cluster has lost all
       # of its targets, and not merely changed its `cluster` label; and there are no targets at all.
       - alert: InsufficientMembers
@@ -619,10 +629,12 @@ groups:
           summary: Peer {{ $labels.peer }} trails the leader by {{ $value }} entries
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#followerlagging'
           runbook_text: |
-            A peer is 10,000 log entries behind the leader. After a long downtime, the peer first has to install a snapshot,
-            so wait unless `status` reports that the snapshot cannot be delivered. Otherwise, check the
-            peer's disk and CPU, and `quartermaster_raft_peer_send_failures_total`. If the leader logs
-            `the peer has lost log entries`, [replace](../operate/recovery.md#replace-a-node) the peer.
+            A peer is 10,000 log entries behind the leader. Check the peer's disk and CPU, and
+            `quartermaster_raft_peer_send_failures_total`. If the leader logs `the peer has lost log entries`,
+            [replace](../operate/recovery.md#replace-a-node) the peer.
+
+            A peer's lag is unknown until it has accepted an entry or a snapshot from the current leader. For a peer that is
+            waiting for a snapshot, see [MemberNotReady](#membernotready).
       - alert: ApplyStuck
         expr: quartermaster_raft_committed_index - quartermaster_raft_applied_index > 0 and changes(quartermaster_raft_applied_index[5m]) == 0
         for: 5m
@@ -675,7 +687,7 @@ groups:
             wrong. [Cluster time](../operate/troubleshooting.md#a-wrong-clock) follows the leader's clock, so if the leader's clock is wrong,
             transfer leadership first:
 
-                quartermaster cluster transfer 2
+                quartermaster cluster transfer ID
       - alert: ClocksDisagree
         expr: max by (job, cluster, namespace, service) (quartermaster_clocks_agree and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) == 0
         for: 1m
@@ -746,7 +758,7 @@ groups:
             off the disk, [enlarge it](../operate/sizing.md) ([on Kubernetes](../operate/kubernetes-maintenance.md#storage)), or shorten the retention, which deletes
             older usage records:
 
-                quartermaster settings set --retention-days 14 --retention-bytes 20GB
+                quartermaster settings set --retention-days DAYS --retention-bytes SIZE
 
             A nearly full node [deletes its oldest usage records](capacity.md#when-the-disk-is-too-small) if that frees enough space.
             Otherwise, it stops when the disk is full, without losing acknowledged data. Free some space and restart it.
@@ -859,7 +871,7 @@ groups:
             will get 401 responses. Use the token's id to look up its user and label, and create a replacement:
 
                 quartermaster token list
-                quartermaster token create --restricted --of ci --label deploy --ttl 365d --out deploy.token
+                quartermaster token create --restricted --of USER --label LABEL --ttl DURATION --out FILE
 
             Once `token list` shows that the program uses the new token, run `token revoke` on the old one to resolve the alert. If
             the token's label is `login`, its user only needs to run `quartermaster login` again.

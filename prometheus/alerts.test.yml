@@ -495,6 +495,27 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1 }
             exp_annotations: { summary: Slave web-1 has stopped reporting, description: "Silent slaves in all pools: 41.", runbook_url: docs/reference/alerts.md#slavessilent }
+  - name: a slave has one alert although only one node exports its name
+    interval: 1m
+    input_series:
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n1"}', values: '1x40' }
+      - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x40' }
+      - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '1x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="4F2C",slave_name="idx-1"}', values: '1x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C"}', values: '1x40' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="4F2C",reason="gap",slave_name="idx-1"}', values: '1x40' }
+      - { series: 'quartermaster_slave_missing_data{job="quartermaster",cluster="c1",instance="n2",pool="web",slave="4F2C",reason="gap"}', values: '1x40' }
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: SlavesSilent
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: 4F2C, slave_name: idx-1 }
+            exp_annotations: { summary: Slave idx-1 has stopped reporting, description: "Silent slaves in all pools: 1.", runbook_url: docs/reference/alerts.md#slavessilent }
+      - eval_time: 35m
+        alertname: UsageDataMissing
+        exp_alerts:
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: 4F2C, slave_name: idx-1, reason: gap }
+            exp_annotations: { summary: "Slave idx-1 lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
   - name: slaves that are silent or in no pool
     interval: 1m
     input_series:

@@ -30,7 +30,7 @@ jobs:
       matrix:
         # Steps that use the same build share a job. `scripts/test scripts` checks that no step is missing.
         include:
-          - steps: format scripts alerts licenses
+          - steps: format scripts alerts messages licenses
           - steps: clippy client
           - steps: --short tidy compile rules unit in_memory processes
           - steps: --rest rules

@@ -1,7 +1,7 @@
-"""Checks that the alert rules tell clusters apart, and runs their tests. Needs promtool and PyYAML.
+"""Checks that the alert rules tell clusters apart and advise no unsafe command, and runs their tests.
 
 The tests in prometheus/alerts.test.yml use a static configuration's `cluster` label. Each of them also runs in the
-variants of packages.alert_variants, so a new rule only needs one test in which it fires.
+variants of packages.alert_variants, so a new rule only needs one test in which it fires. Needs promtool and PyYAML.
 """
 
 import json
@@ -18,6 +18,7 @@ from testkit.tool import run_main
 
 from packages.alert_variants import variants
 from packages.promql import IDENTITY, promtool
+from packages.runbooks import UNSAFE, unsafe_commands
 
 FOLDER = ROOT / "prometheus"
 AGGREGATIONS = "sum|min|max|avg|group|stddev|stdvar|count|count_values|bottomk|topk|quantile|limitk|limit_ratio"
@@ -101,13 +102,16 @@ def run_test(file: Json, test: Json, groups: list[Json], rules: dict[str, Json])
 def main() -> None:
     groups = yaml.safe_load((FOLDER / "alerts.rules.yml").read_text(encoding="utf-8"))["groups"]
     listed = [rule for group in groups for rule in group["rules"]]
+    wrong = [f"the check accepts {text}" for text in UNSAFE if not any(unsafe_commands(text))]
     for rule in listed:
+        texts = "\n".join(rule.get("annotations", {}).values())
+        wrong += [f"{name_of(rule)}: `{command}` needs placeholders, such as POOL" for command in unsafe_commands(texts)]
         # promtool compares all annotations, so every test would have to repeat this constant text.
         rule.get("annotations", {}).pop("runbook_text", None)
     rules = {name_of(rule): rule for rule in listed}
     file = yaml.safe_load((FOLDER / "alerts.test.yml").read_text(encoding="utf-8"))
 
-    wrong = [f"the check accepts {expression}" for expression in REFUSED if not any(dropped_labels(expression))]
+    wrong += [f"the check accepts {expression}" for expression in REFUSED if not any(dropped_labels(expression))]
     wrong += [f"{name_of(rule)}: {mistake}" for rule in listed for mistake in mistakes(rule)]
     with_variants = [test for test in file["tests"] if variants(test, rules)]
     wrong += [f"{name} has no result in any test that uses the `cluster` label" for name in untested(rules, with_variants)]

@@ -1,0 +1,1 @@
+"""The messages that Alertmanager sends with the sample configurations."""
