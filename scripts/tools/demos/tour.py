@@ -1,6 +1,7 @@
 """What the demo shows once it runs: a screen of things to try, or with --once, a failover through all five APIs."""
 
 import shlex
+import shutil
 from contextlib import closing
 from typing import Any
 
@@ -67,12 +68,13 @@ class Tour:
         return [example.read(node["api"], self.admin) for example in self.examples]
 
     def show(self) -> None:
-        """Writes the scripts that the README's example uses, and prints the addresses and the things to try."""
+        """Writes the files that the README's example uses, and prints the addresses and the things to try."""
         folder = shlex.quote(str(self.sample.folder))
         binary = shlex.quote(self.sample.builder.binary)
         scripts = shlex.quote(str(ROOT / "scripts"))
         self.write_script("kill-leader", f"exec {scripts}/tool demos.nodes {folder}")
         self.write_script("restart", f"QUARTERMASTER_BIN={binary} exec {scripts}/cluster up --dir {folder}")
+        shutil.copyfile(ROOT / "examples/sample-splunk.license", self.sample.folder / "splunk.license")
 
         first = self.nodes[0]["api"]
         user = self.admin["username"]

@@ -141,7 +141,10 @@ fn the_example_in_the_readme_leaves_nothing_that_needs_attention() {
     terminal.run("quartermaster backup save first.backup").succeeds();
 
     let status = terminal.run("quartermaster status -o json").succeeds().json();
-    assert_eq!(status["forecast"], json!([]));
+    // The forecast lists every expiry, however distant, but no quota may run out.
+    let forecast = status["forecast"].as_array().unwrap();
+    let subjects: Vec<_> = forecast.iter().map(|item| [&item["kind"], &item["name"]]).collect();
+    assert_eq!(json!(subjects), json!([["license", "Web logs"]]));
     // The free space of this machine's disk does not depend on the example.
     let items = status["attention"].as_array().unwrap();
     assert!(items.iter().all(|item| item["kind"] == "disk_nearly_full"), "{items:?}");

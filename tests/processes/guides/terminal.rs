@@ -45,10 +45,11 @@ impl Terminal {
         terminal
     }
 
-    /// Provides what the README expects of the demo: the password file, a quota, and a login with every address.
+    /// Provides what the README expects of the demo: its files, a quota, and a login with every address.
     pub(super) fn prepare_like_demo(&self) {
         fs::copy(&self.cluster.password_file, self.cluster.path("work/admin.password"))
             .expect("cannot copy the password");
+        self.write("splunk.license", include_str!("../../../examples/sample-splunk.license"));
         self.cluster.run("license issue --quota 100GB").succeeds();
 
         let urls: Vec<String> = self.cluster.nodes.iter().map(Node::url).collect();
