@@ -27,6 +27,8 @@ const MAX_CONNECTED_POSITION: u64 = 250;
 const PAUSE: Duration = Duration::from_secs(1);
 /// Maximum pause between two checkouts that exceed a limit. The journal keeps every refusal forever.
 const MAX_BACKOFF: Duration = Duration::from_secs(300);
+/// A job that is cancelled within this time was probably not wanted any more, so its wait is not counted as a denial.
+const WITHDRAWAL_PERIOD: Duration = Duration::from_secs(300);
 /// Maximum time spent on leaving the queue. It is long enough for an election.
 pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Effectively forever, but short enough to be added to an `Instant`.
@@ -50,6 +52,12 @@ impl Options {
     pub(super) fn deadline(self, request: &SeatRequest) -> Instant {
         let patience = self.supervision.map(|supervision| supervision.patience);
         Instant::now() + request.wait.or(patience).unwrap_or_default().min(FOREVER)
+    }
+
+    /// Returns the time until which a checkout that begins now can be cancelled without counting as a denial.
+    fn withdrawal_deadline(self) -> Option<Instant> {
+        let waiting_since = self.supervision.map_or(Some(Instant::now()), |supervision| supervision.waiting_since)?;
+        Some(waiting_since + WITHDRAWAL_PERIOD)
     }
 
     /// Returns how long to keep trying to return the seat or queue entry of a failed checkout. A supervisor that has
@@ -90,6 +98,7 @@ pub(super) async fn run(
     progress: impl Fn(&str, Option<&Seat>),
 ) -> Result<GrantedSeat, SeatError> {
     let deadline = options.deadline(request);
+    let withdrawal_deadline = options.withdrawal_deadline();
     let mut checkout = Checkout {
         client,
         request,
@@ -111,9 +120,18 @@ pub(super) async fn run(
 
     // If leaving fails too, the seat or queue entry expires at the end of its lease.
     if let Err(error) = &result {
-        let _timed_out = timeout(options.cleanup_time(deadline, error), checkout.leave()).await;
+        let is_early = withdrawal_deadline.is_some_and(|end| Instant::now() < end.min(deadline));
+        let is_withdrawn = is_early && *error == SeatError::Cancelled;
+        let _timed_out = timeout(options.cleanup_time(deadline, error), checkout.leave(is_withdrawn)).await;
     }
     result
+}
+
+/// Returns a request that ends a queue entry, and keeps it out of the history.
+fn withdrawal(entry: &Seat) -> Request {
+    let mut request = Request::return_session(entry.seat);
+    request.optional_headers = &[("quartermaster-seat", "unused")];
+    request
 }
 
 /// Returns true if a checkout exceeded a limit that has no queue.
@@ -150,10 +168,8 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
             return Err(timed_out);
         }
 
-        // The header keeps the entry out of the history, which counts the result of the last try instead.
-        let mut leave = Request::return_session(entry.seat);
-        leave.optional_headers = &[("quartermaster-seat", "unused")];
-        if self.client.with_timeout(CLEANUP_TIMEOUT).send(leave).await.is_err() {
+        // The history counts the result of the last try instead of this entry.
+        if self.client.with_timeout(CLEANUP_TIMEOUT).send(withdrawal(entry)).await.is_err() {
             return Err(timed_out);
         }
 
@@ -404,20 +420,27 @@ impl<P: Fn(&str, Option<&Seat>)> Checkout<'_, P> {
     }
 
     /// Releases the seat or the queue entry, even if the response to its checkout never arrived.
-    async fn leave(&self) {
-        while !self.client.dry_run && self.try_to_leave().await.is_err_and(|error| self.is_unavailable(&error)) {
+    async fn leave(&self, is_withdrawn: bool) {
+        while !self.client.dry_run
+            && self.try_to_leave(is_withdrawn).await.is_err_and(|error| self.is_unavailable(&error))
+        {
             sleep(PAUSE).await;
         }
     }
 
-    async fn try_to_leave(&self) -> Result<(), ClientError> {
+    async fn try_to_leave(&self, is_withdrawn: bool) -> Result<(), ClientError> {
         let client = self.client.with_timeout(CLEANUP_TIMEOUT);
-        let id = match (&self.seat, &self.key) {
-            (Some(seat), _) => seat.seat,
+        let seat = match (&self.seat, &self.key) {
+            (Some(seat), _) => seat.clone(),
             // Repeating the checkout with its key reveals the id.
-            (None, Some(key)) => client.send(self.request(key)).await?.read::<Seat>()?.seat,
+            (None, Some(key)) => client.send(self.request(key)).await?.read::<Seat>()?,
             (None, None) => return Ok(()),
         };
-        client.return_session(id).await
+
+        // A seat that is returned as unused would keep its place for a job that will not ask again.
+        if is_withdrawn && seat.state == SeatState::Waiting {
+            return client.send(withdrawal(&seat)).await.map(drop);
+        }
+        client.return_session(seat.seat).await
     }
 }

@@ -55,7 +55,12 @@ async fn replace(lease: &mut Lease) -> Result<(), LossReason> {
     // `until_lost` ends that. It needs neither cancellation nor progress messages.
     let options = Options {
         with_token: true,
-        supervision: Some(Supervision { short_lease: false, patience: FOREVER, was_refused: false }),
+        supervision: Some(Supervision {
+            short_lease: false,
+            patience: FOREVER,
+            was_refused: false,
+            waiting_since: None,
+        }),
     };
 
     *lease = Lease::take(&lease.user, request, options, pending(), |_, _| {}).await.map_err(|error| match error {

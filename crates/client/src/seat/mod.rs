@@ -83,7 +83,7 @@ pub enum SeatError {
         /// The number of clients that were still ahead in the queue.
         ahead: u64,
     },
-    /// The caller cancelled the request.
+    /// The caller cancelled the request. Within the first five minutes, the cluster does not count that as a denial.
     Cancelled,
     /// The request was refused, or no node served it.
     Client(ClientError),

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::checkout::Options;
 use super::lease::Lease;
@@ -27,6 +28,8 @@ pub struct Supervision {
     pub patience: Duration,
     /// True if the license server has just refused this job, which must then not try the withheld seats.
     pub was_refused: bool,
+    /// When the job began to wait, perhaps for another type. It is `None` if a running job replaces a lost seat.
+    pub waiting_since: Option<Instant>,
 }
 
 /// Tells the background task to return the seat; see [`SupervisedSeat::release`].

@@ -9,6 +9,7 @@
 mod backlog;
 mod discovery;
 mod host;
+mod interruptions;
 mod invariants;
 mod job;
 mod plan;

@@ -218,7 +218,7 @@ impl JobSeats {
 
     /// Takes a seat for each slot. After a requeue, the seats on which the program was refused are returned first.
     async fn take_for_start(&mut self, cancel: &CancellationToken) -> Result<(), RunError> {
-        let wait = Wait::new(self.holder.wait.map(|wait| wait.saturating_sub(self.waited)), Duration::ZERO);
+        let wait = Wait::new(self.holder.wait, Duration::ZERO).resumed_after(self.waited);
         let next_reading = Instant::now() + Duration::from_millis(DEFAULT_INTERVAL_MS);
         let refused_ids: Vec<u64> =
             self.slots.iter_mut().filter_map(|slot| Some(slot.promised.take()?.seat.seat)).collect();

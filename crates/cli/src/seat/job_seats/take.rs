@@ -36,6 +36,11 @@ impl Wait {
         Wait { started: Instant::now(), for_seats, for_cluster }
     }
 
+    /// Counts the time that the job has already waited before it was requeued.
+    pub(super) fn resumed_after(self, waited: Duration) -> Wait {
+        Wait { started: self.started - waited, ..self }
+    }
+
     fn left(self) -> Duration {
         self.for_seats.unwrap_or(self.for_cluster).saturating_sub(self.started.elapsed())
     }
@@ -179,6 +184,7 @@ impl Holder {
             short_lease: self.policy.on_loss != Some(OnLoss::Stop),
             patience: wait.left(),
             was_refused: self.requeues > 0,
+            waiting_since: (!has_started).then_some(wait.started),
         };
         let take = async {
             let taken = SupervisedSeat::take(&self.client, request, supervision, give_up.cancelled(), progress).await;
