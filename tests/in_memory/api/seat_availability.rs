@@ -72,9 +72,60 @@ async fn free_seats_are_unavailable_behind_a_waiting_job() {
     assert_grants(&estate, 0).await;
     assert_eq!(
         shortages(&estate).await,
-        ["Seat type sim has 2 of 10 seats free but unavailable (2 kept for request 1 of admin, which needs 3 seats), \
-          1 waiting"]
+        ["no seat of sim is available: 10 issued, 8 in use outside the queue, 2 free (2 kept for request 1 of admin, \
+          which needs 3 seats), 1 waiting"]
     );
+}
+
+/// Removes the first request, and checks that `status` has advised this exactly if it starts a job. Returns the items.
+async fn assert_removal_helps(estate: &Estate, helps: bool) -> String {
+    let attention = estate.get("attention").await.to_string();
+    let id = estate.get("seats/sim/queue").await["items"][0]["seat"].clone();
+    assert_eq!(attention.contains(&format!("`seat release {id}`")), helps, "{attention}");
+
+    let used = estate.get("seats/sim").await["used"].clone();
+    estate.ask(204, &format!("POST sessions/{id}/release"), json!({})).await;
+    assert_eq!(estate.get("seats/sim").await["used"] != used, helps, "{attention}");
+    attention
+}
+
+#[tokio::test]
+async fn removing_a_bound_request_is_advised_only_if_that_starts_a_job() {
+    for (outside, reserved, sizes, helps, expected) in [
+        (5, 0, [16, 2, 2], true, "has 15 of 21 seats free but unavailable (15 kept for request 1"),
+        (18, 0, [6, 6, 6], false, "21 issued, 18 in use outside the queue, 1 kept spare, 2 free"),
+        (18, 0, [6, 6, 2], false, "buy more seats"),
+        (14, 3, [6, 4, 4], false, "reduce the reservations"),
+    ] {
+        let estate = bound(21, 1).await;
+        estate.ask(200, "PATCH seats/sim", json!({"lease_ms": 900_000, "place_ms": 900_000})).await;
+        read(&estate, 21, outside, json!({"desk": outside})).await;
+        reserve(&estate, reserved).await;
+        for size in sizes {
+            take(&estate, 202, "job", size).await;
+        }
+
+        // By now, the warning about a blocked queue gives its advice too.
+        estate.at(HOUR / 10);
+        read(&estate, 21, outside, json!({"desk": outside})).await;
+        let attention = assert_removal_helps(&estate, helps).await;
+        assert!(attention.contains(expected), "{attention}");
+    }
+}
+
+#[tokio::test]
+async fn removing_a_licensed_request_is_advised_only_if_that_starts_a_job() {
+    for (sizes, helps) in [([4, 2], true), ([4, 3], false)] {
+        let estate = Estate::new();
+        estate.install(seats("seats", "sim", 5, 8));
+        estate.ask(201, "POST sessions", json!({"workers": 6})).await;
+        for workers in sizes {
+            estate.ask(202, "POST sessions", json!({"workers": workers, "over": "refuse", "queue": true})).await;
+        }
+
+        let attention = assert_removal_helps(&estate, helps).await;
+        assert_eq!(attention.contains("buy more workers"), !helps, "{attention}");
+    }
 }
 
 #[tokio::test]

@@ -47,6 +47,18 @@ pub struct IdleSeats<'a> {
     pub owner: Option<&'a Principal>,
     /// The request that the other free seats are kept for. Without one, they lack workers.
     pub kept_for: Option<&'a QueueEntry>,
+    pub obstacle: Obstacle,
+}
+
+/// What has to change before a job can use the [`IdleSeats`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Too many of them are reserved.
+    Reservations,
+    /// A waiting job would start if the request with this id were removed.
+    Request(u64),
+    /// Too few seats or workers are free, as is normal for a busy type whose jobs need several.
+    Shortage,
 }
 
 /// A session or a queue entry.
@@ -118,7 +130,16 @@ pub fn idle_seats<'a>(state: &'a State, seat_type: &'a SeatType) -> Option<IdleS
     // If the workers suffice for no job at all, removing the first request would not help the others.
     let lacks_workers = free_workers < seat_type.min_workers();
     let kept_for = if lacks_workers { None } else { queue::head(&state.seats, &seat_type.name, state.now) };
-    Some(IdleSeats { free, reserved: tally.held_back.min(free), owner, kept_for })
+
+    let reserved = tally.held_back.min(free);
+    let needs_reserved = |entry| queue::wait_reason(&state.seats, entry, state.now) == WaitReason::Reservation;
+    let obstacle = match kept_for {
+        _ if reserved == free => Obstacle::Reservations,
+        Some(entry) if queue::blocks_next_job(state, entry) => Obstacle::Request(entry.id),
+        Some(entry) if needs_reserved(entry) => Obstacle::Reservations,
+        Some(_) | None => Obstacle::Shortage,
+    };
+    Some(IdleSeats { free, reserved, owner, kept_for, obstacle })
 }
 
 /// Returns a session or queue entry by its id.

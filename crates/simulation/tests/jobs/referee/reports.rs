@@ -44,10 +44,19 @@ impl Referee {
 }
 
 impl Pool<'_> {
-    /// Checks that an item gives the number of free seats, and a true purpose for them.
+    /// Checks that an item gives the number of free seats, a true purpose for them, and advice that can help.
     fn check_shortage(&self, item: &str) {
-        let names_free_seats = item.contains(&format!("has {} of ", self.free));
-        assert!(names_free_seats && !item.contains("buy more seats"), "{CALLED_FULL}: {} free, {item}", self.free);
+        let names_free_seats =
+            item.contains(&format!("has {} of ", self.free)) || item.contains(&format!(", {} free (", self.free));
+        assert!(names_free_seats, "{CALLED_FULL}: {} free, {item}", self.free);
+
+        let sizes = || self.account.waiting.values().map(|request| request.tokens);
+        if item.contains("buy more seats") {
+            assert!(sizes().any(|size| size > self.free), "{CALLED_FULL}: every waiting job would fit, {item}");
+        }
+        if item.contains("seat release") {
+            assert!(sizes().any(|size| size <= self.free), "removing a request would start no job: {item}");
+        }
 
         let has_reservation = self.policy.types[self.seat_type].has_reservation;
         let names_reservation = has_reservation && item.contains(&format!("1 reserved for user:{OWNER}"));

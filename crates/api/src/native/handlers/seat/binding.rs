@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::command::Command;
 use quartermaster_core::domain::name::Name;
 use quartermaster_core::domain::seat::binding::{Binding, BoundType, Count, Holders};
-use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue};
+use quartermaster_core::domain::seat::{SeatCommand, available, bound_queue, queue};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::projection::seat::idle_seats;
+use quartermaster_core::projection::seat::{Obstacle, idle_seats};
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 use quartermaster_types::quantity::counted;
@@ -149,12 +149,20 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
         }
 
         let warning = |text: String| item(Severity::Warn, Topic::Seats, "no_seat_free", text).about(name);
-        if let Some(idle) = idle_seats(state, seat_type) {
-            return Some(idle::with_advice(warning(idle::text(name, count.issued, waiting, idle, "seat")), name, idle));
-        }
+        let free = match idle_seats(state, seat_type) {
+            None => String::new(),
+            Some(idle) if idle.obstacle == Obstacle::Shortage => {
+                format!(", {} free ({})", idle.free, idle::purposes(idle, "seat"))
+            }
+            Some(idle) => {
+                let text = idle::text(name, count.issued, waiting, idle, "seat");
+                return Some(idle::with_advice(warning(text), name, idle));
+            }
+        };
 
         let others = seats_of_others(state, name, count);
-        let text = format!("no seat of {name} is available: {} issued, {others}, {waiting} waiting", count.issued);
+        let text =
+            format!("no seat of {name} is available: {} issued, {others}{free}, {waiting} waiting", count.issued);
         let step = "ask the holders to return unused seats, or buy more seats";
         Some(warning(text).next(step, &with_name("source holders", name, "")))
     })
@@ -163,7 +171,8 @@ fn exhausted(state: &State) -> impl Iterator<Item = AttentionItem> {
 /// Accounts for the seats of a full type that no job holds. Some are idle at the server, but are not meant for jobs.
 fn seats_of_others(state: &State, name: &Name, count: Count) -> String {
     let reserved = state.seats.evidence.types.get(name).map_or(0, |evidence| evidence.reserved);
-    let spare = count.issued.saturating_sub(count.outside + state.seats.tally(name).workers);
+    let free = state.seats.free_bound_workers(name, state.now);
+    let spare = count.issued.saturating_sub(count.outside + state.seats.tally(name).workers + free);
 
     let mut parts = vec![format!("{} in use outside the queue", count.outside.saturating_sub(reserved))];
     if reserved > 0 {
@@ -240,8 +249,13 @@ fn blocked(state: &State) -> impl Iterator<Item = AttentionItem> {
             schema::amount_text(free, "seats"),
             entry.need.least,
         );
+        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text).about(name);
+        let holders = with_name("source holders", name, "");
+        if !queue::blocks_next_job(state, entry) {
+            return Some(warning.next("ask the holders to return seats", &holders));
+        }
+
         let step = format!("remove the job with `seat release {}`, or ask the holders to return seats", entry.id);
-        let warning = item(Severity::Warn, Topic::Seats, "seat_queue_blocked", text).offer(Remedy::ReleaseSeat, name);
-        Some(warning.next(&step, &with_name("source holders", name, "")).about(name))
+        Some(warning.offer(Remedy::ReleaseSeat, name).next(&step, &holders))
     })
 }

@@ -48,7 +48,7 @@ use super::event::{EndCause, SeatEvent};
 use super::sharing::Order;
 use super::state::Seats;
 use super::types::SeatType;
-use super::{Need, QueueEntry, Session, apply, checkout};
+use super::{Need, QueueEntry, Session, apply, checkout, evidence};
 use crate::domain::event::Event;
 use crate::domain::name::Name;
 use crate::domain::state::State;
@@ -137,6 +137,17 @@ pub(crate) fn head<'a>(seats: &'a Seats, seat_type: &'a Name, now: Moment) -> Op
 
     let choice = choice::choose(seats, seats.types.get(seat_type)?, now);
     choice.first.or_else(|| choice.grant.map(|grant| grant.entry))
+}
+
+/// Returns true if removing this entry would let another waiting job start.
+#[must_use]
+pub fn blocks_next_job(state: &State, entry: &QueueEntry) -> bool {
+    // Withheld seats count as free, because they only wait for the next reading.
+    let mut draft =
+        evidence::without_withheld(&state.seats, &entry.seat_type).unwrap_or_else(|| (*state.seats).clone());
+    let removal = SeatEvent::Ended { ids: vec![entry.id], cause: EndCause::Released };
+    apply::fold(&mut draft, &removal, state.now, state.calendar.today);
+    matches!(next_step(&draft, &entry.seat_type, state.now), Some(SeatEvent::Taken { .. }))
 }
 
 /// Returns the workers that an entry needs now. If it was queued while its type had no workers, it needs what a new
