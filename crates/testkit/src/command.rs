@@ -1,9 +1,8 @@
 //! Child processes that do not depend on the caller's environment.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write as _};
-use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{self, Child, ChildStdout, Stdio};
 
@@ -121,25 +120,11 @@ impl Command {
         let words = std::iter::once(self.0.get_program()).chain(self.0.get_args());
         let line = words.map(OsStr::to_string_lossy).collect::<Vec<_>>().join(" ");
 
-        // `cargo test` runs all tests in one process group. If no shell controls that group, the end of one test's job can
-        // hang up the whole group while another test has stopped a node. Under a shell, jobs stay where Ctrl-C reaches them.
-        if line.contains("seat run") && !is_under_job_control() {
-            self.0.process_group(0);
-        }
-
         match self.0.spawn() {
             Ok(child) => (line, child),
             Err(error) => panic!("cannot run `{line}`: {error}"),
         }
     }
-}
-
-/// Returns true if an interactive shell has started this process's group, unlike in CI or under `docker run`.
-fn is_under_job_control() -> bool {
-    // rustix's functions for these ids panic in a PID namespace, where they can be 0.
-    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
-    matches!(fields[..], [_state, _parent, group, session, terminal, ..] if terminal != "0" && group != session)
 }
 
 fn split_line(line: &str) -> Vec<String> {

@@ -1,6 +1,7 @@
 //! Seats, the jobs that hold them, and their proofs.
 
 pub(crate) mod example_program;
+mod hangups;
 mod passwords;
 mod proofs;
 mod seat_bindings;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::harness::Cluster;
 use crate::harness::node::BINARY;
 
-fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
+pub(super) fn with_seats(nodes: usize, count: u64, lease_ms: u64) -> Cluster {
     let cluster = Cluster::start(nodes);
     let claims = json!({"label": "seats", "seats": [{"type": "sim", "count": count, "workers": 2 * count}]});
     cluster.install(&cluster.signed(&claims));
@@ -31,14 +31,14 @@ fn spawn_seat(cluster: &Cluster, arguments: &str, script: &str) -> Process {
     cluster.with_token("token", command).log_to(cluster.path("errors")).stdout(Stdio::null()).spawn()
 }
 
-fn wait_for_line(cluster: &Cluster, file: &str) -> String {
+pub(super) fn wait_for_line(cluster: &Cluster, file: &str) -> String {
     wait_for(file, || {
         let text = fs::read_to_string(cluster.path(file)).map_err(|error| error.to_string())?;
         text.strip_suffix('\n').map(str::to_owned).ok_or(text)
     })
 }
 
-fn sessions(cluster: &Cluster, count: usize) -> Vec<Value> {
+pub(super) fn sessions(cluster: &Cluster, count: usize) -> Vec<Value> {
     wait_for("so many seats and places", || {
         let page = cluster.request_any("GET", "/api/v1/sessions", b"").json();
         page["items"].as_array().filter(|items| items.len() == count).cloned().ok_or_else(|| page.to_string())
@@ -149,6 +149,8 @@ fn failed_commands_hold_no_seat_and_queued_seats_get_a_full_lease() {
         command.wait().fails();
         assert_eq!(cluster.get(0, "/api/v1/seats/sim")["waiting"], 0, "{arguments}, {signal:?}");
     }
+    assert_eq!(cluster.get(0, "/api/v1/seats/sim/history")["items"][0]["true_denials"], 0);
+
     let mut next = spawn_seat(&cluster, "take sim --wait 1h", "");
     sessions(&cluster, 2);
     cluster.write("POST", "/api/v1/sessions/1/release", &json!({}));

@@ -206,8 +206,23 @@ impl Job {
         self.exit.map(|exit| exit.outcome.code())
     }
 
+    /// Moves this process back into the wrapper's process group. This must happen before the witness is dropped. Its
+    /// exit could otherwise [orphan](super::job_control) the group, which hangs it up if any of its processes is stopped.
+    pub(super) fn rejoin_group(&self) -> rustix::io::Result<()> {
+        process::setpgid(None, self.group)
+    }
+
     /// Returns the outcome of `seat run`. A late Ctrl-C takes precedence, then `failure`, then the program's outcome.
+    ///
+    /// The seats must have been returned, because a SIGKILL for the wrapper's group reaches this process from here on.
     pub(super) fn finish(self, failure: Option<Outcome>) -> Outcome {
+        if self.group.is_some() {
+            processes::ignore_error(self.rejoin_group());
+        } else {
+            // A group without an id cannot be joined, but a parent in another session has no effect on it either.
+            drop(processes::leave_session());
+        }
+
         if self.late_signal == Some(SIGINT) {
             return Outcome::Interrupted;
         }

@@ -100,12 +100,17 @@ impl JobControl {
 fn find_shell(table: &ProcessTable, group: i32) -> Option<Shell> {
     let members: Vec<i32> = table.iter().filter(|(_, process)| process.group == group).map(|(pid, _)| *pid).collect();
 
+    // A shell gives each of its jobs a new group, so it never controls that of the session leader.
+    if members.iter().any(|pid| table[pid].session == group) {
+        return None;
+    }
+
     // Look for a parent in the same session that is not a supervisor. There can be several of those, as under
-    // `make -j`, but each descends from a process in the group. So only parents outside that family count.
+    // `make -j`, and each descends from a process in the group, unless its wrapper has been killed.
     let family = processes::subtrees(table, &members);
     let parents = members.iter().map(|child| Shell { pid: table[child].parent, child: *child });
     parents.filter(|shell| !family.contains_key(&shell.pid)).find(|shell| match table.get(&shell.pid) {
-        Some(parent) => parent.session == table[&shell.child].session,
+        Some(parent) => parent.session == table[&shell.child].session && !processes::is_supervisor(shell.pid),
         // `/proc` may hide the shell of another user.
         None => shell.pid > 1,
     })
@@ -141,6 +146,19 @@ mod tests {
         let mut control = JobControl::default();
         let remedies = [SHELL, 1, 1].map(|parent| check(&mut control, parent));
         assert_eq!(remedies, [None, Some(Remedy::HangUp), None]);
+    }
+
+    #[test]
+    fn the_group_of_a_session_leader_has_no_shell() {
+        let mut table = stopped_jobs(1);
+        for process in table.values_mut() {
+            process.session = GROUP;
+        }
+
+        // The second job's wrapper has been killed.
+        table.remove(&20);
+        table.get_mut(&21).unwrap().parent = 1;
+        assert!(find_shell(&table, GROUP).is_none());
     }
 
     #[test]

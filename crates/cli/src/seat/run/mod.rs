@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! wrapper         started by the user; forwards signals to the supervisor
-//! └ supervisor    holds the seats; leaves the wrapper's process group once the program runs
+//! └ supervisor    holds the seats; leaves the wrapper's process group while the program runs
 //!   ├ program     stays in the wrapper's process group, where it would be without `seat run`
 //!   └ witness     reveals which signals were sent to that whole group (see `relay`)
 //! ```
@@ -265,7 +265,6 @@ impl Run {
 
         let mut signals = handled_signals()?;
         platform::notify_when_orphaned(wrapper).map_err(cannot_supervise)?;
-        let group = processes::group_of(process::getpid());
 
         let mut seats = self.job_seats(&client, requests.clone());
         let mut signals_to_ignore: &[i32] = &[];
@@ -311,11 +310,6 @@ impl Run {
 
             // This process now handles the ignored signals in order to forward them, so later runs do not inherit them.
             signals_to_ignore = IGNORED.as_slice();
-
-            // The program must start in the wrapper's process group again.
-            if let Err(error) = process::setpgid(None, group) {
-                messages::say(&format!("warning: cannot rejoin the job's process group: {error}"));
-            }
         }
     }
 
@@ -378,6 +372,10 @@ impl Run {
         {
             job.handle_pending_signals();
             if seats.requeue(job.own_exit_code(), || input.rewind()) {
+                // The program must start in the wrapper's process group again.
+                if let Err(error) = job.rejoin_group() {
+                    messages::say(&format!("warning: cannot rejoin the job's process group: {error}"));
+                }
                 return ControlFlow::Continue(signals);
             }
         }

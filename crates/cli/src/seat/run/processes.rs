@@ -1,10 +1,11 @@
 //! Lists, signals and reaps processes. [`members`](super::members) decides which of them belong to a job.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use std::{fs, io};
 
 use rustix::process::{self, Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 
@@ -12,6 +13,8 @@ use super::Outcome;
 
 /// The shortest interval between two looks at the processes.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// The supervisor's `argv[0]`. Under this name, it survives `pkill -9 quartermaster` and can stop the job.
+pub(super) const SUPERVISOR_NAME: &str = "seat-supervisor";
 /// The columns that `ps` prints for [`Process::from_ps`]. They have the same names on macOS and Linux.
 const PS_COLUMNS: [&str; 7] = ["pid=", "ppid=", "pgid=", "sess=", "state=", "lstart=", "ucomm="];
 
@@ -165,6 +168,21 @@ pub(super) fn group_of(pid: Pid) -> Option<Pid> {
 /// Returns the session of `pid`. As with [`group_of`], it may have no id.
 pub(super) fn session_of(pid: Pid) -> Option<Pid> {
     if cfg!(target_os = "linux") { Pid::from_raw(find(pid)?.session) } else { process::getsid(Some(pid)).ok() }
+}
+
+/// Returns true if `/proc` shows that `pid` is the supervisor of any job.
+pub(super) fn is_supervisor(pid: i32) -> bool {
+    fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.starts_with(SUPERVISOR_NAME.as_bytes()))
+}
+
+/// Moves this process into a new session. The leader of a group may not do that, so it first joins a helper's group.
+pub(super) fn leave_session() -> io::Result<()> {
+    let mut helper = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn()?;
+    let result = process::setpgid(None, Some(Pid::from_child(&helper))).and_then(|()| process::setsid());
+
+    // Waiting closes the helper's input, which ends it.
+    helper.wait()?;
+    Ok(result.map(drop)?)
 }
 
 /// Reaps all children that have exited. Returns the outcome of `child` if it is one of them.

@@ -26,8 +26,7 @@ pub(super) fn run() -> Result<Outcome, Failure> {
     let mut orphans = adopt_orphans();
 
     let mut command = Command::new(platform::own_program().map_err(cannot_supervise)?);
-    // Under another name, the supervisor survives `pkill -9 quartermaster` and can stop the job.
-    command.arg0("seat-supervisor").args(std::env::args_os().skip(1));
+    command.arg0(processes::SUPERVISOR_NAME).args(std::env::args_os().skip(1));
     command.env(WRAPPER_VARIABLE, std::process::id().to_string());
     let supervisor = Pid::from_child(&command.spawn().map_err(cannot_supervise)?);
 
