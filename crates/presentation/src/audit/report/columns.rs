@@ -30,17 +30,28 @@ const TYPE: Column = ("type", "The type of floating seat.");
 const PEAK_HELD: Column =
     ("peak_held", "Peak number of seats held, including borrowed seats and seats taken on an earlier day.");
 const PEAK_WORKERS: Column = ("peak_workers", "Peak number of workers held.");
-const GRANTED: Column = ("granted", "Requests that were granted a seat immediately.");
-const SERVED: Column =
-    ("served", "Requests that waited in the queue and then got a seat. These do not count as denials.");
+const GRANTED: Column = (
+    "granted",
+    "Requests that were granted a seat immediately. Since rules version 12, this omits seats that their holders \
+     returned as unused on the same day. Those still count toward the peaks.",
+);
+const SERVED: Column = (
+    "served",
+    "Requests that waited in the queue and then got a seat. These do not count as denials. Seats that were returned \
+     as unused are omitted in the same way as for granted requests.",
+);
 const TRUE_DENIALS: Column = (
     "true_denials",
-    "Requests that left the queue without a seat, or that were refused because there were not enough free seats or \
-     workers, the licenses had expired, or the concurrent user limit was reached. Each retry is counted separately.",
+    "Requests that gave up waiting for a free seat, or that were refused because there were not enough free seats or \
+     workers, the licenses had expired, or the concurrent user limit was reached. Each retry is counted separately. \
+     Since rules version 12, this omits waiting requests that were cancelled, or that their clients withdrew as \
+     unused, as a job does if it is interrupted within five minutes.",
 );
 const BY_RULE: Column = (
     "refused_by_rule",
-    "Requests refused by an allow or deny list, or a per-user or per-address limit. These are not true denials.",
+    "Requests that got no seat because of an allow or deny list, or the limit of a user, group or address. Since \
+     rules version 12, this includes waiting requests that were cancelled with \"seat cancel\", by an operator, or by \
+     a change to their account. These are not true denials.",
 );
 const CODE: Column = ("code", "The error code of the refusal.");
 
