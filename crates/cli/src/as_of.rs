@@ -25,7 +25,7 @@ use super::print::{self, Field, ITEMS, Kind};
 use super::seat::SeatCommand as Seat;
 use super::slave::SlaveCommand as Slave;
 use super::source::SourceCommand as Source;
-use super::status::{attention_lines, format_lines, part};
+use super::status::{attention_lines, attention_request, format_lines, part};
 use super::usage::UsageCommand as Usage;
 use super::{Command, Context, Failure, Response, Server, dispatch};
 
@@ -104,7 +104,7 @@ async fn status(context: &Context, lists_all: bool) -> Result<(), Failure> {
     let stacks =
         Response::<types::Page<types::Stack>>::to(stale(Request::stacks()).query("all", true), &client).await?;
     let notices = client.send(stale(Request::whoami())).await?.read::<types::Identity>()?.notices;
-    let attention = part::<types::Attention>(&client, Request::attention()).await?;
+    let attention = part::<types::Attention>(&client, attention_request(lists_all)).await?;
     let attention = attention.as_ref().map(|attention| &attention.items);
 
     let status = json!({

@@ -281,12 +281,19 @@ impl<S: Server> Cli<S> {
                 drop(error.print());
                 return ExitCode::from(seat::run::FAILED);
             }
+            Err(error) if error.use_stderr() && status::check::is_invoked(&arguments) => {
+                return status::check::reject(&error);
+            }
             Err(error) => error.exit(),
         };
 
         // Tables show times in the cluster's time zone, which is requested when the first one is printed.
         if cli.output == Format::Table && !matches!(cli.command, Command::Serve(_) | Command::Agent(_)) {
             times::enable();
+        }
+
+        if let Command::Status(status::Status { check: true, all }) = cli.command {
+            return status::check::run(cli.client, Output::new(cli.output), all);
         }
 
         // `seat run` has its own exit codes, because it passes on those of the program.

@@ -55,7 +55,12 @@ pub(super) fn set_cluster(
 
 /// Uses UTC from now on, unless the cluster's time zone is already known.
 pub(super) fn skip_lookup() {
-    ZONE.get_or_init(|| known_or_utc(None));
+    set_zone(None);
+}
+
+/// Uses this zone instead of requesting one, unless the cluster's time zone is already known.
+pub(super) fn set_zone(name: Option<String>) {
+    ZONE.get_or_init(|| known_or_utc(name));
 }
 
 /// Returns the IANA name of the zone that times are shown in, or `None` if they are shown in RFC 3339.

@@ -1,4 +1,4 @@
-//! The forms of passwords and tokens.
+//! The forms of passwords, tokens and key labels.
 
 /// The prefix of every token, which lets secret scanners recognize a leaked one.
 pub const TOKEN_PREFIX: &str = "qm_";
@@ -6,6 +6,8 @@ pub const TOKEN_PREFIX: &str = "qm_";
 /// value that it then discards. A current cluster recognizes the prefix and stores no password. An older one stores a
 /// password that nobody knows.
 pub const DISCARDED: &str = "quartermaster-no-password-";
+/// The start of the label with which `license issue` trusts its key. The user's name follows.
+pub const OWN_KEY_LABEL: &str = "license issue by ";
 /// Minimum password length in bytes.
 pub const MIN_PASSWORD_BYTES: usize = 8;
 /// Maximum password length in bytes, which bounds the cost of hashing.

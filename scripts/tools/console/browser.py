@@ -19,7 +19,7 @@ PAGE_SECONDS = 90
 # A condition raises these if the page or the leader changes while it is evaluated.
 TRANSIENT = (WebDriverException, local.Refused)
 FLAGS = "headless disable-gpu disable-quic no-first-run disable-background-networking disable-component-update disable-sync"
-WIDE, PHONE = 1360, 390
+WIDE, PAPER, PHONE = 1360, 680, 390
 # The default comes last, so that an inspection ends with it.
 LOOKS = {"phone-dark": (PHONE, "dark"), "phone-light": (PHONE, "light"), "dark": (WIDE, "dark"), "light": (WIDE, "light")}
 
@@ -46,11 +46,11 @@ class Browser:
         self.driver.set_script_timeout(PAGE_SECONDS)
         self.look(WIDE, "light")
 
-    def look(self, width: int, scheme: str) -> None:
+    def look(self, width: int, scheme: str, media: str = "") -> None:
         metrics = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False}
         self.driver.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
         features = [{"name": "prefers-color-scheme", "value": scheme}]
-        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+        self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia", {"media": media, "features": features})
 
     def find(self, xpath: str) -> WebElement:
         found: list[WebElement] = self.driver.find_elements(By.XPATH, xpath)
@@ -120,6 +120,11 @@ class Browser:
             if screenshots:
                 self.screenshot(screenshots / f"{name}-{look}.png")
         return faults
+
+    def print_to(self, file: Path) -> None:
+        """Prints the page as a PDF file on A4 paper, which is narrower than Letter."""
+        document = self.driver.execute_cdp_cmd("Page.printToPDF", {"paperWidth": 8.27, "paperHeight": 11.69})
+        file.write_bytes(base64.b64decode(document["data"]))
 
     def screenshot(self, file: Path) -> None:
         picture = self.driver.execute_cdp_cmd("Page.captureScreenshot", {"captureBeyondViewport": True})

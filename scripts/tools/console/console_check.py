@@ -16,7 +16,7 @@ from testkit.compat import UTC
 from testkit.legacy import local
 from testkit.tool import temp_dir
 
-from console.browser import PAGE_SECONDS, PHONE, TRANSIENT, WIDE, Browser
+from console.browser import PAGE_SECONDS, PAPER, PHONE, TRANSIENT, WIDE, Browser
 from console.estate import GB, USER_PASSWORD, Estate
 
 SCREENS = ["", "licenses", "pools", "usage", "seats", "sources", "journal", "cluster", "people", "settings"]
@@ -115,6 +115,23 @@ class Day:
         assert not self.browser.find("//nav").is_displayed()
         self.browser.press("365 days")
         assert self.browser.find('//*[@aria-current="true"]').text == "365 days"
+        self.browser.look(WIDE, "light")
+
+    def print_statement(self) -> None:
+        """prints a statement and a chart from the dark theme"""
+        self.open("statement?period=recent")
+        self.browser.look(PAPER, "dark", media="print")
+        self.browser.sees("Who used how much", "Volume by pool", "node n1")
+        controls = ["Menu", "attention", "Sign out", "Renewals", "CSV", "Split a cost", "Read more"]
+        assert not any(control in self.browser.text() for control in controls), self.browser.text()
+        assert self.browser.find("//main//td").value_of_css_property("display") == "table-cell"
+        assert self.browser.find("//body").value_of_css_property("background-color") == "rgba(255, 255, 255, 1)"
+        self.faults += [f"printed statement: {fault}" for fault in self.browser.faults(self.axe)]
+        if self.screenshots:
+            self.browser.print_to(self.screenshots / "statement.pdf")
+
+        self.open("usage")
+        assert self.browser.find("//figcaption//i").value_of_css_property("print-color-adjust") == "exact"
         self.browser.look(WIDE, "light")
 
     def use_menus(self) -> None:
@@ -427,7 +444,7 @@ class Day:
 
 
 STEPS = [Day.begin, Day.look_around, Day.install, Day.edit_pool, Day.watch, Day.release, Day.unlock, Day.download]
-STEPS += [Day.read_the_manual, Day.use_a_phone, Day.use_menus]
+STEPS += [Day.read_the_manual, Day.use_a_phone, Day.print_statement, Day.use_menus]
 STEPS += [Day.find_the_cause, Day.renew, Day.edit_at_once, Day.go_back, Day.create_tokens]
 STEPS += [Day.odd_names, Day.lose_leader, Day.lose_majority, Day.replace_node, Day.end]
 

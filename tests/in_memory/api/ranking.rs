@@ -223,3 +223,26 @@ async fn the_reason_for_a_queue_leads_the_row_of_its_seat_type() {
     let kinds: Vec<&str> = digest.rows[0].items().map(|item| item.kind.as_str()).collect();
     assert_eq!(kinds, ["seat_backlog", "no_seat_free"]);
 }
+
+#[tokio::test]
+async fn every_item_can_be_listed_and_found_by_its_name() {
+    let site = Site::new(1).await;
+    let listed = async |query: &str| {
+        serde_json::from_value::<Attention>(site.estate.get(&format!("attention?{query}")).await).unwrap().items
+    };
+    let all = listed("per_kind=1000").await;
+    assert!(all.iter().all(|item| item.summarizes.is_none()), "{all:?}");
+
+    for (kind, problems) in &site.urgency {
+        assert_eq!(all.iter().filter(|item| item.kind == *kind).count(), problems.len(), "{kind}");
+        for name in problems.keys() {
+            let own: Vec<_> = all.iter().filter(|item| item.name.as_ref() == Some(name)).cloned().collect();
+            assert_eq!(listed(&format!("name={name}")).await, own, "{kind}");
+        }
+    }
+
+    assert!(listed("name=unknown").await.is_empty());
+    for number in ["0", "1001", "-1", "all"] {
+        site.estate.refuses(&format!("attention?per_kind={number}")).await;
+    }
+}

@@ -106,6 +106,13 @@ async fn an_expiring_token_is_named_only_to_users_who_may_list_it() {
     record(&estate).await;
     assert_eq!(listed("admin").await, ["token_expiring token 1 (ci) of admin is in use and expires in 3d"]);
     assert_eq!(listed("ann").await, ["token_expiring API tokens in use that expire soon: 1"]);
+
+    let deadline = async |user, query: &str| {
+        let list = estate.ask_as(user, 200, &format!("GET attention?{query}"), json!({})).await;
+        lines(&list["items"], &["kind", "due_at"]).into_iter().find(|line| line.starts_with("token_expiring"))
+    };
+    assert_eq!(deadline("ann", "per_kind=1000").await.unwrap(), deadline("admin", "name=admin").await.unwrap());
+    assert_eq!(deadline("ann", "name=admin").await, None);
 }
 
 #[tokio::test]

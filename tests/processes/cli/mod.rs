@@ -14,5 +14,6 @@ mod output;
 mod output_files;
 mod proxy;
 mod restored_logins;
+mod status_check;
 mod typos;
 mod wording;

@@ -169,7 +169,7 @@ fn status_and_the_pool_list_show_the_worst_pools_first() {
     let first = text.lines().find(|line| line.contains("over its quota")).unwrap();
     assert_eq!(field(first, "Urgent"), "pool d is over its quota: 962 B of 100 B today");
     assert_eq!(field(&text, "More"), "1 item not shown: see quartermaster status --all");
-    cluster.run("status --all").succeeds().prints_to_stdout("more pools over their quota: 1");
+    cluster.run("status --all").succeeds().prints_to_stdout("pool a is over its quota").does_not_print("more pools");
 
     let names = |options: &str| {
         let text = cluster.run(&format!("pool list {options}")).succeeds().stdout();

@@ -59,3 +59,18 @@ fn status_all_names_every_license_that_expires_soon() {
     assert_eq!(cluster.run("status").stdout().matches("expires in").count(), 3);
     assert_eq!(cluster.run("status --all").stdout().matches("expires in").count(), 5);
 }
+
+#[test]
+fn only_a_copied_license_is_renewed_by_copying() {
+    let cluster = Cluster::start(1);
+    let today: chrono::NaiveDate = cluster.view(0)["day"].as_str().unwrap().parse().unwrap();
+    let expires = (today + chrono::Days::new(10)).to_string();
+    cluster.install(cluster.signed_as("redis", &json!({"shards_limit": 4, "expiration_date": expires})).as_bytes());
+    cluster.run(&format!("license issue --seats sim=4 --expires {expires}")).succeeds();
+    cluster.run("status").prints("license add FILE --dry-run").does_not_print("--from FILE");
+
+    let original = cluster.signed_as("splunk", &json!({"label": "Logs", "quota": 1024, "expiration_time": expires}));
+    std::fs::write(cluster.path("splunk.lic"), original).unwrap();
+    cluster.run("license issue --from splunk.lic").succeeds();
+    cluster.run("status").prints("license issue --from FILE --dry-run");
+}

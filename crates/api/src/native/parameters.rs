@@ -29,8 +29,6 @@ pub(super) const AFTER: Parameter = parameter("after", Text, "Pagination cursor.
 pub(super) const AFTER_NUMBER: Parameter =
     parameter("after", Integer, "Pagination cursor. Pass the previous page's `next`.");
 pub(super) const ALL: Parameter = parameter("all", Boolean, "Stream all items.");
-pub(super) const ALL_LICENSES: Parameter =
-    parameter("all_licenses", Boolean, "List every item about a license or its limits, instead of three of each kind.");
 pub(super) const ANONYMOUS: Parameter = parameter("anonymous", Boolean, "Count refusals without naming any users.");
 pub(super) const AT: Parameter = parameter(
     "at",
@@ -101,11 +99,15 @@ pub(super) const NONCE: Parameter = parameter(
 );
 pub(super) const OBJECT: Parameter =
     parameter("object", Text, "Return only records about the pool, license, slave, user or seat type with this name.");
+pub(super) const OBJECT_NAMES: Parameter =
+    parameter("name", Repeated, "Return only items with this `name` or `target`. May be repeated.");
 pub(super) const PAYING_GROUP: Parameter =
     parameter("group", Repeated, "A user group that pays for seats. Can be repeated. Defaults to all groups.");
 pub(super) const PERIOD: Parameter =
     parameter("period", OneOf(PeriodPreset::WORDS), "A period relative to today, instead of `from` and `to`.");
 pub(super) const PERSON: Parameter = parameter("person", Repeated, "List only this user's refusals. Can be repeated.");
+pub(super) const PER_KIND: Parameter =
+    parameter("per_kind", Integer, "The number of items to list of each kind, from 1 to 1,000. The default is 3.");
 pub(super) const PLAIN: Parameter =
     parameter("plain", Boolean, "Use human-readable text, with object names, rounded volumes and local times.");
 pub(super) const POOL_SORT: Parameter = parameter(

@@ -411,7 +411,7 @@ pub static ROUTES: &[Route] = &[
             "List the items that need attention, most urgent first, each with a suggested action",
         )
         .response(one::<schema::Attention>())
-        .query(&[ALL_LICENSES]),
+        .query(&[PER_KIND, OBJECT_NAMES]),
     sync_route("GET", "/api/v1/forecast", VIEW, forecast::get)
         .operation("getForecast", "Forecast quota overruns, violations, seat shortages and license expiry")
         .response(one::<schema::Forecast>()),

@@ -9,6 +9,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::name::MAX_NAME_CHARS;
 use quartermaster_core::signing::keys::{MAX_KEY_BYTES, PublicKey, SigningKey};
+use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use serde_json::{Value, json};
 
 use super::key;
@@ -117,7 +118,7 @@ impl Issuer {
         if dry_run {
             context.out.say("would trust the signing key");
         } else {
-            let label: String = format!("license issue by {}", caller.username).chars().take(MAX_NAME_CHARS).collect();
+            let label: String = format!("{OWN_KEY_LABEL}{}", caller.username).chars().take(MAX_NAME_CHARS).collect();
             client.send(key::trust_request(&self.public.trusted(label.into()))).await?;
             context.out.say(&format!("trusted key {}", self.public.id()));
         }

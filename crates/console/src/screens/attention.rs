@@ -47,21 +47,23 @@ pub(super) fn link_to_omitted(visit: &Visit, digest: &Digest<'_>) -> Option<Link
 
 /// Shows a row of related items. The worst one is the headline, and each distinct remedy gets a button.
 fn cells(visit: &Visit, row: &Row<'_>) -> Vec<Cell> {
-    let worst = row.worst;
-    let is_urgent = health::is_urgent(worst, visit.clock.now);
-    let badge = if is_urgent { Cell::badge(Tone::Bad, "urgent") } else { level(worst.severity) };
-
-    let details = row.others.iter().map(|other| &other.text).chain([&worst.next_step]);
-    let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
-    let issue = Cell::text(sentence(&visit.clock.localize(&worst.text))).note(details.join(" "));
-
     let mut buttons: Vec<Link> = Vec::new();
     for button in row.items().map(|item| action(visit, item)) {
         if buttons.iter().all(|earlier| earlier.label != button.label) {
             buttons.push(button);
         }
     }
-    vec![badge, issue.link(page_of(visit, worst)), Cell::links(buttons)]
+    vec![badge(visit, row.worst), issue(visit, row).link(page_of(visit, row.worst)), Cell::links(buttons)]
+}
+
+pub(super) fn badge(visit: &Visit, item: &AttentionItem) -> Cell {
+    if health::is_urgent(item, visit.clock.now) { Cell::badge(Tone::Bad, "urgent") } else { level(item.severity) }
+}
+
+pub(super) fn issue(visit: &Visit, row: &Row<'_>) -> Cell {
+    let details = row.others.iter().map(|other| &other.text).chain([&row.worst.next_step]);
+    let details: Vec<String> = details.map(|text| sentence(&visit.clock.localize(text))).collect();
+    Cell::text(sentence(&visit.clock.localize(&row.worst.text))).note(details.join(" "))
 }
 
 pub(super) const fn tone(severity: Severity) -> Tone {
@@ -83,10 +85,7 @@ pub(super) fn level(severity: Severity) -> Cell {
 
 /// Returns the button for an item. It opens the form of the remedy if the user can submit that, or else the item's page.
 fn action(visit: &Visit, item: &AttentionItem) -> Link {
-    if let Some((id, label)) = item.remedy.and_then(form_of)
-        && let Some(mut button) = forms::button(visit, id, item.target.as_deref().unwrap_or_default())
-    {
-        label.clone_into(&mut button.label);
+    if let Some(button) = remedy_button(visit, item) {
         return button;
     }
 
@@ -99,6 +98,14 @@ fn action(visit: &Visit, item: &AttentionItem) -> Link {
     // Screen readers announce this name, to tell links with the same label apart.
     link.object = readable(item.name.as_deref().unwrap_or(item.topic.as_str()));
     link
+}
+
+/// Returns the button that opens the form of an item's remedy, if there is one that the user can submit.
+pub(super) fn remedy_button(visit: &Visit, item: &AttentionItem) -> Option<Link> {
+    let (id, label) = form_of(item.remedy?)?;
+    let mut button = forms::button(visit, id, item.target.as_deref().unwrap_or_default())?;
+    label.clone_into(&mut button.label);
+    Some(button)
 }
 
 /// Returns the id of the form that applies a remedy, and the label of its button.

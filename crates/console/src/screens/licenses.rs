@@ -2,20 +2,20 @@
 //!
 //! A license *lapses* if it expires without a renewal.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use quartermaster_core::projection::status::messages::Category;
 use quartermaster_presentation::fields::{name, names};
 use quartermaster_presentation::vendors;
-use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term};
+use quartermaster_types::api::{self as api, Group, Key, License, LicenseState, Message, Term, Topic};
 use quartermaster_types::quantity;
 use serde_json::{Value, json};
 
-use super::{attention, license_use};
+use super::{license_use, own_items};
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH};
 use crate::url::Url;
-use crate::view::{Block, Cell, Notice, Page, Section, Table, Tone, grouped, joined, sentence, words};
+use crate::view::{Block, Cell, Page, Section, Table, Tone, grouped, joined, words};
 use crate::visit::Visit;
 
 /// Maximum number of licenses or messages that are read, which is one page of the API.
@@ -37,7 +37,7 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         sorted_by: "Expires",
         ..List::default()
     };
-    let row = |license: &License| list_row(visit, license, active_group, lapses.contains_key(&license.id));
+    let row = |license: &License| list_row(visit, license, active_group, lapses.contains(&license.id));
     // `unused` is only set on the built-in license, as long as no slave reports the quantity that it limits.
     let is_hidden = |license: &License| license.unused;
     let licenses = licenses.section_without(visit, is_hidden, row);
@@ -71,15 +71,15 @@ pub(super) async fn installed(visit: &Visit) -> Result<Vec<License>> {
     Ok(visit.api.get::<api::Page<License>>(Url::api("licenses").with("limit", MAX_ITEMS)).await?.items)
 }
 
-/// Returns the messages about licenses that expire soon, or have expired, without a renewal. The keys are license ids.
-async fn lapses(visit: &Visit) -> Result<BTreeMap<String, Message>> {
-    let mut by_license = BTreeMap::new();
+/// Returns the ids of the licenses that expire soon, or have expired, without a renewal.
+async fn lapses(visit: &Visit) -> Result<BTreeSet<String>> {
+    let mut ids = BTreeSet::new();
     for category in [Category::LicenseExpiring, Category::LicenseExpired] {
         let url = Url::api("messages").with("category", category.name()).with("plain", true);
         let messages: api::Page<Message> = visit.api.get(url.with("limit", MAX_ITEMS)).await?;
-        by_license.extend(messages.items.into_iter().filter_map(|message| Some((message.license.clone()?, message))));
+        ids.extend(messages.items.into_iter().filter_map(|message| message.license));
     }
-    Ok(by_license)
+    Ok(ids)
 }
 
 /// Shows an installed license's state. An expiry is highlighted only if the license lapses without a renewal.
@@ -139,15 +139,14 @@ pub(super) async fn license(visit: &Visit) -> Result<Page> {
     let origin = names!(License: format kind issue key created installed id)
         .map(|name| field(if name == name!(License.issue) { "series_id" } else { name }, &fields[name]));
 
-    let lapse = lapses(visit).await?.remove(id);
-    let state = installed_state(&license, lapse.is_some());
+    let state = installed_state(&license, lapses(visit).await?.contains(id));
     let mut page = Page::new("licenses", &license.display_name())
-        .notice(lapse.map(|message| Notice::new(attention::tone(message.severity), sentence(&message.text))))
         .links(visit.history(id))
         .actions(
             visit
                 .actions(&["renew-license", "replace-license", "license-text", "remove-license", "revoke-license"], id),
         )
+        .section(own_items::of(visit, Topic::License, &[id]).await)
         .section(Section::new("License").half().block(facts_with(visit, &license, state)))
         .section(Section::new("Origin").half().block(Block::facts(origin)))
         .section(license_use::of_license(visit, id).await);

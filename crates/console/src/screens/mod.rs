@@ -7,6 +7,7 @@ mod journal;
 mod license_use;
 pub(super) mod licenses;
 mod missing_data;
+mod own_items;
 mod people;
 mod period;
 pub(super) mod period_form;

@@ -7,7 +7,7 @@ use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::vendors;
 use quartermaster_types::api::{OidcProvider, OidcStatus, Rights, Role, Slave, Token, TokenKind, User, UserGroup};
 
-use super::licenses;
+use super::{licenses, own_items};
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
@@ -192,6 +192,7 @@ pub(super) async fn user(visit: &Visit) -> Result<Page> {
     Ok(Page::new("people", name)
         .links(visit.history(name))
         .actions(visit.actions(actions, name))
+        .section(own_items::of_user(visit, name).await)
         .section(lock_outs)
         .section(Section::new("Account").half().links(set_password).block(Block::facts(facts)))
         .section(vendor_permissions(visit, &rights).await)

@@ -4,9 +4,9 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_core::domain::rules::Rules;
-use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaState, Slave, SlaveState, Stack};
+use quartermaster_types::api::{self as api, GateState, Pool, PoolFilter, QuotaState, Slave, SlaveState, Stack, Topic};
 
-use super::{top, usage};
+use super::{own_items, top, usage};
 use crate::api::Result;
 use crate::list::{Filter, List, SEARCH, first_pages};
 use crate::url::Url;
@@ -26,9 +26,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     let stacks = stacks(visit).await?;
     let pools = pool_list(visit, &stacks).await;
     let slaves = slaves(visit, "").await;
+    let stack_items = match visit.param("pools.stack") {
+        "" => None,
+        stack => own_items::of(visit, Topic::Stack, &[stack]).await,
+    };
 
     Ok(Page::new("pools", "Pools and slaves")
         .actions(visit.actions(&["create-pool"], ""))
+        .section(stack_items)
         .section(visit.may(Right::View).then(|| active_stacks(visit, &stacks)))
         // One search box serves both lists. It appears whenever either list shows its own filter form.
         .section((pools.has_form() || slaves.has_form()).then(|| search(visit)))
@@ -128,6 +133,7 @@ pub(super) async fn pool(visit: &Visit) -> Result<Page> {
         .actions(visit.actions(if pool.fixed { &[] } else { &["edit-pool"] }, name))
         .actions(visit.actions(gate_actions(&pool), name))
         .actions(visit.actions(if pool.fixed { &[] } else { &["delete-pool"] }, name))
+        .section(own_items::of(visit, Topic::Pool, &[name]).await)
         .section(Section::new("").block(Block::tiles(tiles.into_iter().chain(unallocated_tile))))
         .section(usage::of_pool(visit, name).await.links(usage_link))
         .section(has_breakdown.then(|| top::days(visit, &pool.warning_days)))
@@ -187,6 +193,7 @@ pub(super) async fn slave(visit: &Visit) -> Result<Page> {
     Ok(Page::new("pools", &slave.label)
         .links(visit.history(id))
         .actions(visit.actions(&["move-slave", "label-slave", "forget-slave"], id))
+        .section(own_items::of_slave(visit, &slave).await)
         .section(Section::new("Slave").half().block(Block::facts(facts)))
         .section(usage::of_slave(visit, id).await.half()))
 }

@@ -2,12 +2,12 @@
 
 use quartermaster_core::domain::account::user::Right;
 use quartermaster_presentation::fields::name;
-use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, SeatDay, SeatState, SeatType};
+use quartermaster_types::api::{self as api, JournalPage, Seat, SeatBinding, SeatDay, SeatState, SeatType, Topic};
 use quartermaster_types::duration;
 use serde_json::json;
 
 use super::usage::BarValues;
-use super::{features, journal, period, usage};
+use super::{features, journal, own_items, period, usage};
 use crate::api::Result;
 use crate::forms::SEAT_RULES;
 use crate::list::{Filter, List, SEARCH};
@@ -114,6 +114,7 @@ pub(super) async fn seat_type(visit: &Visit) -> Result<Page> {
         .actions(visit.actions(&["reserve-seats"], name))
         .actions(visit.actions(queue_actions, name))
         .actions(visit.actions(binding_actions, name))
+        .section(own_items::of(visit, Topic::Seats, &[name]).await)
         // The tiles repeat the type's row on the Seats screen, without the name in its first column.
         .section(Section::new("").block(Block::tiles(TYPE_HEADS.into_iter().zip(type_row(visit, &seats)).skip(1))))
         .section(binding.map(|binding| binding_section(visit, binding)))

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use quartermaster_core::domain::source::MAX_SOURCES;
 use quartermaster_core::projection::select::fullness;
 use quartermaster_types::api::{
-    self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, WatchedLicense,
-    amount_text, limit_text,
+    self as api, Severity, Source, SourceDay, SourceLicense, SourceMessage, SourceMeter, SourceState, Topic,
+    WatchedLicense, amount_text, limit_text,
 };
 
-use super::{features, period};
+use super::{features, own_items, period};
 use crate::api::Result;
 use crate::list::{List, SEARCH};
 use crate::url::Url;
@@ -108,6 +108,7 @@ pub(super) async fn source(visit: &Visit) -> Result<Page> {
     let page = Page::new("sources", &source.name)
         .links(visit.history(&source.name))
         .actions(visit.actions(&["forget-source"], &source.name))
+        .section(own_items::of(visit, Topic::Source, &[&source.name]).await)
         .section(Section::new("Source").half().block(facts));
     if source.kind.has_features() {
         let features = features::list(visit, &source.name).await;

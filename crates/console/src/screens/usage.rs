@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use quartermaster_core::domain::rules::Rules;
 use quartermaster_core::projection::usage::pool_usage::MAX_CLOSED_DAYS;
 use quartermaster_types::api::{
-    Date, DayState, PeriodPreset, Timestamp, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,
+    Date, DayState, PeriodPreset, Timestamp, Topic, UsageChanges, UsageHistory, UsageHours, UsageRow, unadjusted_note,
 };
 
-use super::{period, pools, totals};
+use super::{own_items, period, pools, totals};
 use crate::api::{Problem, Result};
 use crate::forms;
 use crate::url::Url;
@@ -54,7 +54,8 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
     inputs.extend(period::inputs(visit, shown));
     let days =
         Section::new("By day").presets(period::presets(visit, shown)).block(Form::get(visit.here(), inputs, "Show"));
-    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], ""));
+    let stack_items = if pool.is_empty() { stack_items(visit).await } else { None };
+    let page = Page::new("usage", "Usage").links(visit.actions(&["true-up"], "")).section(stack_items);
 
     let history = match history {
         Ok(history) => history,
@@ -69,6 +70,14 @@ pub(super) async fn screen(visit: &Visit) -> Result<Page> {
         .section(days.links([csv]).block(chart).blocks(remarks(&history)))
         .section(totals::section(visit, by, pool, (history.from, history.to)).await.half())
         .section(changes(visit, by, pool, history.to).await.half()))
+}
+
+/// Shows the attention items of all stacks. They link to this screen, because a stack has no page of its own.
+async fn stack_items(visit: &Visit) -> Option<Section> {
+    visit.attention.as_ref()?.iter().find(|item| item.topic == Topic::Stack)?;
+    let stacks = pools::stacks(visit).await.ok()?;
+    let names: Vec<&str> = stacks.iter().map(|stack| stack.id.as_str()).collect();
+    own_items::of(visit, Topic::Stack, &names).await
 }
 
 /// Returns the column heading and the table title for a dimension.

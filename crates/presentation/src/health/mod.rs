@@ -17,7 +17,7 @@ pub use forecast::upcoming;
 use quartermaster_types::api::{Cluster, Member, MemberRole};
 use quartermaster_types::duration;
 use quartermaster_types::quantity::human;
-pub use ranking::{Digest, Row, is_urgent, sort};
+pub use ranking::{Digest, MAX_PER_KIND, Row, is_urgent, sort};
 
 /// The kind of the attention item about agents that are too old to obey a pool's settings for stopping its logs.
 pub const OLD_AGENTS: &str = "old_agents";

@@ -8,6 +8,8 @@ use quartermaster_core::projection::status::messages::URGENT_DAYS;
 use quartermaster_types::api::{AttentionItem, Severity, Timestamp, Topic};
 use quartermaster_types::duration::DAY_MS;
 
+/// Maximum number of items of each kind that a client can request.
+pub const MAX_PER_KIND: usize = 1_000;
 /// A warning without a deadline ranks like one that is due in this many days.
 const UNDATED_DAYS: u64 = 30;
 /// Maximum number of rows in an overview, unless there are more errors and urgent warnings.

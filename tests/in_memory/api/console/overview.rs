@@ -53,7 +53,7 @@ async fn a_license_is_marked_until_it_is_renewed() {
     let id = desk.read("licenses?search=Sooner").await["items"][0]["id"].clone();
     let own = desk.get(&format!("/ui/license?name={}", id.as_str().unwrap())).await;
     own.is(200, "Expires soon");
-    assert!(between(&own.text, "class=\"notices\"", "</div>").any(|text| text.contains("from 151 GB to 101 GB")));
+    assert!(own.section("Needs attention").contains("from 151 GB to 101 GB"));
 
     desk.install(json!({"label": "Renewal", "quota": "50GB", "starts": "2026-12-10T00:00:00Z"})).await;
     assert!(!desk.get("/ui/licenses").await.text.contains("Expires soon"));
@@ -302,4 +302,43 @@ async fn a_preview_names_the_pools_that_stay_over_their_quota() {
     let form = desk.get("/ui/do/edit-pool?name=web").await;
     let preview = desk.send(&form, &[("quota", "5GB")]).await;
     assert!(preview.text.contains("Would be") && !preview.text.contains("Other pools"), "{}", preview.text);
+}
+
+#[tokio::test]
+async fn a_page_shows_its_own_items_even_if_the_overview_only_counts_them() {
+    let mut desk = Desk::new().await;
+    add_pools(&desk, 10).await;
+    let page = desk.get("/ui/pool?name=team-01").await;
+    let own = page.section("Needs attention");
+    assert!(own.contains("Pool team-01 is over its quota") && own.contains("Raise quota"), "{own}");
+    assert!(!own.contains("team-09") && !own.contains("More pools"), "{own}");
+    let namesake = desk.get("/ui/slave?name=team-01").await;
+    assert!(!namesake.text.contains("<bdi>Needs attention"), "a slave does not get the items of a pool");
+
+    desk.report(100, 500).await;
+    for target in ["/ui/usage", "/ui/pools?pools.stack=enterprise"] {
+        assert!(desk.get(target).await.section("Needs attention").contains("Stack enterprise is over its quota"));
+    }
+
+    desk.go_to(2 * DAY).await;
+    let page = desk.get("/ui/slave?name=team-07").await;
+    let own = rows(page.section("Needs attention"));
+    assert!(own.len() == 2 && own.iter().all(|row| row.contains("Slave team-07 ")), "{own:?}");
+}
+
+#[tokio::test]
+async fn the_pages_of_seat_types_and_sources_show_their_own_items() {
+    let desk = Desk::new().await;
+    for name in ["a", "b", "c", "d", "e"] {
+        desk.install(json!({"label": name, "seats": [{"type": name, "count": 1}]})).await;
+        desk.api("POST", "sessions", json!({"type": name})).await;
+        let reading = json!({"kind": "splunk", "problem": "timeout"}).to_string();
+        desk.cluster.ask_as("admin", "POST", &format!("/api/v1/sources/{name}/readings"), &reading).await;
+
+        for (page, text) in [("seat-type", "buy more seats"), ("source", "cannot read it")] {
+            let page = desk.get(&format!("/ui/{page}?name={name}")).await;
+            let own = rows(page.section("Needs attention"));
+            assert!(own.len() == 1 && own[0].contains(text), "{own:?}");
+        }
+    }
 }

@@ -7,24 +7,40 @@ use quartermaster_presentation::health::{Advice as _, item};
 use quartermaster_types::duration;
 
 use crate::auth::Caller;
+use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 const KIND: &str = "token_expiring";
 
-/// Names at most `max_named` of the tokens that the caller may list, and counts the others.
-pub(in crate::native) fn items(state: &State, caller: &Caller, max_named: usize) -> Vec<AttentionItem> {
-    let is_visible = |token: &&Token| caller.may(Right::ManageUsers) || token.user == caller.actor.user;
-    let mut items: Vec<_> =
-        expiring(state).filter(is_visible).take(max_named).map(|one| token_item(state, one)).collect();
+/// Names the first of the tokens that the caller may list, and counts the others.
+pub(in crate::native) fn items(state: &State, caller: &Caller, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    let mut items = Vec::new();
+    let mut other_expiries = Vec::new();
+    for token in expiring(state) {
+        let is_visible = caller.may(Right::ManageUsers) || token.user == caller.actor.user;
+        // A filter must not reveal who owns a hidden token.
+        let is_wanted = scope.includes_all()
+            || (is_visible && (scope.includes(&token.user) || scope.includes(&token.id.to_string())));
+        if is_wanted && is_visible && items.len() < scope.per_kind {
+            items.push(token_item(state, token));
+        } else if is_wanted {
+            other_expiries.push(token.expires);
+        }
+    }
 
-    let others = expiring(state).count() - items.len();
-    if others > 0 {
+    let others = other_expiries.len();
+    if let Some(soonest) = other_expiries.into_iter().min() {
         let text =
             format!("{}API tokens in use that expire soon: {others}", if items.is_empty() { "" } else { "more " });
         let step = "a user with the `manage_users` permission can list and replace them";
         let summary = item(Severity::Warn, Topic::Token, KIND, text).next(step, "token list");
-        // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
-        items.push(if items.is_empty() { summary } else { summary.summarizes(others) });
+        items.push(match (scope.is_overview, items.is_empty()) {
+            // If no token is named, this item is the only sign of the problem, so it needs a row of its own.
+            (true, true) => summary,
+            (true, false) => summary.summarizes(others),
+            // With the deadline, `status --check` has the same result for a viewer as for an administrator.
+            (false, _) => summary.summarizes(others).due(soonest.into()),
+        });
     }
     items
 }

@@ -10,6 +10,7 @@ use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 
 use super::sheet::{Cell, text};
+use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, MissingData, MissingReason, Severity, Topic};
 use crate::native::views::pool::pool_name;
 
@@ -59,11 +60,12 @@ pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Ce
     text("missing_data", &listed)
 }
 
-/// Returns an item for each of the first `limit` slaves, and one for the rest.
-pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+/// Returns an item for each of the worst slaves, and one for the rest.
+pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    let limit = scope.per_kind;
     let mut slaves = BTreeSet::new();
     let mut ranked = missing_data::recent(state);
-    ranked.retain(|shortfall| slaves.insert(shortfall.slave));
+    ranked.retain(|shortfall| scope.includes(shortfall.slave) && slaves.insert(shortfall.slave));
 
     let period = missing_data::recent_period(state);
     let statement = format!("statement --from {} --to {}", period.from, period.to);

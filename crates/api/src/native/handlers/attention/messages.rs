@@ -2,37 +2,44 @@
 //!
 //! An item adds a next step, a command and a remedy to its message.
 
+use std::cell::LazyCell;
+
+use quartermaster_core::domain::license::Format;
 use quartermaster_core::domain::license::in_force::product_of;
-use quartermaster_core::domain::name::hex;
+use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::status::messages::{Category, MessageView, Shortlist, by_category};
+use quartermaster_presentation::credentials::OWN_KEY_LABEL;
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
-use super::{MAX_PER_KIND, shortlist};
+use super::{Scope, shortlist};
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// A pool that has used this many times its quota is urgent, because it takes the volume of other pools. A smaller
 /// excess only causes one warning.
 const FAR_OVER_FACTOR: u64 = 2;
 
-/// Returns the worst items of each category, and up to `max_licenses` of those about licenses and their limits.
-pub(super) fn items(state: &State, max_licenses: usize) -> Vec<AttentionItem> {
+/// Returns the worst items of each category, and a summary of the rest.
+pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     // `LicenseWindow` messages report single past days over quota. They are skipped, because the message with the
     // pool's warning count covers them.
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
 
+    let sized_sums = LazyCell::new(|| pool::sized_sums(state));
+    let to_item = |message: &MessageView| AttentionItem {
+        due_at: deadline(state, message, &sized_sums).map(Into::into),
+        ..of_message(state, message)
+    };
+
+    let limit = scope.per_kind;
     let mut items = Vec::new();
     // Fetch one message more than is listed, because the summary of the rest takes its severity from that one.
-    for Shortlist { messages, total } in by_category(state, &categories, max_licenses + 1) {
-        let limit = match messages[0].category {
-            Category::LicenseExpired | Category::LicenseExpiring | Category::LimitExceeded => max_licenses,
-            _ => MAX_PER_KIND,
-        };
-        items.extend(messages.iter().take(limit).map(|message| of_message(state, message)));
+    for Shortlist { messages, total } in by_category(state, &categories, limit + 1, &|name| scope.includes(name)) {
+        items.extend(messages.iter().take(limit).map(to_item));
         if let Some(worst_omitted) = messages.get(limit) {
-            items.push(summary(state, worst_omitted, total - limit));
+            items.push(summary(worst_omitted.category, &to_item(worst_omitted), total - limit));
         }
     }
     items
@@ -44,9 +51,12 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
     let top_consumers = format!("usage history --top {pool}");
 
     let (severity, topic, step, command) = match message.category {
-        Category::LicenseExpired => {
-            (Severity::Error, Topic::License, "install a renewal, or remove the license", "license add FILE".to_owned())
-        }
+        Category::LicenseExpired => (
+            Severity::Error,
+            Topic::License,
+            "install a renewal, or remove the license",
+            renewal_command(state, message),
+        ),
         Category::PoolViolatedSlaveCount => (
             Severity::Error,
             Topic::Pool,
@@ -77,7 +87,7 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
                 Some(_) => "install a renewal",
                 None => "install a renewal; if its renewal has already started, remove this license",
             };
-            (Severity::Warn, Topic::License, step, "license add FILE --dry-run".to_owned())
+            (Severity::Warn, Topic::License, step, renewal_command(state, message) + " --dry-run")
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
@@ -99,19 +109,28 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
     };
     let (remedy, target) = remedy_of(message.category, name);
     let attention = item(severity, topic, message.category.name(), &message.plain);
-    let attention = attention.next(step, &command).about(name).offer(remedy, target);
-    AttentionItem { due_at: deadline(state, message).map(Into::into), ..attention }
+    attention.next(step, &command).about(name).offer(remedy, target)
+}
+
+/// Returns the command that installs the renewal of a message's license. A license in a vendor's format that is signed
+/// with the key of `license issue` is a copy, and `license add` would reject the vendor's own file.
+fn renewal_command(state: &State, message: &MessageView) -> String {
+    let license = message.license.and_then(|id| state.licensing.licenses.get(&id));
+    let in_vendor_format = license.filter(|license| license.format != Format::Native);
+    let key = in_vendor_format.and_then(|license| state.licensing.keys.get(license.key.as_ref()?));
+    let is_copy = key.is_some_and(|key| key.label.starts_with(OWN_KEY_LABEL));
+    if is_copy { "license issue --from FILE" } else { "license add FILE" }.to_owned()
 }
 
 /// Returns the time by which an operator should act: a license's expiry, or midnight for an exceeded quota. Returns
 /// `None` if the message has no such deadline.
-fn deadline(state: &State, message: &MessageView) -> Option<Moment> {
+fn deadline(state: &State, message: &MessageView, sized_sums: &Map<Name, u64>) -> Option<Moment> {
     match message.category {
         Category::LicenseExpiring => Some(state.licensing.licenses.get(&message.license?)?.expires),
         Category::StackOverQuota => Some(state.calendar.ends),
         Category::PoolOverQuota => {
             let pool = state.pools.by_name.get(&message.pool)?;
-            let quota = pool::effective_quota(state, pool, &pool::sized_sums(state));
+            let quota = pool::effective_quota(state, pool, sized_sums);
             let is_far_over = pool.used.on(state.calendar.today) / FAR_OVER_FACTOR >= quota;
             is_far_over.then_some(state.calendar.ends)
         }
@@ -134,9 +153,9 @@ const fn remedy_of(category: Category, name: &str) -> (Remedy, &str) {
 }
 
 /// Summarizes `count` messages that are not listed, of which `worst` is the most severe.
-fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
-    let kind = worst.category.name();
-    let plural = match worst.category {
+fn summary(category: Category, worst: &AttentionItem, count: usize) -> AttentionItem {
+    let kind = category.name();
+    let plural = match category {
         Category::LicenseExpired => "expired licenses",
         Category::PoolViolatedSlaveCount => "pools with slaves in violation",
         Category::StackOverQuota => "stacks over their quota",
@@ -147,7 +166,7 @@ fn summary(state: &State, worst: &MessageView, count: usize) -> AttentionItem {
         Category::PoolWarningCount | Category::LicenseWindow => "pools with warnings",
         Category::OrphanSlave => "slaves without a pool",
     };
-    shortlist::summary(&of_message(state, worst), plural, count)
+    shortlist::summary(worst, plural, count)
         .next("list all of them", &format!("message list --category {kind}"))
         .offer(Remedy::ListMessages, kind)
 }

@@ -5,12 +5,13 @@
 
 mod messages;
 mod outlook;
+mod scope;
 mod shortlist;
 mod unused_quota;
 
 use quartermaster_core::domain::account::license::notices;
 use quartermaster_core::domain::fair_use;
-use quartermaster_core::domain::license::{Format, LicenseStatus, MAX_LICENSES};
+use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection;
@@ -20,6 +21,7 @@ use quartermaster_presentation::health::{Advice as _, item, option};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::counted;
 
+pub(in crate::native) use self::scope::Scope;
 use super::account::token_attention;
 use super::accounting::missing_data;
 use super::gate::agent;
@@ -31,15 +33,13 @@ use crate::native::as_of;
 use crate::native::schema::{Attention, AttentionItem, Remedy, Severity, Topic};
 use crate::response::Response;
 
-/// Maximum number of items of each kind. The worst ones are listed, and one extra item summarizes the rest.
-const MAX_PER_KIND: usize = 3;
 /// How long a silent slave stays listed. After that it has probably been retired.
 const SILENT_MS: u64 = 3 * 86_400_000;
 
 pub(in crate::native) fn get(call: &Call) -> Result {
     let state = &call.view().state;
     let usage = &call.view().usage;
-    let max_licenses = if call.head.flag("all_licenses")? { MAX_LICENSES } else { MAX_PER_KIND };
+    let scope = &Scope::of(&call.head)?;
     let mut items = Vec::new();
     let mut has_leader = true;
 
@@ -49,8 +49,8 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         let zone = Zone::named(&state.settings.zone);
         has_leader = health::has_leader(&cluster);
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
-        items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect()));
-        items.extend(shortlist::of_each_kind(super::account::oidc::broad_rule_attention(call).collect()));
+        items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect(), scope));
+        items.extend(shortlist::of_each_kind(super::account::oidc::broad_rule_attention(call).collect(), scope));
         if let Some(item) = no_backup_folder(call, state) {
             // Drop the items that advise scheduling backups, because there already is a schedule.
             items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));
@@ -59,29 +59,31 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     }
 
     items.extend(no_license(state));
-    items.extend(untrusted_licenses(state, max_licenses));
+    items.extend(untrusted_licenses(state, scope));
     items.extend(unused_quota::unlisted_slaves(state));
-    items.extend(limited_accounts(state));
-    items.extend(misnamed::attention(state, MAX_PER_KIND));
-    items.extend(misnamed::host_attention(state, MAX_PER_KIND));
+    items.extend(limited_accounts(state, scope));
+    items.extend(misnamed::attention(state, scope));
+    items.extend(misnamed::host_attention(state, scope));
     items.extend(late::attention(state));
-    items.extend(messages::items(state, max_licenses));
+    items.extend(messages::items(state, scope));
 
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
-        outlook::add(&mut items, state, usage);
-        items.extend(silent_slaves(state));
-        items.extend(missing_data::attention(state, MAX_PER_KIND));
-        items.extend(agent::attention(state, MAX_PER_KIND));
+        outlook::add(&mut items, state, usage, scope);
+        items.extend(silent_slaves(state, scope));
+        items.extend(missing_data::attention(state, scope));
+        items.extend(agent::attention(state, scope));
         items.extend(agent::outdated(state));
     }
 
-    items.extend(attention::items(state, has_leader, MAX_PER_KIND, max_licenses));
-    items.extend(token_attention::items(state, call.caller(), MAX_PER_KIND));
-    items.extend(notices(state).iter().take(MAX_PER_KIND).map(|notice| {
+    items.extend(attention::items(state, has_leader, scope));
+    items.extend(token_attention::items(state, call.caller(), scope));
+    items.extend(notices(state).iter().take(scope.per_kind).map(|notice| {
         item(Severity::Info, Topic::License, "license_notice", notice.as_str()).next("contact the license's issuer", "")
     }));
 
+    // The producers that never summarize have not applied the filter yet.
+    items.retain(|item| item.summarizes.is_some() || scope.includes_item(item));
     replace_impossible_remedies(&mut items, state);
     unused_quota::advise_activation(&mut items, state);
     health::sort(&mut items, state.now.into());
@@ -132,14 +134,16 @@ fn no_license(state: &State) -> Option<AttentionItem> {
     })
 }
 
-/// Returns warnings for up to `limit` licenses whose key has been distrusted, and a summary of the rest.
-fn untrusted_licenses(state: &State, limit: usize) -> Vec<AttentionItem> {
+/// Returns warnings for licenses whose key has been distrusted.
+fn untrusted_licenses(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::License, "license_untrusted", text);
     let all = state.licensing.licenses.values();
-    let mut untrusted = all.filter(|license| license.status(state, state.now) == LicenseStatus::Untrusted);
+    let mut untrusted = all.filter(|license| {
+        license.status(state, state.now) == LicenseStatus::Untrusted && scope.includes(&hex(&license.id))
+    });
 
     let mut items = Vec::new();
-    for license in untrusted.by_ref().take(limit) {
+    for license in untrusted.by_ref().take(scope.per_kind) {
         let id = hex(&license.id);
         let text = format!("license {} grants nothing, because its key is no longer trusted", name_and_id(license));
         let step = "replace it with a license that is signed with a trusted key, or remove it";
@@ -154,11 +158,11 @@ fn untrusted_licenses(state: &State, limit: usize) -> Vec<AttentionItem> {
 }
 
 /// Returns warnings for accounts that have reached a daily limit today.
-fn limited_accounts(state: &State) -> Vec<AttentionItem> {
+fn limited_accounts(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Cluster, "account_limited", text);
-    let mut limited = fair_use::limited(state);
+    let mut limited = fair_use::limited(state).filter(|(user, _)| scope.includes(user));
     let mut items = Vec::new();
-    for (user, limit) in limited.by_ref().take(MAX_PER_KIND) {
+    for (user, limit) in limited.by_ref().take(scope.per_kind) {
         let step = "review the user's requests; if the password was stolen, disable the account; otherwise \
              fix the client and unlock the account";
         let item = warning(format!("user {user} has reached the daily limit for {}", limit.what()));
@@ -177,19 +181,20 @@ fn limited_accounts(state: &State) -> Vec<AttentionItem> {
     items
 }
 
-fn silent_slaves(state: &State) -> Option<AttentionItem> {
+fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<AttentionItem> {
     let mut silent = projection::accounting::missing_data::silent_slaves(state);
-    silent.retain(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now);
+    silent.retain(|slave| slave.last_report.plus_ms(SILENT_MS) > state.now && scope.includes(&slave.id));
 
     let (text, name) = match silent[..] {
         [] => return None,
         [only] => (format!("slave {} has stopped reporting", only.label), &*only.id),
         _ => {
-            let newest: Vec<&str> = silent.iter().take(MAX_PER_KIND).map(|slave| slave.label.as_str()).collect();
+            let newest: Vec<&str> = silent.iter().take(scope.per_kind).map(|slave| slave.label.as_str()).collect();
             let slaves = counted(silent.len() as u64, "slave");
             (format!("{slaves} have stopped reporting, most recently {}", newest.join(", ")), "")
         }
     };
     let step = "check the agents; unreported usage is not counted";
-    Some(item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent").about(name))
+    let note = item(Severity::Info, Topic::Slave, "slave_silent", text).next(step, "slave list --state silent");
+    Some(if name.is_empty() && !scope.is_overview { note.summarizes(silent.len()) } else { note.about(name) })
 }

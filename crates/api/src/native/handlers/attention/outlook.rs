@@ -1,6 +1,7 @@
 //! Attention items for the quotas and seats that have run out, or are forecast to.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
@@ -8,36 +9,38 @@ use quartermaster_core::projection::status::messages::Category;
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice as _, item, option};
 
-use super::shortlist;
+use super::{Scope, shortlist};
 use crate::native::handlers::seat::{binding, idle, sharing};
 use crate::native::handlers::usage::forecast;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Adds the items of the forecast and of bound seat types. Expiring licenses already have messages.
-pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory) {
-    let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage);
+pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory, scope: &Scope<'_>) {
+    let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage).map(|mut predictions| {
+        predictions.retain(|prediction| scope.includes(prediction.name));
+        predictions
+    });
     let to_item = |prediction: &Item<'_>| of_forecast(state, prediction);
 
     // The item about a pool's coming violation includes its warning count, so the separate item with that count is
     // removed.
-    let violations = shortlist::of_one_kind(&violations, to_item);
+    let violations = shortlist::of_one_kind(&violations, scope, to_item);
+    let named: BTreeSet<&str> = violations.iter().filter_map(|violation| violation.name.as_deref()).collect();
     let is_superseded = |item: &AttentionItem| {
-        item.kind == Category::PoolWarningCount.name()
-            && item.name.is_some()
-            && violations.iter().any(|violation| violation.name == item.name)
+        item.kind == Category::PoolWarningCount.name() && item.name.as_deref().is_some_and(|name| named.contains(name))
     };
     items.retain(|item| !is_superseded(item));
 
     // The caller's sort keeps equally urgent items in order. Violations go to the front, because they are worse than a
     // day over quota.
     items.splice(0..0, violations);
-    items.extend(shortlist::of_one_kind(&stacks, to_item));
-    items.extend(shortlist::of_one_kind(&pools, to_item));
+    items.extend(shortlist::of_one_kind(&stacks, scope, to_item));
+    items.extend(shortlist::of_one_kind(&pools, scope, to_item));
 
     let mut seats: Vec<AttentionItem> =
         sharing::attention(state).chain(seats.iter().map(to_item)).chain(binding::attention(state)).collect();
     seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
-    items.extend(shortlist::of_each_kind(seats));
+    items.extend(shortlist::of_each_kind(seats, scope));
 }
 
 fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {

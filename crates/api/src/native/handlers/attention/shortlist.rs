@@ -1,25 +1,30 @@
 //! Limits the items of a kind to the worst ones, and a summary of the rest.
 //!
-//! If ten pools will run out today, the worst three are listed, and a fourth item says that there are seven more.
+//! If ten pools will run out today, the worst three are listed by default, and a fourth item counts the other seven.
 
 use quartermaster_presentation::health::{Advice as _, item};
 
-use super::MAX_PER_KIND;
+use super::Scope;
 use crate::native::schema::{AttentionItem, Topic};
 
 /// Shortens each kind in a list whose items come worst first.
-pub(super) fn of_each_kind(mut items: Vec<AttentionItem>) -> Vec<AttentionItem> {
+pub(super) fn of_each_kind(mut items: Vec<AttentionItem>, scope: &Scope<'_>) -> Vec<AttentionItem> {
+    items.retain(|item| scope.includes_item(item));
     items.sort_by(|one, other| one.kind.cmp(&other.kind));
     let kinds = items.chunk_by(|one, other| one.kind == other.kind);
-    kinds.flat_map(|problems| of_one_kind(problems, AttentionItem::clone)).collect()
+    kinds.flat_map(|problems| of_one_kind(problems, scope, AttentionItem::clone)).collect()
 }
 
 /// Returns the items for problems of one kind, which come worst first. Only those that are needed are built.
-pub(super) fn of_one_kind<T>(problems: &[T], to_item: impl Fn(&T) -> AttentionItem) -> Vec<AttentionItem> {
-    let mut items: Vec<AttentionItem> = problems.iter().take(MAX_PER_KIND).map(&to_item).collect();
-    let Some(worst_omitted) = problems.get(MAX_PER_KIND).map(&to_item) else { return items };
+pub(super) fn of_one_kind<T>(
+    problems: &[T],
+    scope: &Scope<'_>,
+    to_item: impl Fn(&T) -> AttentionItem,
+) -> Vec<AttentionItem> {
+    let mut items: Vec<AttentionItem> = problems.iter().take(scope.per_kind).map(&to_item).collect();
+    let Some(worst_omitted) = problems.get(scope.per_kind).map(&to_item) else { return items };
 
-    let rest = summary(&worst_omitted, plural(&worst_omitted.kind), problems.len() - MAX_PER_KIND);
+    let rest = summary(&worst_omitted, plural(&worst_omitted.kind), problems.len() - scope.per_kind);
     items.push(match worst_omitted.topic {
         Topic::Pool if worst_omitted.kind == "violation_ahead" => {
             rest.next("list the pools by their warnings", "pool list --sort warnings")

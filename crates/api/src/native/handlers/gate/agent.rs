@@ -14,6 +14,7 @@ use quartermaster_core::projection::accounting::missing_data::troubled_agents;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_presentation::health::{Advice as _, OLD_AGENTS, item};
 
+use crate::native::handlers::attention::Scope;
 use crate::native::handlers::list::Rows;
 use crate::native::handlers::{Call, Result, bad_body, done, list, missing};
 use crate::native::schema;
@@ -100,16 +101,16 @@ fn agent(state: &State, key: &AgentKey, agent: &Agent) -> schema::Agent {
     }
 }
 
-/// Returns an item for each of the first `limit` problems, and one for the rest.
-pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+/// Returns an item for each of the worst problems, and one for the rest.
+pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Agent, "agent_problem", text);
-    let agents = troubled_agents(state).into_iter();
+    let agents = troubled_agents(state).into_iter().filter(|(key, _)| scope.includes(&key.host));
     let mut problems = agents.flat_map(|(key, agent)| {
         agent.current_problems(state).into_iter().map(move |(_, problem)| (&key.host, problem))
     });
 
     let mut items = Vec::new();
-    for (host, problem) in problems.by_ref().take(limit) {
+    for (host, problem) in problems.by_ref().take(scope.per_kind) {
         let item = warning(format!("the agent on {host} has a problem: {}", one_line(problem)));
         items.push(
             item.next("check the agent on that host, or forget it if the host is gone", "agent list").about(host),

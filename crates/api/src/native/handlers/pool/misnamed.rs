@@ -15,6 +15,7 @@ use quartermaster_core::domain::usage::placement::chosen_pool;
 use quartermaster_core::projection::slave::host_name::other_pool;
 use quartermaster_presentation::health::{Advice as _, item, option, with_name};
 
+use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Maximum time since a slave's last report. After that, it has probably been retired.
@@ -22,8 +23,8 @@ const MAX_IDLE_MS: u64 = 3 * 86_400_000;
 /// Maximum number of slaves that are examined, because every page of the console asks for these items.
 const MAX_EXAMINED: usize = 50_000;
 
-/// Returns an item for each of the first `limit` pools with such an entry, and one for all other affected slaves.
-pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+/// Returns an item for each of the first affected slaves, and one for the rest. An overview has only one for each pool.
+pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     if state.pools.by_slave.is_empty() {
         return Vec::new();
     }
@@ -35,7 +36,10 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
     let active = state.slaves.values().filter(|slave| slave.last_report.plus_ms(MAX_IDLE_MS) > state.now);
     for slave in active.take(MAX_EXAMINED) {
         let Some((pool, name)) = intended_pool(state, slave) else { continue };
-        if items.len() == limit || !listed.insert(pool.uid) {
+        if !scope.includes(&pool.name) && !scope.includes(&slave.id) {
+            continue;
+        }
+        if items.len() == scope.per_kind || (scope.is_overview && !listed.insert(pool.uid)) {
             omitted += 1;
             continue;
         }
@@ -60,13 +64,15 @@ pub(in crate::native) fn attention(state: &State, limit: usize) -> Vec<Attention
     items
 }
 
-/// Returns an item for each of the first `limit` hosts that a pool names but that report under another id, and one for
+/// Returns an item for each of the first hosts that a pool names but that report under another id, and one for
 /// the rest.
-pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<AttentionItem> {
+pub(in crate::native) fn host_attention(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let warning = |text: String| item(Severity::Warn, Topic::Slave, "host_name_mismatch", text);
     let mut items = Vec::new();
     let mut omitted = 0;
-    for stored in notice::all(state).filter(|stored| stored.notice.kind == NoticeKind::HostName) {
+    for stored in notice::all(state)
+        .filter(|stored| stored.notice.kind == NoticeKind::HostName && scope.includes(&stored.notice.key.slave))
+    {
         let NoticeKey { slave, subject: host, .. } = &stored.notice.key;
         let Some(pool) = other_pool(state, slave, host) else { continue };
 
@@ -74,7 +80,7 @@ pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<Atte
         if state.slaves.get(slave).is_some_and(|slave| slave.label == *host && intended_pool(state, slave).is_some()) {
             continue;
         }
-        if items.len() == limit {
+        if items.len() == scope.per_kind {
             omitted += 1;
             continue;
         }
@@ -87,7 +93,7 @@ pub(in crate::native) fn host_attention(state: &State, limit: usize) -> Vec<Atte
             "set `slave` to {host} in the agent's configuration on that host, check that its user may report for that \
              name, and restart the agent"
         );
-        items.push(warning(text).next(&step, ""));
+        items.push(warning(text).next(&step, "").about(if scope.is_overview { "" } else { slave.as_str() }));
     }
 
     if omitted > 0 {

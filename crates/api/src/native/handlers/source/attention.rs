@@ -11,29 +11,25 @@ use quartermaster_core::projection::source::{
 use quartermaster_presentation::health::{Advice as _, item, with_name};
 use quartermaster_types::duration::rough;
 
+use crate::native::handlers::attention::Scope;
 use crate::native::schema::{AttentionItem, Severity, SourceProblem, Topic, amount_text, usage_text};
 use crate::native::views;
 
 /// How long a source must be unreadable before it is listed, so that a single failure is ignored.
 const UNREAD_MS: u64 = 3 * 60_000;
 
-/// Returns at most `per_kind` items of each kind, or `max_licenses` if they are about licenses, plus one that summarizes
-/// the rest. Without a leader no readings arrive, so unread sources are not listed then.
-pub(in crate::native) fn items(
-    state: &State,
-    has_leader: bool,
-    per_kind: usize,
-    max_licenses: usize,
-) -> Vec<AttentionItem> {
+/// Returns the worst items of each kind, plus one that summarizes the rest. Without a leader no readings arrive, so
+/// unread sources are not listed then.
+pub(in crate::native) fn items(state: &State, has_leader: bool, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let mut all = all_items(state, has_leader);
+    all.retain(|ranked| scope.includes_item(&ranked.item));
     all.sort_by(|one, other| (&one.item.kind, one.rank).cmp(&(&other.item.kind, other.rank)));
 
     let mut items = Vec::new();
     for same_kind in all.chunk_by(|one, other| one.item.kind == other.item.kind) {
-        let limit = if same_kind[0].item.kind.starts_with("source_license_") { max_licenses } else { per_kind };
-        items.extend(same_kind.iter().take(limit).map(|ranked| ranked.item.clone()));
-        if let Some(worst_omitted) = same_kind.get(limit) {
-            items.push(summary(&worst_omitted.item, same_kind.len() - limit));
+        items.extend(same_kind.iter().take(scope.per_kind).map(|ranked| ranked.item.clone()));
+        if let Some(worst_omitted) = same_kind.get(scope.per_kind) {
+            items.push(summary(&worst_omitted.item, same_kind.len() - scope.per_kind));
         }
     }
     items

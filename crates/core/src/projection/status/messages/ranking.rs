@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use quartermaster_types::duration::DAY_MS;
 
 use super::{Category, Cause, MessageView, causes};
+use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::projection::license::expiry::ends_in_lockout;
 use crate::projection::select::fullness;
@@ -28,17 +29,28 @@ pub struct Shortlist {
 /// Returns the most urgent messages in these categories, most urgent first, and the total number of messages.
 #[must_use]
 pub fn worst(state: &State, categories: &[Category], limit: usize) -> (Vec<MessageView>, usize) {
-    let rankings = rank(state, categories, limit);
+    let rankings = rank(state, causes(state, categories), limit);
     let total = rankings.iter().map(|ranking| ranking.total).sum();
     let causes = rankings.into_iter().flat_map(|ranking| ranking.candidates);
     (causes.take(limit).map(|candidate| candidate.cause.view(state)).collect(), total)
 }
 
-/// Returns up to `limit` messages of each category that has any, most severe category first.
+/// Returns up to `limit` messages of each category that has any, most severe category first. `is_wanted` selects them by
+/// the name or id of their license, pool, slave or stack.
 #[must_use]
-pub fn by_category(state: &State, categories: &[Category], limit: usize) -> Vec<Shortlist> {
+pub fn by_category(
+    state: &State,
+    categories: &[Category],
+    limit: usize,
+    is_wanted: &dyn Fn(&str) -> bool,
+) -> Vec<Shortlist> {
+    let wanted = causes(state, categories).filter(|cause| match cause.license() {
+        Some(id) => is_wanted(&hex(&id)),
+        None => is_wanted(cause.names().into_iter().find(|name| !name.is_empty()).unwrap_or_default()),
+    });
+
     let mut shortlists = Vec::new();
-    for Ranking { candidates, total } in rank(state, categories, limit) {
+    for Ranking { candidates, total } in rank(state, wanted, limit) {
         if total > 0 {
             let messages = candidates.into_iter().map(|candidate| candidate.cause.view(state)).collect();
             shortlists.push(Shortlist { messages, total });
@@ -68,9 +80,13 @@ impl Ranking<'_> {
 }
 
 /// Returns the `limit` most urgent causes of each category, most severe category first.
-fn rank<'a>(state: &'a State, categories: &'a [Category], limit: usize) -> [Ranking<'a>; Category::ALL.len()] {
+fn rank<'a>(
+    state: &State,
+    causes: impl Iterator<Item = Cause<'a>>,
+    limit: usize,
+) -> [Ranking<'a>; Category::ALL.len()] {
     let mut rankings = Category::ALL.map(|_| Ranking::default());
-    for cause in causes(state, categories) {
+    for cause in causes {
         let ranking = &mut rankings[cause.category().rank()];
         ranking.candidates.push(Candidate { urgency: cause.urgency(state), cause });
         ranking.total += 1;

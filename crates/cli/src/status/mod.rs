@@ -3,6 +3,8 @@
 //! All requests are *stale reads*, which a node serves from its own state, so that the command also works without a
 //! majority. Below the summary come the attention items. The forecast adds what is expected to become a problem later.
 
+pub(super) mod check;
+
 use clap::Args;
 use quartermaster_client::types::{
     Attention, AttentionItem, Cluster, Forecast, Identity, LicensedUse, Message, Page, Severity, Source, SourceState,
@@ -11,7 +13,7 @@ use quartermaster_client::types::{
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_presentation::fields::pointer;
 use quartermaster_presentation::health::{
-    self, Advice as _, Digest, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
+    self, Advice as _, Digest, MAX_PER_KIND, REGAIN_MAJORITY, Row, Voters, backup_error, has_leader, problems,
 };
 use quartermaster_types::license_name::product;
 use quartermaster_types::quantity::{counted, used_of};
@@ -26,16 +28,23 @@ const EXAMPLES: &str = "\
 Examples:
   quartermaster status
   quartermaster status --all
+  quartermaster status --check
   quartermaster status -o json
 
-Exits with 0 if the cluster is healthy, and with 5 otherwise.";
+Exits with 0 if the cluster is healthy, and with 5 otherwise.
+
+With --check, exits with 0 if there are at most notes, 1 for warnings, 2 for problems and urgent warnings,
+and 3 if it gets no answer.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct Status {
-    /// List every licensed limit and source with its next expiry, and more of what needs attention
+    /// List every licensed limit and source with its next expiry, and every item that needs attention
     #[arg(long)]
     pub(super) all: bool,
+    /// Print a summary line and what needs attention, with the exit codes of a Nagios or Icinga plugin
+    #[arg(long)]
+    pub(super) check: bool,
 }
 
 /// Maximum number of messages to request, most severe first.
@@ -69,7 +78,7 @@ impl Status {
             messages: part(&client, worst_messages.query("plain", is_for_people)).await?,
             // No reports arrive without a leader, so a forecast would be misleading.
             forecast: if has_leader(&cluster) { part(&client, Request::forecast()).await? } else { None },
-            attention: part(&client, Request::attention().query("all_licenses", self.all)).await?,
+            attention: part(&client, attention_request(self.all)).await?,
             cluster,
         };
 
@@ -88,6 +97,12 @@ impl Status {
         context.out.either(&status, || overview.text(problems.is_empty(), &attention, self.all))?;
         check_health(&overview.cluster)
     }
+}
+
+/// Returns the request for the attention items. Nodes before version 0.9 ignore `per_kind`, and always summarize all but
+/// three items of each kind.
+pub(super) fn attention_request(lists_all: bool) -> Request {
+    if lists_all { Request::attention().query("per_kind", MAX_PER_KIND) } else { Request::attention() }
 }
 
 /// Requests the sources, each with only its fullest meter. Returns `None` if the node cannot select that meter.
@@ -303,12 +318,15 @@ pub(super) fn attention_lines(items: &[AttentionItem], now: Timestamp, lists_all
             lines.push(("", command.clone()));
         }
     }
-
-    if omitted > 0 {
-        let text = format!("{} not shown: see quartermaster status --all", counted(omitted, "item"));
-        lines.extend([("", String::new()), ("More", text)]);
-    }
+    lines.extend(omitted_lines(omitted));
     lines
+}
+
+fn omitted_lines(count: u64) -> Vec<(&'static str, String)> {
+    if count == 0 {
+        return Vec::new();
+    }
+    vec![("", String::new()), ("More", format!("{} not shown: see quartermaster status --all", counted(count, "item")))]
 }
 
 fn summary(cluster: &Cluster, is_healthy: bool) -> Vec<(&'static str, String)> {

@@ -1,0 +1,250 @@
+//! `status --check`: reports the attention items as a monitoring plugin for Nagios, Icinga or cron.
+//!
+//! A monitoring system reads only the exit code and standard output, whose first line is the summary. Every failure is
+//! therefore reported there as `UNKNOWN`, instead of with the usual exit codes.
+
+use std::process::ExitCode;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::Duration;
+
+use quartermaster_client::Request;
+use quartermaster_client::types::{Attention, AttentionItem, Page, Settings, Severity, Slave, Timestamp};
+use quartermaster_presentation::health::{self, has_leader};
+use quartermaster_types::quantity::counted;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{attention_lines, attention_request, best_informed, format_lines, get_cluster, omitted_lines, part};
+use crate::print::{Format, Output, plain};
+use crate::{ClientOptions, Exit, Failure, Response, runtime, times};
+
+/// How long the check may outlast `--timeout`, so that a request that times out can still report its own error.
+const GRACE: Duration = Duration::from_secs(3);
+/// Maximum number of items below the summary, unless `--all` is given. Monitoring systems truncate long output.
+const MAX_LISTED: usize = 20;
+/// The kinds that have both warnings and notes.
+const MIXED_KINDS: [&str; 2] = ["missing_data", "no_seat_free"];
+
+/// The result of a check, with its exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Ok = 0,
+    Warning = 1,
+    Critical = 2,
+    Unknown = 3,
+}
+
+impl State {
+    const fn name(self) -> &'static str {
+        match self {
+            State::Ok => "OK",
+            State::Warning => "WARNING",
+            State::Critical => "CRITICAL",
+            State::Unknown => "UNKNOWN",
+        }
+    }
+}
+
+/// What the cluster has answered.
+struct Answer {
+    items: Vec<AttentionItem>,
+    silent_slaves: Option<u64>,
+    now: Timestamp,
+}
+
+#[derive(Default, Serialize)]
+struct Counts {
+    problems: u64,
+    urgent: u64,
+    warnings: u64,
+    /// Summarized items whose level is unknown. None of them is worse than those that are counted above.
+    others: u64,
+    silent_slaves: Option<u64>,
+}
+
+/// Returns true if the arguments, valid or not, invoke `status --check`.
+pub(crate) fn is_invoked(arguments: &[String]) -> bool {
+    let has = |word: &str| arguments.iter().any(|argument| argument.split('=').next() == Some(word));
+    // In `config apply --check`, "status" could be the name of a file or a user.
+    has("status") && has("--check") && !(has("config") && has("apply"))
+}
+
+/// Reports invalid arguments, whose usual exit code would mean `CRITICAL`.
+pub(crate) fn reject(error: &clap::Error) -> ExitCode {
+    let text = error.to_string();
+    let message = text.lines().next().unwrap_or_default().trim_start_matches("error: ");
+    report_failure(Output::new(Format::Table), &Failure::usage(message).hint("see quartermaster status --help"))
+}
+
+pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool) -> ExitCode {
+    let answer = match ask_with_deadline(options) {
+        Ok(answer) => answer,
+        Err(failure) => return report_failure(out, &failure),
+    };
+
+    let counts = Counts::of(&answer);
+    let is_note = |item: &AttentionItem| !matches!(item.severity, Severity::Error | Severity::Warn);
+    let mut summary = counts.text();
+    if let Some(worst) = answer.items.iter().find(|item| !is_note(item)) {
+        summary += &format!(" - {}", times::in_text(&worst.text));
+    }
+
+    let mut items = answer.items;
+    items.retain(|item| lists_all || !is_note(item));
+    let (listed, omitted) = items.split_at(if lists_all { items.len() } else { items.len().min(MAX_LISTED) });
+    let mut lines = attention_lines(listed, answer.now, true);
+    lines.extend(omitted_lines(omitted.iter().map(|item| item.summarizes.unwrap_or(1)).sum()));
+    report(out, counts.state(), &summary, &format_lines(lines), json!({"counts": counts, "attention": items}))
+}
+
+fn report_failure(out: Output, failure: &Failure) -> ExitCode {
+    times::skip_lookup();
+    let tried: Vec<String> = failure.tried.iter().map(|attempt| format!("{}: {}", attempt.node, attempt.why)).collect();
+    let fields = json!({"counts": null, "attention": null, "tried": tried, "hint": failure.hint});
+    let lines = tried.into_iter().map(|line| ("Tried", line)).chain(failure.hint.clone().map(|hint| ("Hint", hint)));
+    report(out, State::Unknown, &failure.message, &format_lines(lines.collect()), fields)
+}
+
+/// Prints the summary, followed by `details` as text or by `fields` as JSON.
+fn report(out: Output, state: State, summary: &str, details: &str, mut fields: Value) -> ExitCode {
+    fields["state"] = state.name().into();
+    fields["summary"] = summary.into();
+    // A `|` on any line starts performance data, and there is no way to escape it.
+    let text = || format!("QUARTERMASTER {}: {}\n{details}", state.name(), plain(summary)).replace('|', "¦");
+    match out.either(&fields, text) {
+        Err(failure) if failure.exit != Exit::Done => {
+            failure.print();
+            ExitCode::from(State::Unknown as u8)
+        }
+        _ => ExitCode::from(state as u8),
+    }
+}
+
+/// Asks the cluster on another thread, so that the deadline also covers a file that blocks, such as a token in a pipe.
+fn ask_with_deadline(options: ClientOptions) -> Result<Answer, Failure> {
+    let deadline = options.timeout().saturating_add(GRACE);
+    let (sender, receiver) = sync_channel(1);
+    std::thread::Builder::new()
+        .spawn(move || drop(sender.send(sign_in_and_ask(options))))
+        .map_err(|error| Failure::failed(format!("cannot start a thread: {error}")))?;
+
+    receiver.recv_timeout(deadline).map_err(|error| match error {
+        RecvTimeoutError::Timeout => Failure::failed(format!("no answer within {} s", deadline.as_secs())),
+        RecvTimeoutError::Disconnected => Failure::failed("the check ended unexpectedly"),
+    })?
+}
+
+fn sign_in_and_ask(options: ClientOptions) -> Result<Answer, Failure> {
+    if options.is_as_of() {
+        return Err(Failure::usage("--check does not support --at"));
+    }
+    let allows_new_login = false;
+    let options = options.with_context(allows_new_login)?;
+    if !options.has_secret_file() && !options.uses_stored_token() {
+        return Err(Failure::usage("not signed in").hint("use --token-file FILE; a check never prompts for a password"));
+    }
+
+    let runtime = runtime()?;
+    let answer = runtime.block_on(Box::pin(ask(&options)));
+    runtime.block_on(options.sign_out());
+    options.save_members();
+    runtime.shutdown_background();
+    answer.map_err(|failure| options.explain(failure))
+}
+
+async fn ask(options: &ClientOptions) -> Result<Answer, Failure> {
+    let started = Instant::now();
+    let mut client = options.connect()?;
+    let mut cluster = get_cluster(&client).await?;
+    // The search for a leader must leave enough time to report that there is none.
+    if !has_leader(&cluster) {
+        let time_left = options.timeout().saturating_sub(started.elapsed());
+        let search = tokio::time::timeout(time_left / 2, best_informed(&client)).await;
+        if let Ok(Ok(found)) = search {
+            (client, cluster) = found;
+        }
+    }
+
+    // A node without a leader lists that as an error.
+    let request = attention_request(true).query("consistency", "stale");
+    let items = Response::<Attention>::to(request, &client).await?.items.clone();
+    times::set_zone(part::<Settings>(&client, Request::settings()).await?.map(|settings| settings.zone.clone()));
+
+    // No slave can report without a leader, so silence means nothing then.
+    let mut silent_slaves = None;
+    if has_leader(&cluster) {
+        // The attention items omit long silences. A filtered list has a total only if it is sorted.
+        let request = Request::slaves().query("state", "silent").query("sort", "last_report").query("limit", 1);
+        let page = part::<Page<Slave>>(&client, request).await?;
+        silent_slaves = page.and_then(|page| page.total).map(|total| total as u64);
+    }
+    Ok(Answer { items, silent_slaves, now: cluster.time })
+}
+
+impl Counts {
+    fn of(answer: &Answer) -> Counts {
+        let mut counts = Counts { silent_slaves: answer.silent_slaves, ..Counts::default() };
+        for item in &answer.items {
+            // A summary has the level of its worst item, which the others do not always share.
+            let count = item.summarizes.unwrap_or(1);
+            let (level, certain) = match item.severity {
+                Severity::Error => (&mut counts.problems, count),
+                Severity::Warn if health::is_urgent(item, answer.now) => (&mut counts.urgent, 1),
+                Severity::Warn if MIXED_KINDS.contains(&item.kind.as_str()) => (&mut counts.warnings, 1),
+                Severity::Warn => (&mut counts.warnings, count),
+                _ => continue,
+            };
+            *level += certain;
+            counts.others += count.saturating_sub(certain);
+        }
+        counts
+    }
+
+    const fn state(&self) -> State {
+        if self.problems > 0 || self.urgent > 0 {
+            State::Critical
+        } else if self.warnings > 0 {
+            State::Warning
+        } else {
+            State::Ok
+        }
+    }
+
+    fn text(&self) -> String {
+        let counts = [
+            (self.problems, "problem"),
+            (self.urgent, "urgent warning"),
+            (self.warnings, "warning"),
+            (self.others, "other item"),
+            (self.silent_slaves.unwrap_or(0), "silent slave"),
+        ];
+        let parts = counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun));
+        let all_clear = (self.state() == State::Ok).then(|| "no problems or warnings".to_owned());
+        all_clear.into_iter().chain(parts).collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quartermaster_client::types::Topic;
+    use quartermaster_presentation::health::Advice as _;
+
+    use super::*;
+
+    #[test]
+    fn a_summary_counts_in_full_but_claims_no_unknown_level() {
+        let now = Timestamp::from_millis(0);
+        let summary = |severity, kind| health::item(severity, Topic::Other, kind, "").summarizes(40);
+        for (item, state, text) in [
+            (summary(Severity::Info, "missing_data"), State::Ok, "no problems or warnings"),
+            (summary(Severity::Warn, "missing_data"), State::Warning, "1 warning, 39 other items"),
+            (summary(Severity::Warn, "orphan_slave"), State::Warning, "40 warnings"),
+            (summary(Severity::Warn, "pool_over_quota").due(now), State::Critical, "1 urgent warning, 39 other items"),
+            (summary(Severity::Error, "license_expired"), State::Critical, "40 problems"),
+        ] {
+            let counts = Counts::of(&Answer { items: vec![item], silent_slaves: None, now });
+            assert_eq!((counts.state(), counts.text().as_str()), (state, text));
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! `status --check` as a monitoring system sees it: an exit code and standard output.
+
+use quartermaster_client::types;
+use quartermaster_testkit::{MockServer, Output, Reaction, wait_for};
+use serde_json::{Value, json};
+
+use crate::harness::Cluster;
+
+/// Checks the exit code and the state that goes with it, and returns the rest of the first line.
+#[track_caller]
+fn summary(output: &Output, code: u8) -> String {
+    let text = output.exits(code.into()).stdout();
+    assert!(!text.contains('|'), "{text}");
+    let prefix = format!("QUARTERMASTER {}: ", ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code)]);
+    text.lines().next().and_then(|line| line.strip_prefix(&prefix)).expect(&text).to_owned()
+}
+
+fn refusal(status: u16) -> Reaction {
+    let error = json!({"code": "refused", "message": "refused", "numbers": {}, "hint": "", "done": "no"});
+    Reaction::respond(status, json!({"error": error}).to_string())
+}
+
+/// Runs the check against a mock, because a real node also warns about the disk of the machine that runs the test.
+fn check_mock(attention: Reaction) -> Output {
+    let ok = |body: Value| Reaction::respond(200, body.to_string());
+    let node = MockServer::scripted([
+        ok(json!(types::Cluster { leader: Some(1), ..types::Cluster::default() })),
+        attention,
+        // Without the settings, times are shown in UTC.
+        refusal(403),
+        ok(json!({"items": [], "total": 30})),
+    ]);
+    let folder = Cluster::empty();
+    std::fs::write(folder.path("token"), "qm_test").expect("a writable folder");
+    folder.anonymous(&format!("status --check --token-file token --addr {}", node.url)).run()
+}
+
+#[test]
+fn the_worst_item_decides_and_its_text_stays_on_the_summary_line() {
+    for (severity, code, expected) in [
+        ("INFO", 0, "no problems or warnings, 30 silent slaves"),
+        ("WARN", 1, "1 warning, 30 silent slaves - a¦b=1\u{fffd}c"),
+        ("ERROR", 2, "1 problem, 30 silent slaves - a¦b=1\u{fffd}c"),
+    ] {
+        let item = json!({"severity": severity, "kind": "new", "topic": "pool", "text": "a|b=1\nc", "next_step": "|"});
+        let attention = Reaction::respond(200, json!({"items": [item]}).to_string());
+        assert_eq!(summary(&check_mock(attention), code), expected);
+    }
+    summary(&check_mock(refusal(404)), 3);
+    summary(&check_mock(Reaction::respond(200, "<html>")), 3);
+}
+
+#[test]
+fn a_viewer_gets_every_item_and_any_failure_is_unknown() {
+    let mut cluster = Cluster::start(1);
+    cluster.install(&cluster.signed_license("1TB"));
+    for name in ["a", "b", "c", "d", "e"] {
+        let pool = json!({"name": name, "stack": "enterprise", "quota": 100, "slaves": [name]});
+        cluster.write("POST", "/api/v1/pools", &pool);
+        cluster.report(name, 500);
+    }
+    let password = "a password for tests";
+    std::fs::write(cluster.path("secret"), password).unwrap();
+    for role in ["viewer", "seat_holder"] {
+        cluster.write("POST", "/api/v1/users", &json!({"name": role, "password": password, "roles": [role]}));
+    }
+
+    let line = format!("status --check --addr {}", cluster.nodes[0].url());
+    let check = |options: &str| cluster.anonymous(&format!("{line} {options}")).run();
+    let result = check("--user viewer --password-file secret -o json").exits(2).json();
+    let items = result["attention"].as_array().unwrap();
+    assert_eq!(items.iter().filter(|item| item["kind"] == "pool_over_quota").count(), 5);
+    assert_eq!((&result["state"], &result["counts"]["silent_slaves"]), (&json!("CRITICAL"), &json!(0)));
+    cluster.run("status").succeeds();
+
+    for options in [
+        "",
+        "--user viewer",
+        "--user seat_holder --password-file secret",
+        "--user viewer --password-file secret --at 1",
+        "--token-file secret",
+        "--token-file missing",
+        "--context missing",
+        "--timeout soon",
+        "--unknown",
+    ] {
+        summary(&check(options), 3);
+    }
+    assert_eq!(check("-o json").exits(3).json()["state"], "UNKNOWN");
+
+    cluster.kill_all();
+    summary(&cluster.run(&format!("{line} --timeout 1s")), 3);
+}
+
+#[test]
+fn a_cluster_without_a_leader_is_critical() {
+    let mut cluster = Cluster::start(2);
+    cluster.wait_until_equal();
+    let leader = cluster.leader();
+    cluster.nodes[leader].kill();
+    wait_for("the lost majority is noticed", || {
+        let view = cluster.get(1 - leader, "/api/v1/cluster?consistency=stale");
+        view["quorum_lost_ms"].as_u64().ok_or_else(|| view.to_string())
+    });
+    let line = summary(&cluster.run("status --check"), 2);
+    assert!(line.contains("no majority"), "{line}");
+}
