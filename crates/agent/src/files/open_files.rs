@@ -55,15 +55,7 @@ impl OpenFiles {
         if let Some(file) = self.get(id) {
             return Ok(Some(file.clone()));
         }
-
-        let file = match open(path) {
-            Ok(file) => file,
-            // The file was moved or deleted since it was found. The next scan handles that.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let metadata = file.metadata()?;
-        Ok((metadata.is_file() && FileId::from_metadata(&metadata) == id).then_some(file))
+        open_if_same(id, path)
     }
 
     /// Keeps a file open that has grown. Beyond the limit, closes the one that has not grown for longest.
@@ -104,4 +96,16 @@ impl OpenFiles {
     pub(crate) fn close(&mut self, id: FileId) {
         self.files.remove(&id);
     }
+}
+
+/// Opens the file that was found at `path`, or returns `None` if it is no longer there.
+pub(crate) fn open_if_same(id: FileId, path: &Path) -> io::Result<Option<File>> {
+    let file = match open(path) {
+        Ok(file) => file,
+        // The file was moved or deleted since it was found. The next scan handles that.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let metadata = file.metadata()?;
+    Ok((metadata.is_file() && FileId::from_metadata(&metadata) == id).then_some(file))
 }

@@ -73,6 +73,9 @@ pub(super) struct PendingArchive {
     pub(super) path: OsString,
     /// The path under which its bytes are reported.
     pub(super) source: OsString,
+    /// The log that it was rotated from, if its name does not show that. A short log can only be found by its path.
+    #[serde(default)]
+    pub(super) continued_log: Option<OsString>,
     pub(super) role: Role,
     /// True if the operator must be told about missing data when this archive cannot be read.
     pub(super) is_missed: bool,
@@ -547,6 +550,7 @@ fn relatives(
 
     let mut places = possible_log_paths(archive.path());
     places.extend([archive.source().to_owned(), plain_path.clone()]);
+    places.extend(archive.continued_log.iter().map(PathBuf::from));
     let candidates = contents.beginning_with(head, &places).into_iter();
     let known = candidates.filter_map(|id| Some((id, scan.file(id)?)));
     // Copies are left out. Their marks can cover bytes that were skipped, and their originals cover all that counted.

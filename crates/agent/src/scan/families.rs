@@ -10,14 +10,17 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::{OsStr, OsString};
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 use jiff::civil::Date;
 
 use crate::files::file::{FileId, HEAD_BYTES, Stamp, bytes_at};
 use crate::files::gzip::unpacked_head;
+use crate::files::open_files::open_if_same;
 use crate::files::watched;
 use crate::scan::history::CLOCK_MARGIN_MS;
+use crate::scan::listings::{Depth, Listings};
 use crate::scan::names::{
     DatedName, Naming, base_name, dated_log_path, has_archive_name, possible_logs, unpacked_name,
 };
@@ -27,6 +30,8 @@ use crate::spool::state::{AgentState, FileEntry};
 
 /// One of this many scans looks for a growing file such as `app.1.log`, although its directory has not changed.
 const WORKER_SEARCH_EVERY: u64 = 12;
+/// Maximum number of times that a directory is listed, if it keeps changing.
+const MAX_LISTINGS: usize = 3;
 /// In every time zone, a day ends within this time after it has begun in UTC.
 const MAX_DAY_END_MS: u64 = 36 * 3_600_000;
 
@@ -50,7 +55,14 @@ impl Member {
 
     /// Returns the beginning of its unpacked content, or `None` if that cannot be read.
     pub(super) fn head(&self) -> Option<Vec<u8>> {
-        let file = watched::open(&self.path).ok()?;
+        let file = match open_if_same(self.id, &self.path).ok()? {
+            Some(file) => file,
+            // Another rotation may have renumbered it since it was listed.
+            None => {
+                let (path, _) = Listings::default().find(&self.path, self.id, Depth::SameDirectory)?;
+                open_if_same(self.id, &path).ok()??
+            }
+        };
         if self.is_archive {
             unpacked_head(&file).ok()
         } else {
@@ -140,6 +152,9 @@ struct Place<'a> {
     searched: &'a Path,
 }
 
+/// The names in a directory, with the metadata of the archives.
+type Names = BTreeMap<OsString, Option<Metadata>>;
+
 /// The log that a name belongs to.
 struct Owner {
     log: PathBuf,
@@ -198,10 +213,8 @@ impl Tailer {
         claimed: &mut BTreeSet<PathBuf>,
         families: &mut BTreeMap<PathBuf, Family>,
     ) {
-        let entries = watched::read_dir(place.searched).into_iter().flatten().flatten();
-        let names: BTreeSet<OsString> = entries.map(|entry| entry.file_name()).collect();
-
-        for name in &names {
+        let names = list(place.searched);
+        for (name, metadata) in &names {
             let owner = self.dated_owner(place, logs, name).or_else(|| self.owner(place, logs, name, &names));
             let Some(Owner { log, target, watch, naming }) = owner else { continue };
             let path = place.searched.join(name);
@@ -212,7 +225,7 @@ impl Tailer {
             if settings.excludes(&plain_path) || is_in_subdirectory && settings.excludes(place.searched) {
                 continue;
             }
-            let Ok(metadata) = watched::symlink_metadata(&path) else { continue };
+            let Some(metadata) = metadata.clone().or_else(|| watched::symlink_metadata(&path).ok()) else { continue };
             if !metadata.is_file() || !claimed.insert(path.clone()) {
                 continue;
             }
@@ -259,7 +272,7 @@ impl Tailer {
     }
 
     /// Returns the log that a file is named after. A known log is preferred to one that a watch would merely select.
-    fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &BTreeSet<OsString>) -> Option<Owner> {
+    fn owner(&self, place: &Place<'_>, logs: &Logs<'_>, name: &OsStr, names: &Names) -> Option<Owner> {
         let is_in_subdirectory = place.searched != place.home;
         // This is the first candidate that a watch would select, but that neither exists nor is in the agent's state.
         let mut fallback = None;
@@ -269,7 +282,7 @@ impl Tailer {
                 break;
             }
             // A subdirectory with a log of this name keeps its own rotated files.
-            if is_in_subdirectory && (names.contains(&log_name) || logs.is_known(&place.searched.join(&log_name))) {
+            if is_in_subdirectory && (names.contains_key(&log_name) || logs.is_known(&place.searched.join(&log_name))) {
                 return None;
             }
 
@@ -298,4 +311,25 @@ impl Tailer {
         }
         fallback
     }
+}
+
+/// Lists a directory. This is repeated if it changes meanwhile, because an archive that is renumbered can be missed under
+/// both of its names.
+fn list(directory: &Path) -> Names {
+    let stamp = || watched::metadata(directory).ok().as_ref().map(Stamp::from_metadata);
+    let with_metadata = |name: OsString| {
+        let metadata = unpacked_name(&name).and_then(|_| watched::symlink_metadata(&directory.join(&name)).ok());
+        (name, metadata)
+    };
+
+    let mut names = Names::new();
+    for _ in 0..MAX_LISTINGS {
+        let before = stamp();
+        let entries = watched::read_dir(directory).into_iter().flatten().flatten();
+        names = entries.map(|entry| with_metadata(entry.file_name())).collect();
+        if names.keys().all(|name| unpacked_name(name).is_none()) || stamp() == before {
+            break;
+        }
+    }
+    names
 }

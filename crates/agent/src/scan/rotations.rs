@@ -19,9 +19,12 @@
 //! Some names are *ambiguous*: `app.1.log` may be a rotated file, or the live log of another worker process. This is
 //! decided for a whole *series*, the members in one directory whose names differ only in digits. An ambiguous series is
 //! *foreign*, and does not count, unless something shows that it is the log's *own*.
+//!
+//! A log that is rotated during a scan breaks that order: the scan may miss one file, and still read a newer one. So once
+//! an archive has continued a log, those that follow it in quick succession, a *burst*, are judged by their content.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::files::file::{FileId, Fingerprint, HEAD_BYTES, Mark, Stamp};
 use crate::files::gzip::{has_unpacked_size, is_gzip, unpacked_head};
@@ -60,6 +63,15 @@ struct PreviousLog<'a> {
     tracked: &'a FileEntry,
 }
 
+/// A time in which a log's archives follow each other closely.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Burst {
+    /// The earliest modification time of its archives.
+    from_ms: u64,
+    /// The last scan that found an archive that continues the log.
+    confirmed_ms: u64,
+}
+
 /// What is known about the rotations of one log.
 struct Rotation<'a> {
     family: &'a Family,
@@ -76,6 +88,9 @@ struct Rotation<'a> {
     open_stamp: Option<Stamp>,
     /// True if the family belongs to a log that is counted, and is not a series of database dumps, for example.
     is_counted_log: bool,
+    /// That log, if only the content shows which one it is.
+    continued_log: Option<PathBuf>,
+    burst: Option<Burst>,
     /// The archive that holds the previous log in another form.
     converted: Option<FileId>,
     /// The paths with a [`DatedName`] at which content was counted.
@@ -92,6 +107,7 @@ impl Tailer {
             self.archives.require_content_of(|archive| logs.named_like(archive.source()).is_empty());
         }
 
+        self.bursts.retain(|_, burst| scan.now_ms.abs_diff(burst.confirmed_ms) <= MAX_UNNOTICED_MS);
         let mut files = Vec::new();
         for family in self.families(walk, &logs, scan.now_ms) {
             self.history.move_existing_part(&family);
@@ -108,7 +124,10 @@ impl Tailer {
         let read_ms = self.history.family_read_ms(&family.log).min(self.history.family_read_ms(&family.target));
         let since_ms = if is_first_scan { scan.now_ms } else { read_ms.unwrap_or(self.history.started_ms(watch)) };
 
-        let is_unseen = |member: &Member| has_appeared(member, since_ms) && !self.has_seen(scan, member);
+        let burst = if is_first_scan { None } else { self.update_burst(scan, family, logs, since_ms) };
+        let is_in_burst = |member: &Member| burst.is_some_and(|burst| member.stamp.modified_ms() >= burst.from_ms);
+        let may_be_new = |member: &Member| has_appeared(member, since_ms) || member.is_archive && is_in_burst(member);
+        let is_unseen = |member: &Member| may_be_new(member) && !self.has_seen(scan, member);
         let unseen: Vec<usize> = (0..family.members.len()).filter(|at| is_unseen(&family.members[*at])).collect();
         if unseen.is_empty() {
             return Vec::new();
@@ -124,6 +143,7 @@ impl Tailer {
 
         let entries = logs.entries(&family.log);
         let mut rotation = self.examine(scan, family, logs, since_ms);
+        rotation.burst = burst;
         let own_series = rotation.own_series(&entries);
         let is_own = |member: &Member| !member.is_ambiguous || own_series.contains(&Series::of(&member.path));
 
@@ -167,6 +187,40 @@ impl Tailer {
         files
     }
 
+    /// Begins or prolongs a burst if a new archive continues the log. Returns the log's burst.
+    fn update_burst(
+        &mut self,
+        scan: &ScanResult<'_>,
+        family: &Family,
+        logs: &Logs<'_>,
+        since_ms: u64,
+    ) -> Option<Burst> {
+        let earliest_ms = scan.now_ms.saturating_sub(MAX_UNNOTICED_MS);
+        if since_ms < earliest_ms {
+            return None;
+        }
+
+        let is_new_archive = |member: &&Member| {
+            member.is_archive && (is_recent(member, since_ms) || member.stamp.created_ms() >= Some(since_ms))
+        };
+        let continues_log = |archive: &&Member| {
+            let Some(head) = archive.head().filter(|head| !is_repetitive(head)) else { return false };
+            let entries = logs.entries(&family.log).into_iter();
+            let mut recent = entries.filter(|(_, file)| file.gone_ms.is_none_or(|at_ms| at_ms >= since_ms));
+            recent.any(|(_, file)| file.mark.offset >= MIN_COMPARED_BYTES && file.mark.has_head(&head))
+                || family.live.is_none() && self.continued_log(scan, archive, logs, since_ms).is_some()
+        };
+        if let Some(first) = family.members.iter().filter(is_new_archive).take(MAX_SAMPLES).find(continues_log) {
+            let burst = Burst { from_ms: first.stamp.modified_ms(), confirmed_ms: scan.now_ms };
+            self.bursts.entry(family.log.clone()).or_insert(burst).confirmed_ms = scan.now_ms;
+        }
+
+        // Old files may be gzipped together too, and their content need not be known.
+        let burst = self.bursts.get_mut(&family.log)?;
+        burst.from_ms = burst.from_ms.max(earliest_ms).max(self.history.started_ms(&self.watches[family.watch]));
+        Some(*burst)
+    }
+
     /// Returns true if a file is tracked, or an archive has been dealt with.
     fn has_seen(&self, scan: &ScanResult<'_>, member: &Member) -> bool {
         if member.is_archive {
@@ -192,6 +246,10 @@ impl Tailer {
         let is_live = |id: FileId| family.live.as_ref().is_some_and(|live| live.id == id);
         let open = previous.filter(|previous| !is_live(previous.id)).and_then(|log| self.open_files.get(log.id));
         let was_away = scan.now_ms.saturating_sub(since_ms) > MAX_UNNOTICED_MS;
+        let first_new = family.members.iter().find(|member| member.stamp.modified_ms() > since_ms);
+        let is_known = fate != Fate::Unknown || self.is_named_after_log(family, logs, since_ms, was_away);
+        let continued_log =
+            first_new.filter(|_| !is_known).and_then(|first| self.continued_log(scan, first, logs, since_ms));
         Rotation {
             family,
             previous,
@@ -199,9 +257,9 @@ impl Tailer {
             since_ms,
             was_unreadable: since_ms < self.history.scanned_ms(),
             was_away,
-            is_counted_log: fate != Fate::Unknown
-                || self.is_named_after_log(family, logs, since_ms, was_away)
-                || continues_any_log(scan, family, since_ms),
+            is_counted_log: is_known || continued_log.is_some(),
+            continued_log,
+            burst: None,
             converted: None,
             counted_days: counted_paths.filter(|path| path.file_name().and_then(DatedName::parse).is_some()).collect(),
             open_stamp: open.and_then(|file| Some(Stamp::from_metadata(&file.metadata().ok()?))),
@@ -229,6 +287,25 @@ impl Tailer {
         namesakes.any(|log| log.parent() == family.log.parent() || may_have_missed(log))
     }
 
+    /// Returns the file of the previous scan that a member begins like, whatever its name. Less than a full head is only
+    /// evidence if that file was in the same directory, and has been replaced.
+    fn continued_log(&self, scan: &ScanResult<'_>, member: &Member, logs: &Logs<'_>, since_ms: u64) -> Option<PathBuf> {
+        let head = member.head().filter(|head| !is_repetitive(head))?;
+        let full_head = Fingerprint::of(&head);
+
+        let log = scan.state.files.values().filter(|tracked| tracked.gone_ms.is_none()).find(|tracked| {
+            let mark = &tracked.mark;
+            if mark.head.length == HEAD_BYTES {
+                return mark.head == full_head;
+            }
+            mark.offset >= MIN_COMPARED_BYTES
+                && tracked.path().parent() == member.path.parent()
+                && mark.has_head(&head)
+                && !logs.live(tracked.path()).is_some_and(|live| self.is_unrotated(live, mark, since_ms))
+        })?;
+        Some(log.path().to_owned())
+    }
+
     /// Looks for the previous log at its own path, then among the members by its inode, and finally by its head.
     fn fate(&self, family: &Family, previous: PreviousLog<'_>, since_ms: u64) -> Fate {
         let mark = &previous.tracked.mark;
@@ -248,10 +325,14 @@ impl Tailer {
     }
 
     fn is_unrotated(&self, live: &FoundFile, mark: &Mark, since_ms: u64) -> bool {
+        // The log may have been rotated since the walk. Its open file would still match the mark, so check the path.
+        let at_path = watched::metadata(&live.path).ok().filter(|metadata| FileId::from_metadata(metadata) == live.id);
+        let Some(stamp) = at_path.as_ref().map(Stamp::from_metadata) else { return false };
+
         // An empty log has no content to compare, and may have been filled, copied and emptied again. It is only known
         // to be unrotated if it has not been modified.
         if mark.offset == 0 {
-            return mark.may_belong_to(&live.stamp) && !is_recent_stamp(&live.stamp, since_ms);
+            return mark.may_belong_to(&stamp) && !is_recent_stamp(&stamp, since_ms);
         }
         let Ok(Some(file)) = self.open_files.reader(live.id, &live.path) else { return false };
         mark.matches(&file).unwrap_or(false)
@@ -305,6 +386,7 @@ impl Tailer {
                 modified_ms: member.stamp.modified_ms(),
                 path: member.path.clone().into(),
                 source: if is_dated { unpacked_path(&member.path) } else { family.log.clone() }.into(),
+                continued_log: rotation.continued_log.clone().map(PathBuf::into_os_string),
                 role,
                 is_missed,
                 since_ms,
@@ -418,7 +500,7 @@ impl<'a> Rotation<'a> {
         // `is_after` is true if this archive is at least as new as `other`, which is or was an archive too.
         let was_archive = |file: &Member| file.is_archive || file.is_unpacked();
         let is_after = |other: &Member| was_archive(other) && !other.stamp.is_written_after(&members[index].stamp);
-        match (self.fate, self.previous) {
+        let role = match (self.fate, self.previous) {
             (Fate::Rotated(successor), Some(previous)) if successor == index => Role::Successor(previous.tracked.mark),
             _ if members[index].stamp.modified_ms() <= self.since_ms => Role::Earlier,
             _ if !self.is_counted_log || self.converted == Some(members[index].id) => Role::Earlier,
@@ -428,7 +510,11 @@ impl<'a> Rotation<'a> {
             // Older files are compressed first, so an archive is older than any plain file.
             (Fate::Rotated(_) | Fate::Unrotated, _) => Role::Earlier,
             (Fate::Unknown, _) => Role::Unknown,
-        }
+        };
+
+        // A burst's first archive keeps its role, because it may be a filtered log that still has the same head.
+        let follows_in_burst = self.burst.is_some_and(|burst| members[index].stamp.modified_ms() > burst.from_ms);
+        if role == Role::Earlier && follows_in_burst { Role::Unknown } else { role }
     }
 
     /// Returns true if the file that an archive is made from still exists, and is counted like any other.
@@ -516,15 +602,6 @@ fn previous_log<'a>(family: &Family, entries: &[(FileId, &'a FileEntry)]) -> Opt
         .or_else(|| dated.max_by_key(|(_, tracked)| tracked.path()));
     let (id, tracked) = *newest?;
     Some(PreviousLog { id, tracked })
-}
-
-/// Returns true if the first of a family's new files begins like a file of the previous scan, whatever its name.
-fn continues_any_log(scan: &ScanResult<'_>, family: &Family, since_ms: u64) -> bool {
-    let first = family.members.iter().find(|member| member.stamp.modified_ms() > since_ms);
-    let Some(head) = first.and_then(Member::head).filter(|head| !is_repetitive(head)) else { return false };
-    let head = Fingerprint::of(&head);
-    let is_continued = |tracked: &FileEntry| tracked.gone_ms.is_none() && tracked.mark.head == head;
-    head.length == HEAD_BYTES && scan.state.files.values().any(is_continued)
 }
 
 /// Returns true if a file was written after a scan, or was made after it from content that may be as recent.

@@ -1,8 +1,9 @@
 //! Runs a scan, which finds the bytes that were written since the previous one. `Tailer` holds what the agent remembers
 //! in between, and its other methods are in the neighboring modules.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::config::{Existing, Watch};
 use crate::dating::Usage;
@@ -20,6 +21,7 @@ use crate::scan::names::rotated_log_path;
 use crate::scan::notices::Notices;
 use crate::scan::observations::Observations;
 use crate::scan::result::ScanResult;
+use crate::scan::rotations::Burst;
 use crate::scan::usage_log;
 use crate::scan::walk::{Walk, walk};
 use crate::spool::Spool;
@@ -48,6 +50,8 @@ pub(crate) struct Tailer {
     pub(super) notices: Notices,
     pub(super) history: ScanHistory,
     pub(super) archives: ArchiveQueue,
+    /// The logs that have just been archived, by their paths.
+    pub(super) bursts: BTreeMap<PathBuf, Burst>,
     pub(crate) missing: MissingList,
     /// True if a file whose existing content is to be skipped changed too fast to be read. The next scan must then be
     /// treated as the watch's first scan again, or that content would count.
@@ -65,6 +69,7 @@ impl Tailer {
             notices: Notices::default(),
             history: ScanHistory::open(spool),
             archives: ArchiveQueue::open(spool.disk()),
+            bursts: BTreeMap::new(),
             missing: MissingList::open(spool.disk()),
             must_skip_again: false,
         }

@@ -252,3 +252,11 @@ fn dated_logs_that_are_edited_and_gzipped_count_once() {
         assert_eq!(Cell::play(Layout(text), schedule), EXACT, "{schedule:?}");
     }
 }
+
+#[test]
+fn a_short_log_is_recognized_in_archives_with_another_name() {
+    let text = "  watch *.json
+  night write prod_server.json; pack prod_server.json prod-{day-1}-1.json.gz; rm prod_server.json
+  always write prod_server.json 1";
+    assert_eq!(Layout(text).play(), [EXACT; 6]);
+}

@@ -1,10 +1,13 @@
 //! Tests in which logs are written and rotated between any two of the agent's file operations.
 
+mod fast_rotation;
+
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fs::{self, OpenOptions};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -16,13 +19,14 @@ use crate::tests::fixture::{Fixture, bytes, text};
 const LOG: &str = "app.log";
 
 /// One system call of another program. Files have numbers: 0 is the log, 1 is `app.log.1`.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 enum Change {
     Append(usize, Vec<u8>),
     Rename(usize, usize),
     Truncate,
     Delete,
     Create(&'static str, Vec<u8>),
+    Run(Rc<dyn Fn() -> io::Result<()>>),
 }
 
 impl Change {
@@ -35,6 +39,7 @@ impl Change {
             Change::Truncate => open(0).set_len(0),
             Change::Create(name, bytes) => fs::write(logs.join(name), bytes),
             Change::Delete => fs::remove_file(path(0)),
+            Change::Run(call) => call(),
         }
         .expect("changed");
     }
@@ -113,6 +118,11 @@ fn half_counted(mut fixture: Fixture, log: &[u8]) -> Fixture {
     fixture
 }
 
+fn gzip(content: &[u8]) -> Vec<u8> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(content).and_then(|()| encoder.finish()).expect("memory is writable")
+}
+
 fn copytruncate(log: &[u8], next: &[u8]) -> [Change; 3] {
     [Change::Append(1, log.to_vec()), Change::Truncate, Change::Append(0, next.to_vec())]
 }
@@ -148,9 +158,7 @@ fn a_dated_log_that_is_created_during_a_scan_counts_under_its_own_name() {
 #[test]
 fn a_short_log_that_is_gzipped_during_a_scan_counts_once() {
     let log = bytes(200);
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    let packed = encoder.write_all(&log).and_then(|()| encoder.finish()).unwrap();
-    let changes = [Change::Create("app.log.1.gz", packed), Change::Delete, Change::Append(0, Vec::new())];
+    let changes = [Change::Create("app.log.1.gz", gzip(&log)), Change::Delete, Change::Append(0, Vec::new())];
 
     for counted in [0, 100] {
         let prepare = || {
