@@ -3,9 +3,10 @@
 use quartermaster_core::domain::account::oidc::{GroupLink, TrustRule};
 use quartermaster_core::domain::cluster::backup::ChangeSchedule;
 use quartermaster_core::domain::cluster::settings::ChangeSettings;
-use quartermaster_core::domain::license::Term;
+use quartermaster_core::domain::license::{License, Term};
 use quartermaster_core::domain::name::{Name, Set, hex};
 use quartermaster_core::domain::seat::rules::{Principal, SeatRules};
+use quartermaster_core::signing::format_name;
 use quartermaster_types::api as schema;
 
 /// Converts a group link from its API form.
@@ -37,6 +38,25 @@ pub fn domain_changes(request: &schema::SettingsChanges) -> (ChangeSettings, Cha
         session_ms: request.session_ms,
     };
     (settings, schedule)
+}
+
+/// Converts a license to its API form, without the fields that only an installed license has.
+#[must_use]
+pub fn license(license: &License, state: schema::LicenseState) -> schema::License {
+    schema::License {
+        id: hex(&license.id),
+        format: format_name(license.format).into(),
+        state,
+        label: license.label.to_string(),
+        owner: license.owner.to_string(),
+        kind: license.kind.to_string(),
+        issue: license.issue.to_string(),
+        created: license.created.into(),
+        starts: license.starts.into(),
+        expires: license.expires.unless_never(),
+        terms: license.terms.iter().map(term).collect(),
+        ..schema::License::default()
+    }
 }
 
 /// Converts a license term to its API form.

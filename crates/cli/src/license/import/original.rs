@@ -5,10 +5,11 @@ use std::sync::LazyLock;
 use quartermaster_client::types::{License, LicenseState, Term, Timestamp};
 use quartermaster_core::domain::license::issuer_key::Algorithm;
 use quartermaster_core::domain::license::{Format, LicenseId};
-use quartermaster_core::domain::name::{Map, from_hex, hex};
+use quartermaster_core::domain::name::{Map, from_hex};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::keys::{KeyError, SigningKey};
-use quartermaster_core::signing::{self, SignError, format_name};
+use quartermaster_core::signing::{self, SignError};
+use quartermaster_presentation::convert;
 
 use super::terms::Terms;
 use crate::Failure;
@@ -67,20 +68,7 @@ impl Original {
         } else {
             LicenseState::Valid
         };
-        Ok(License {
-            id: hex(&license.id),
-            format: format_name(license.format).to_owned(),
-            state,
-            label: license.label.to_string(),
-            owner: license.owner.to_string(),
-            kind: license.kind.to_string(),
-            issue: license.issue.to_string(),
-            created: license.created.into(),
-            starts: license.starts.into(),
-            expires: license.expires.unless_never(),
-            terms: crate::license::terms(&license),
-            ..License::default()
-        })
+        Ok(convert::license(&license, state))
     }
 
     /// Returns true if `other` is a copy of this license, with the same or other terms.

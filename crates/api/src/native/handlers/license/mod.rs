@@ -21,9 +21,8 @@ use quartermaster_core::projection::license::licensed_use::{self, Grantors};
 use quartermaster_core::projection::license::name::{display_name, name_and_id};
 use quartermaster_core::projection::stack::groups::{self, GroupView};
 use quartermaster_core::projection::stack::{self, StackView};
-use quartermaster_core::signing::format_name;
 use quartermaster_core::signing::keys::PublicKey;
-use quartermaster_presentation::convert::{name_list, term};
+use quartermaster_presentation::convert::{self, name_list};
 use quartermaster_replica::Reply;
 use quartermaster_types::text;
 
@@ -137,21 +136,10 @@ fn find<'a>(state: &'a State, id: &str) -> Result<&'a License> {
 /// Converts a license to its API form.
 fn license(license: &License, state: &State) -> schema::License {
     schema::License {
-        id: hex(&license.id),
-        format: format_name(license.format).into(),
-        state: standing(license.status(state, state.now)),
         key: license.key.as_ref().map(ToString::to_string),
-        label: license.label.to_string(),
-        owner: license.owner.to_string(),
-        kind: license.kind.to_string(),
-        issue: license.issue.to_string(),
-        created: license.created.into(),
-        starts: license.starts.into(),
-        expires: license.expires.unless_never(),
         installed: Some(license.installed.into()),
-        terms: license.terms.iter().map(term).collect(),
         unused: is_unused(license, state),
-        replaced: Vec::new(),
+        ..convert::license(license, standing(license.status(state, state.now)))
     }
 }
 
