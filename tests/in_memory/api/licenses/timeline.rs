@@ -44,6 +44,18 @@ async fn a_renewal_is_judged_from_now_through_the_day_after_its_start() {
 }
 
 #[tokio::test]
+async fn a_drop_long_before_a_renewal_names_the_license_that_causes_it() {
+    let site = Site::new().await;
+    site.install(Native, seats(10, TODAY, JUNE_30)).await;
+    site.install(Native, with(seats(5, TODAY, "2027-02-11"), "label", "Extra")).await;
+    site.install(Native, json!({"label": "Unrelated", "quota": "1GB", "expires": "2027-02-11"})).await;
+
+    let found = brief(&site.install(Native, seats(10, JULY_1, LATER)).await.warnings);
+    assert!(found.starts_with("from 02-12: 15 to 10; license Extra "), "{found}");
+    assert!(found.ends_with("ends then, with or without this change"), "{found}");
+}
+
+#[tokio::test]
 async fn the_day_after_the_start_is_that_of_the_clusters_time_zone() {
     // The old license ends at 20:00 on 30 June in New York.
     let site = Site::new().await;

@@ -26,6 +26,8 @@ use crate::domain::time::{Moment, NEVER};
 /// Maximum number of times at which related licenses are judged, because each needs two projected states. The last ones
 /// are kept, which are closest to the new license's start.
 const MAX_TIMES: usize = 16;
+/// A license that ends this long before a new one starts is not obviously the one that is being renewed.
+const DISTANT_MS: u64 = 30 * 86_400_000;
 
 /// Two states as of the same future time, so that the expiries of unrelated licenses cancel out.
 pub struct Comparison {
@@ -201,4 +203,16 @@ impl<'a> Timeline<'a> {
         }
         postponed
     }
+}
+
+/// Returns an installed license that ends at this time, long before a related new one starts. A warning names it, so that
+/// its drop is not blamed on the new license.
+#[must_use]
+pub fn distant_expiry<'a>(before: &'a State, after: &'a State, at: Moment) -> Option<&'a License> {
+    let distant = only_in(after, before).filter(|new| new.starts > at.plus_ms(DISTANT_MS));
+    let allowances: BTreeSet<_> = distant.flat_map(main_allowances).collect();
+
+    let all = after.licensing.licenses.values().map(Arc::as_ref);
+    let mut kept = all.filter(|old| before.licensing.licenses.contains_key(&old.id) && old.is_trusted(after));
+    kept.find(|old| end_of(old.expires) == at && !main_allowances(old).is_disjoint(&allowances))
 }

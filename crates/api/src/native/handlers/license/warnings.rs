@@ -11,7 +11,8 @@ use quartermaster_core::domain::name::{from_hex, hex};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection::license::changes::only_in;
 use quartermaster_core::projection::license::consequences::{self, Consequence, share_series};
-use quartermaster_core::projection::license::timeline::{Baseline, Comparison};
+use quartermaster_core::projection::license::name::name_and_id;
+use quartermaster_core::projection::license::timeline::{Baseline, Comparison, distant_expiry};
 use quartermaster_system::zone::Zone;
 use quartermaster_types::quantity::counted;
 
@@ -120,6 +121,11 @@ fn periods<'a>(preview: &'a Preview, later: &'a [Vec<Comparison>]) -> Vec<Period
                 let end = (index..texts.len()).find(|next| !texts[*next].contains(&*text));
                 let until = end.map(|end| format!(" until {}", time(comparisons[end].from))).unwrap_or_default();
                 *text = format!("from {}{until}, {text}", time(from));
+            }
+            if let Some((_, first)) = period.first_mut()
+                && let Some(license) = distant_expiry(&preview.before.state, &preview.after.state, from)
+            {
+                *first += &format!("; license {} ends then, with or without this change", name_and_id(license));
             }
             periods.push(period);
         }
