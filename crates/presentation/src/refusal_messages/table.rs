@@ -298,7 +298,7 @@ pub fn describe(refusal: &Refusal) -> Description {
             format!("cannot remove slave {slave}: it has reported usage on the current license day"),
             "try again after the day has closed",
         )
-        .command("slave forget --silent-for 2d"),
+        .command("slave forget SLAVE"),
 
         // Users, roles and tokens
         Refusal::NoSuchUser { name } => describe_not_found("user", name),
