@@ -7,7 +7,7 @@ route:
   routes:
     # These warnings also end when their problem gets worse or time passes, so their end is not announced. Each object needs
     # its own group, or Alertmanager would take a warning that returns for a duplicate.
-    - matchers: ['alertname=~".*Near(Quota|Limit)?|.*Soon|NoFaultToleranceLeft|SeatCheckoutsDenied"']
+    - matchers: ['alertname=~".*Near(Quota|Limit)?|.*Soon|NoFaultToleranceLeft|SeatsNearlyGone|SeatCheckoutsDenied"']
       receiver: mail-firing-only
       group_by: [cluster, namespace, service, alertname, stack, pool, source, meter, product, reason]
     # Slaves that fail together fall silent over the course of a report interval. Further changes are collected for an hour.

@@ -85,6 +85,14 @@ def full_seats() -> Case:
     return case
 
 
+def single_seat() -> Case:
+    case = Case("seat", "The only seat stays taken. A job waits for it until minute 20.", 30)
+    case.put("quartermaster_seats_limit", {0: 1}, product="solver")
+    case.put("quartermaster_seats_in_use", {0: 1}, product="solver")
+    case.put("quartermaster_seats_waiting", {0: 1, 20: 0}, product="solver")
+    return case
+
+
 def worsening_stack() -> Case:
     case = Case("stack", "A stack goes from 95% to 105% at minute 12.", 25)
     case.usage("stack", {0: 95, 12: 105}, {0: 100}, stack="enterprise")
@@ -128,6 +136,7 @@ def all_cases() -> list[Case]:
         returning_source(),
         returning_warning(),
         full_seats(),
+        single_seat(),
         worsening_stack(),
         lost_majority(),
         leaving_hosts(),
