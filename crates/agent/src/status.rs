@@ -11,6 +11,7 @@ use crate::counter::{self, CounterStatus};
 use crate::error::AgentError;
 use crate::machine::now_ms;
 use crate::meter::backlog::Backlog;
+use crate::meter::notices::Notices;
 use crate::scan::missing::{IGNORED_PROBLEM, IGNORED_REMEDY, MissingData, MissingKind, MissingList};
 use crate::spool;
 use crate::spool::disk::Disk;
@@ -59,6 +60,8 @@ pub struct AgentStatus {
     pub missing_data: Vec<MissingPath>,
     /// The growing files that are named like rotated logs, but are not counted.
     pub ignored_files: Vec<IgnoredFile>,
+    /// The watches that matched no file in the latest scan.
+    pub unmatched_watches: Vec<String>,
 }
 
 /// A growing file that the agent has decided not to count.
@@ -164,6 +167,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         remedy: IGNORED_REMEDY,
     });
     let missing_data = missing.all().into_iter().map(MissingPath::new).collect();
+    let unmatched_watches = Notices::open(disk.clone()).unmatched_watches().to_vec();
     // The size limit and the resending position do not affect the totals, so both are 0.
     let (kept_reports, kept_bytes) = RetainedReports::open(disk, 0, 0).totals();
 
@@ -176,6 +180,7 @@ pub fn status(state_dir: &Path) -> Result<AgentStatus, AgentError> {
         counters: serde_json::from_slice(&counters).unwrap_or_default(),
         missing_data,
         ignored_files: ignored_files.collect(),
+        unmatched_watches,
         kept_reports,
         kept_bytes,
         next_sequence: state.next,

@@ -138,6 +138,52 @@ async fn a_silent_slave_is_listed_until_it_returns_or_is_forgotten() {
 }
 
 #[tokio::test]
+async fn a_counters_gap_is_a_note_and_changes_a_verdict_only_if_it_spans_a_whole_day() {
+    let note = "Data of slave web-1 may be missing, because a counter was not read for a while.";
+    for (to, result) in [("22T13:30", "enough"), ("23T23:00", "enough"), ("24T00:30", "unknown")] {
+        let estate = healthy_site().await;
+        let mut gap = notice("web-1", "gap");
+        gap["subject"] = json!("counter log_bytes_total at http://localhost:3903/metrics");
+        gap["to"] = json!(format!("2026-11-{to}:00Z"));
+        send(&estate, gap).await;
+
+        let items = lines(&estate.get("attention").await["items"], &["kind", "severity"]);
+        assert!(items.contains(&"missing_data INFO".to_owned()), "{items:?}");
+        assert!(estate.get(&format!("statement?{PERIOD}")).await["notes"].to_string().contains(note));
+        let found = verdict(&estate).await;
+        assert!(found.starts_with(result) && found.ends_with(note), "{to}: {found}");
+
+        // The parts of the first and the last day remain.
+        assert_eq!(adjust(&estate, "admin", json!({"day": "2026-11-23", "pool": "web", "bytes": 0})).await, 204);
+        assert!(verdict(&estate).await.starts_with("enough"), "{to}");
+    }
+}
+
+#[tokio::test]
+async fn a_stack_without_usage_is_unknown_only_while_a_slave_is_silent() {
+    let estate = Estate::new();
+    estate.pool("web", 100, "web-*").await;
+    estate.report("web-1", 10).await;
+    estate.run_until(50 * DAY);
+
+    let results = async || {
+        let mut results = Vec::new();
+        // The first period has usage, and the last begins after the slave has left the list of missing data.
+        for period in [PERIOD, "from=2026-11-23&to=2026-11-26", "from=2027-01-01&to=2027-01-04"] {
+            results.push(estate.get(&format!("renewals?{period}")).await["stacks"][0]["verdict"]["result"].clone());
+        }
+        results
+    };
+    assert_eq!(results().await, ["enough", "unknown", "unknown"]);
+
+    // The office was merely closed. If it closes again, that says nothing about the earlier periods.
+    estate.report("web-1", 0).await;
+    assert_eq!(results().await, ["enough"; 3]);
+    estate.run_until(55 * DAY);
+    assert_eq!(results().await, ["enough"; 3]);
+}
+
+#[tokio::test]
 async fn a_list_that_is_cut_keeps_the_losses_and_the_newest_silence() {
     let estate = Estate::new();
     estate.pool("web", 1_000, "web-*").await;

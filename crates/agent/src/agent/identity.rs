@@ -5,12 +5,13 @@
 //! machine is later renamed or cloned, the agent asks the cluster whether the slave should keep its id or follow the
 //! host name.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError, Reports};
 use quartermaster_core::domain::name::check_new_name;
 use quartermaster_core::domain::state::NEWEST_RULES;
-use quartermaster_types::api::{HostMatch, SlaveIdentity};
+use quartermaster_types::api::{HostMatch, MAX_HEADROOM_SLAVES, SlaveIdentity};
 use tokio::time::timeout;
 
 use super::{Agent, with_lock};
@@ -117,11 +118,26 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
 
     /// Sends an empty report for each indexer, for the same reason.
     pub(super) async fn show_indexers_alive(&self) -> Result<(), AgentError> {
+        self.ask_for_forgotten_indexers().await?;
         self.with_meter(|meter| meter.seal_indexers(now_ms())).await?;
         if let Err(error) = self.send_all().await {
             tracing::debug!(%error, "cannot send empty reports");
         }
         Ok(())
+    }
+
+    /// Asks which idle indexers the cluster has forgotten. If it does not respond in time, or is too old, the previous
+    /// answer stays in effect.
+    pub(super) async fn ask_for_forgotten_indexers(&self) -> Result<(), AgentError> {
+        let idle = with_lock(&self.meter, |meter| meter.idle_indexers()).await?;
+        let mut forgotten = BTreeSet::new();
+        for indexers in idle.chunks(MAX_HEADROOM_SLAVES) {
+            let response = timeout(MAX_ANSWER_WAIT, self.connection.lock().await.headroom(indexers)).await;
+            let headroom = response.ok().and_then(Result::ok);
+            let Some(unknown) = headroom.and_then(|headroom| headroom.unknown_slaves) else { return Ok(()) };
+            forgotten.extend(unknown);
+        }
+        with_lock(&self.meter, move |meter| meter.forgotten_indexers = forgotten).await
     }
 
     /// Tells the cluster not to expect further reports from the agent's own slave. All files must have been measured.

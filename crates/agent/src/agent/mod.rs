@@ -331,6 +331,9 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
             // In a heartbeat round, the slaves of idle teams may get empty reports as a sign of life. Such rounds are
             // at least half a report interval apart, so that rounds in quick succession do not repeat those reports.
             let heartbeat = Instant::now() >= next_heartbeat;
+            if heartbeat {
+                Box::pin(self.ask_for_forgotten_indexers()).await?;
+            }
             self.with_meter(move |meter| {
                 let flush_all = false;
                 meter.seal(now_ms(), flush_all).and_then(|()| meter.seal_teams(now_ms(), heartbeat))

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quartermaster_client::{Client, ClientError};
 use quartermaster_core::domain::accounting::notice::MAX_NOTICES_PER_REQUEST;
-use quartermaster_types::api::NoticeReport;
+use quartermaster_types::api::{NoticeReport, SlaveNotice, UNMATCHED_WATCHES_SUBJECT};
 use tokio::time::{sleep, timeout};
 
 use super::{Agent, with_lock};
@@ -52,21 +52,33 @@ impl<C: Fn() -> Result<Client, ClientError>> Agent<C> {
         let groups = unsent.chunk_by(|left, right| left.withdrawn == right.withdrawn);
         let requests: Vec<_> = groups.flat_map(|group| group.chunks(MAX_NOTICES_PER_REQUEST)).collect();
         for notices in requests {
-            let report = NoticeReport { notices: notices.to_vec() };
-            let response = self.connection.lock().await.report_notices(&report).await;
-            match response {
-                Ok(receipt) if receipt.denied.is_empty() => {}
-                Ok(receipt) => {
-                    tracing::warn!(slaves = ?receipt.denied, "this user may not send notices for these slaves")
-                }
-                Err(error) => {
-                    log_failure(&error);
-                    return Ok(Some(error));
-                }
+            let notices = notices.to_vec();
+            if let Err(error) = self.report_notices(notices.clone()).await {
+                log_failure(&error);
+                return Ok(Some(error));
             }
-            with_lock(&self.meter, move |meter| meter.notices.mark_sent(&report.notices, now_ms())).await?;
+            with_lock(&self.meter, move |meter| meter.notices.mark_sent(&notices, now_ms())).await?;
         }
         Ok(None)
+    }
+
+    /// Sends one request. An older cluster would raise an alert for watches that match no file, so it does not get that
+    /// notice. The notice is repeated regularly, and therefore arrives once the cluster has been upgraded.
+    async fn report_notices(&self, mut notices: Vec<SlaveNotice>) -> Result<(), ClientError> {
+        let mut connection = self.connection.lock().await;
+        let needs_support = |notice: &SlaveNotice| notice.subject == UNMATCHED_WATCHES_SUBJECT && !notice.withdrawn;
+        if notices.iter().any(needs_support) && !connection.headroom(&[]).await?.tracks_unmatched_watches {
+            notices.retain(|notice| !needs_support(notice));
+        }
+        if notices.is_empty() {
+            return Ok(());
+        }
+
+        let receipt = connection.report_notices(&NoticeReport { notices }).await?;
+        if !receipt.denied.is_empty() {
+            tracing::warn!(slaves = ?receipt.denied, "this user may not send notices for these slaves");
+        }
+        Ok(())
     }
 }
 

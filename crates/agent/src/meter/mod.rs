@@ -12,11 +12,12 @@ pub(crate) mod backlog;
 pub(crate) mod counters;
 mod identity;
 mod indexers;
-mod notices;
+pub(crate) mod notices;
 mod outages;
 pub(crate) mod resending;
 pub(crate) mod sending;
 pub(crate) mod teams;
+mod unmatched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -87,6 +88,9 @@ pub(crate) struct Meter {
     /// The current limit for the size of a request, in bytes.
     pub(crate) request_bytes: u64,
     usage_logs: UsageLogs,
+    /// The idle indexers that the cluster did not know when it last answered.
+    pub(crate) forgotten_indexers: BTreeSet<String>,
+    watch_count: usize,
     /// The latest scrape of each counter, by key.
     scrapes: BTreeMap<String, counters::LatestScrape>,
     /// The names of the counters' metrics.
@@ -105,6 +109,7 @@ pub(crate) struct Meter {
 
 impl Meter {
     pub(crate) fn new(spool: Spool, watches: Vec<Watch>, pool: Option<String>, spool_bytes: u64) -> Meter {
+        let watch_count = watches.len();
         let (logs, files): (Vec<_>, Vec<_>) = watches.into_iter().partition(Watch::is_usage_log);
         let cluster = KnownCluster::open(spool.disk().clone());
         Meter {
@@ -122,6 +127,8 @@ impl Meter {
             spool_bytes,
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
+            forgotten_indexers: BTreeSet::new(),
+            watch_count,
             scrapes: BTreeMap::new(),
             metrics: BTreeSet::new(),
             active_ms: BTreeMap::new(),
@@ -180,6 +187,7 @@ impl Meter {
             self.notices.add_gaps(&lost.indexers, &lost.path.to_string_lossy(), &lost.times_ms, cause);
         }
         self.note_first_scans(&scan.usage, now_ms);
+        self.note_unmatched([scan.unmatched, logs.unmatched].concat(), now_ms);
 
         // The new offsets and their rows are written together, so that each byte counts once even after a crash.
         let committed = self.spool.commit(steps);

@@ -15,7 +15,7 @@ use quartermaster_client::Report;
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
 use quartermaster_core::projection::source::one_line;
-use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp};
+use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp, UNMATCHED_WATCHES_SUBJECT};
 use quartermaster_types::duration::DAY_MS;
 use quartermaster_types::quantity::counted;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use crate::counter::outage::Outage;
 use crate::dating::{SLOT_MS, Usage, day_start_ms};
 use crate::meter::Meter;
+use crate::meter::unmatched::UnmatchedWatches;
 use crate::scan::missing::{MissingData, MissingKind};
 use crate::spool::disk::Disk;
 use crate::spool::origin::Origin;
@@ -62,6 +63,7 @@ struct NoticesFile {
     entries: Vec<Entry>,
     /// The current outages, by the key of their counter.
     outages: BTreeMap<String, Outage>,
+    unmatched: UnmatchedWatches,
 }
 
 #[derive(Debug)]
@@ -77,7 +79,7 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    pub(super) fn open(disk: Disk) -> Notices {
+    pub(crate) fn open(disk: Disk) -> Notices {
         let stored: NoticesFile = disk.read_json(NAME).unwrap_or_default();
         Notices { disk, saved: stored.clone(), stored, repeated_ms: None, answered_ms: 0 }
     }
@@ -148,6 +150,19 @@ impl Notices {
         notices.into_values().collect()
     }
 
+    /// Returns the names of the watches that matched no file in the latest scan.
+    pub(crate) fn unmatched_watches(&self) -> &[String] {
+        &self.stored.unmatched.names
+    }
+
+    fn unmatched_notice(&self, slave: &str, now_ms: u64) -> Option<SlaveNotice> {
+        let since_ms = self.stored.unmatched.overdue_since_ms(now_ms)?;
+        let notice =
+            notice(slave, NoticeKind::Unreadable, UNMATCHED_WATCHES_SUBJECT, since_ms, now_ms - now_ms % SLOT_MS);
+        let detail = format!("no file matches {}", self.unmatched_watches().join(" or "));
+        Some(SlaveNotice { detail: shortened(&detail), ..notice })
+    }
+
     /// Sets the host name that the cluster should compare with the slave's pool, or withdraws it.
     pub(crate) fn set_host_name(&mut self, slave: &str, host: Option<&str>, now_ms: u64) {
         // The rounded time changes once per interval, and a notice that has changed is sent again.
@@ -165,9 +180,14 @@ impl Notices {
         self.save();
     }
 
-    /// Adds or updates the gaps, and replaces the notices about unreadable paths and counters.
-    fn set_missing_data(&mut self, slave: &str, all: &[MissingData]) {
+    /// Adds or updates the gaps, and replaces the notices about unreadable paths, counters and watches.
+    fn set_missing_data(&mut self, slave: &str, all: &[MissingData], now_ms: u64) {
         let mut unreadable = self.failing_counters();
+        // A directory that cannot be listed has a notice of its own, which names the real cause.
+        if all.iter().all(|data| data.kind == MissingKind::Gap) {
+            unreadable.extend(self.unmatched_notice(slave, now_ms));
+        }
+
         for mut current in summarize(slave, all) {
             if current.kind == NoticeKind::Unreadable {
                 unreadable.push(current);
@@ -266,7 +286,8 @@ impl Meter {
     pub(crate) fn unsent_notices(&mut self, now_ms: u64) -> Vec<SlaveNotice> {
         let missing_data = self.missing_data();
         let notices = &mut self.notices;
-        if notices.stored.entries.is_empty() && notices.stored.outages.is_empty() && missing_data.is_empty() {
+        let NoticesFile { entries, outages, unmatched, .. } = &notices.stored;
+        if entries.is_empty() && outages.is_empty() && unmatched.names.is_empty() && missing_data.is_empty() {
             return Vec::new();
         }
 
@@ -276,7 +297,7 @@ impl Meter {
             notices.stored.entries.iter_mut().for_each(|entry| entry.sent_ms = None);
         }
 
-        notices.set_missing_data(&self.spool.state().slave, &missing_data);
+        notices.set_missing_data(&self.spool.state().slave, &missing_data, now_ms);
         notices.repeat_if_due(now_ms);
         notices.forget_old(&missing_data, now_ms);
         notices.save();
@@ -287,6 +308,15 @@ impl Meter {
             .filter(|entry| entry.sent_ms.is_none())
             .map(|entry| entry.notice.clone())
             .collect()
+    }
+
+    /// Records the watches for which a scan has found no file.
+    pub(super) fn note_unmatched(&mut self, names: Vec<String>, now_ms: u64) {
+        let unmatched = &mut self.notices.stored.unmatched;
+        unmatched.update(names, self.watch_count + self.metrics.len(), now_ms);
+        if *unmatched != self.notices.saved.unmatched {
+            self.notices.save();
+        }
     }
 
     /// Records the age of the existing content that a scan has found. Does nothing if an older agent version created

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quartermaster_types::api::COUNTER_SUBJECT_PREFIX;
+
 use super::Meter;
 use super::teams::{MAX_TEAMS, is_team};
 use crate::config::counter::CounterConfig;
@@ -79,7 +81,7 @@ impl Meter {
     /// Removes and returns a counter's outage, or else returns one that begins at its last scrape.
     fn take_outage(&mut self, counter: &CounterConfig, now_ms: u64) -> Outage {
         self.notices.outages().remove(&counter.key).unwrap_or_else(|| Outage {
-            subject: format!("counter {} at {}", counter.settings.metric, counter.shown_url()),
+            subject: format!("{COUNTER_SUBJECT_PREFIX}{} at {}", counter.settings.metric, counter.shown_url()),
             slaves: self.slaves_of(counter),
             since_ms: self.last_scrape_ms(&counter.key).unwrap_or(now_ms).min(now_ms),
             ..Outage::default()

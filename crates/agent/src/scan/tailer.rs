@@ -36,6 +36,8 @@ pub(crate) struct ScanOutcome {
     pub(crate) is_complete: bool,
     /// True if the next scan can continue with the archives at once.
     pub(crate) is_unpacking: bool,
+    /// The names of the watches that match no file.
+    pub(crate) unmatched: Vec<String>,
 }
 
 /// Scans the watched files repeatedly.
@@ -99,6 +101,7 @@ impl Tailer {
         logs: &usage_log::Outcome,
     ) -> ScanOutcome {
         let mut walk = self.begin_scan(state, now_ms);
+        let unmatched = walk.unmatched_names(&self.watches);
         let mut scan = ScanResult::new(state, now_ms, budget, std::mem::take(&mut walk.ids));
         let mut listings = Listings::default();
 
@@ -124,7 +127,7 @@ impl Tailer {
         scan.blocking.extend(logs.blocking.clone());
         self.list_unreadable(&mut scan, &mut listings);
         self.missing.update_ignored(&scan.ignored, |path| is_ignored(&scan, &self.watches, path));
-        self.finish_scan(scan, is_unpacking)
+        self.finish_scan(scan, is_unpacking, unmatched)
     }
 
     /// Records a scan that began at `now_ms`, once its result is in the spool.
@@ -178,7 +181,7 @@ impl Tailer {
         self.add_files(scan, late);
     }
 
-    fn finish_scan(&mut self, mut scan: ScanResult<'_>, is_unpacking: bool) -> ScanOutcome {
+    fn finish_scan(&mut self, mut scan: ScanResult<'_>, is_unpacking: bool, unmatched: Vec<String>) -> ScanOutcome {
         self.archives.save();
         self.missing.save();
         self.syncs.finish();
@@ -194,7 +197,7 @@ impl Tailer {
             let new_watches = self.watches.iter().filter(|watch| is_new(state, watch));
             steps.extend(new_watches.map(|watch| Step::Begun(watch.name.clone())));
         }
-        ScanOutcome { steps, usage, is_complete, is_unpacking }
+        ScanOutcome { steps, usage, is_complete, is_unpacking, unmatched }
     }
 
     /// Returns the time of the last scan that read a tracked file, whose disk may have been unmounted since.

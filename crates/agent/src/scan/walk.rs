@@ -136,6 +136,15 @@ pub(crate) fn walk(watches: &[Watch]) -> Walk {
 }
 
 impl Walk {
+    /// Returns the names of the watches that match no file, not even a rotated one.
+    pub(super) fn unmatched_names(&self, watches: &[Watch]) -> Vec<String> {
+        let mut unmatched: BTreeSet<usize> = self.unmatched.iter().copied().collect();
+        for found in &self.files {
+            unmatched.remove(&found.watch);
+        }
+        unmatched.into_iter().map(|index| watches[index].name.clone()).collect()
+    }
+
     /// Matches the rest of the pattern below `path`.
     fn step(&mut self, watch: &Watch, path: &Path, rest: &[Part], depth: usize) {
         // The last component also selects the files that were rotated from a matching name.

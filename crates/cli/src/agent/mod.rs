@@ -166,6 +166,9 @@ fn describe(status: &Value) -> String {
     for file in status["ignored_files"].as_array().into_iter().flatten() {
         text = format!("{text}\n{}", print::lines(file, &IGNORED_FILE));
     }
+    for watch in status["unmatched_watches"].as_array().into_iter().flatten() {
+        text = format!("{text}\n{}", print::lines(watch, &[("No file matches", "", Kind::Plain)]));
+    }
     text
 }
 

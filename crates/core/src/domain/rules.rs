@@ -246,5 +246,7 @@ predicates! {
         /// A license with a distrusted key can be replaced by the same content with a trusted one, and a license that has
         /// not begun can replace those that are not valid now.
         replaces_inactive_licenses,
+        /// Agents are invited to report that their watches match no file. An older node would show that as lost data.
+        tracks_unmatched_watches,
     }
 }

@@ -11,11 +11,12 @@ use crate::site::Site;
 
 type Phase = (&'static str, fn(&mut Site));
 
-pub(crate) const ALL: [Phase; 14] = [
+pub(crate) const ALL: [Phase; 15] = [
     ("hosts are retired without notice", retired_hosts),
     ("an agent is stopped", stopped_agent),
     ("a pod leaves without retiring", pods_that_do_not_retire),
     ("a log is unreadable", unreadable_log),
+    ("a path is misspelled", misspelled_path),
     ("a counter fails and continues", failing_counter),
     ("a counter fails and restarts", failing_counter_that_restarts),
     ("a counter fails under a timer", failing_counter_under_a_timer),
@@ -81,6 +82,23 @@ fn unreadable_log(site: &mut Site) {
     site.host("web-server").machine.has_readable_logs.set(true);
 }
 
+fn misspelled_path(site: &mut Site) {
+    let host = site.add_host("web-typo", Input::File);
+    host.settings["watch"][0]["path"] = json!(host.log(0).with_extension("lgo"));
+    host.start_agent();
+
+    site.pass(72);
+    site.expect_firing(&[]);
+    site.expect_no_warning();
+    site.expect_status_to_name("app.lgo");
+    site.expect_missing_with_verdict(&["web-typo web unreadable"], "enough");
+
+    let host = site.host("web-typo");
+    host.stop_agent();
+    host.settings["watch"][0]["path"] = json!(host.log(0));
+    host.start_agent();
+}
+
 fn break_counter(site: &mut Site, hours: u64) {
     site.host("relay").machine.shipper.borrow_mut().is_reachable = false;
     site.pass(hours);
@@ -89,8 +107,14 @@ fn break_counter(site: &mut Site, hours: u64) {
     site.expect_missing(&["shop@relay shop unreadable"]);
 }
 
-fn expect_gap(site: &mut Site, slave: &str, pool: &str) {
-    site.expect_firing(&[&format!("UsageDataMissing {slave}")]);
+/// The shipper may have been stopped, so the gap is only a note. But it spans a whole day, whose demand is unknown.
+fn expect_counter_gap(site: &mut Site) {
+    site.expect_firing(&[]);
+    site.expect_no_warning();
+    settle_gap(site, "shop@relay", "shop");
+}
+
+fn settle_gap(site: &mut Site, slave: &str, pool: &str) {
     site.expect_status_to_name(slave);
     site.expect_missing(&[&format!("{slave} {pool} gap")]);
     site.pass(24);
@@ -104,9 +128,9 @@ fn failing_counter(site: &mut Site) {
 }
 
 fn failing_counter_that_restarts(site: &mut Site) {
-    break_counter(site, 24);
+    break_counter(site, 48);
     site.host("relay").machine.restart_shipper();
-    expect_gap(site, "shop@relay", "shop");
+    expect_counter_gap(site);
 }
 
 fn failing_counter_under_a_timer(site: &mut Site) {
@@ -133,7 +157,7 @@ fn renamed_metric(site: &mut Site) {
     relay.stop_agent();
     relay.settings["counter"][0]["metric"] = json!("shipped_bytes_total");
     relay.start_agent();
-    expect_gap(site, "shop@relay", "shop");
+    expect_counter_gap(site);
 }
 
 fn stopped_counter_agent(site: &mut Site) {
@@ -147,11 +171,11 @@ fn stopped_counter_agent(site: &mut Site) {
 
 fn unwatched_restart(site: &mut Site) {
     site.host("relay").stop_agent();
-    site.pass(24);
+    site.pass(48);
     site.host("relay").machine.restart_shipper();
     site.pass(24);
     site.host("relay").start_agent();
-    expect_gap(site, "shop@relay", "shop");
+    expect_counter_gap(site);
 }
 
 /// The servers are named while they are off, but leave no gap.
@@ -175,7 +199,8 @@ fn lost_usage_logs(site: &mut Site) {
     site.host("master").stop_agent();
     site.pass(10 * 24);
     site.host("master").start_agent();
-    expect_gap(site, "idx-busy", "idx");
+    site.expect_firing(&["UsageDataMissing idx-busy"]);
+    settle_gap(site, "idx-busy", "idx");
 }
 
 /// Runs `deny` while the only seat is taken.

@@ -1,7 +1,12 @@
 //! The ordinary life of a site, in which hosts come, go and pause, but no byte is lost.
 
+use std::time::Duration;
+
+use quartermaster_client::{SeatError, SeatRequest};
 use quartermaster_core::domain::usage::day::totals;
+use quartermaster_simulation::Path;
 use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
 
 use crate::host::Input;
 use crate::site::{HOUR_MS, Site};
@@ -20,8 +25,7 @@ pub(crate) fn five_weeks(site: &mut Site) {
         one_day(site, day);
         site.expect_missing(&[]);
     }
-    // With hourly scrapes, an alert that is only seen pending might have fired in between.
-    site.expect_alerts("pending|firing", &[]);
+    interrupt_waiting_job(site);
 
     let state = site.cluster.state();
     let pods: Vec<_> = state.slaves.values().map(|slave| &slave.id).filter(|id| id.starts_with("web-pod")).collect();
@@ -35,6 +39,10 @@ pub(crate) fn five_weeks(site: &mut Site) {
     let billed = totals(&state).bytes + state.usage.days.values().map(|day| day.bytes).sum::<u64>();
     let written: u64 = site.hosts.values().map(|host| host.written_bytes).sum();
     site.expect("every byte is billed", billed == written, (billed, written));
+
+    restart_shipper(site);
+    // With hourly scrapes, an alert that is only seen pending might have fired in between.
+    site.expect_alerts("pending|firing", &[]);
 }
 
 fn one_day(site: &mut Site, day: u32) {
@@ -69,6 +77,46 @@ fn one_day(site: &mut Site, day: u32) {
         site.host(name).shut_down();
     }
     observe(site, 20);
+}
+
+/// A counter that is still failing raises alerts, so only the time after the shipper's return is observed.
+fn restart_shipper(site: &mut Site) {
+    site.host("relay").is_logging = false;
+    site.host("relay").machine.shipper.borrow_mut().is_reachable = false;
+    for _ in 0..18 {
+        site.step(5 * 60_000);
+    }
+    site.host("relay").machine.restart_shipper();
+    site.host("relay").is_logging = true;
+    site.step(30 * 60_000);
+
+    observe(site, 22);
+    site.expect_missing_with_verdict(&["shop@relay shop gap"], "enough");
+    site.settle_gaps();
+}
+
+/// A user presses Ctrl-C on seeing that a job has to wait. Hourly scrapes would miss the alert about denials, which looks
+/// back only 15 minutes, so this has scrapes of its own.
+fn interrupt_waiting_job(site: &mut Site) {
+    let session = site.ask("POST sessions", json!({"type": "review"}));
+    site.scrape();
+
+    site.cluster.create_user("engineer", "seat_holder");
+    let (seed, token) = site.cluster.create_token("engineer");
+    let client = Path::new(&site.cluster, seed).client(1, &token);
+    let mut request = SeatRequest::new("review");
+    request.wait = Some(Duration::from_millis(HOUR_MS));
+
+    let ctrl_c = CancellationToken::new();
+    let result = site.runtime.block_on(client.take_seat_until(request, ctrl_c.cancelled(), |message| {
+        assert!(message.starts_with("waiting in the queue"), "{message}");
+        ctrl_c.cancel();
+    }));
+    assert_eq!(result.err(), Some(SeatError::Cancelled));
+    site.expect_no_warning();
+
+    site.ask(&format!("DELETE sessions/{}", session["seat"]), Value::Null);
+    site.expect_firing(&[]);
 }
 
 fn observe(site: &mut Site, hours: u32) {

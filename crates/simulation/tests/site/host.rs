@@ -85,7 +85,7 @@ impl Host {
         }
     }
 
-    fn log(&self, rotation: u32) -> PathBuf {
+    pub(crate) fn log(&self, rotation: u32) -> PathBuf {
         self.folder.path().join(if rotation == 0 { "app.log".to_owned() } else { format!("app.log.{rotation}") })
     }
 

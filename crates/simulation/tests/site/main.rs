@@ -5,6 +5,7 @@
 mod faults;
 mod healthy;
 mod host;
+mod idle_inputs;
 mod machine;
 mod prometheus;
 mod site;

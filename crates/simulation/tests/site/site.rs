@@ -149,6 +149,11 @@ impl Site {
 
     /// Compares the statement's entries, each a slave, its pool and a reason, and checks the verdict.
     pub(crate) fn expect_missing(&mut self, expected: &[&str]) {
+        let result = if expected.iter().all(|line| line.ends_with("silent")) { "enough" } else { "unknown" };
+        self.expect_missing_with_verdict(expected, result);
+    }
+
+    pub(crate) fn expect_missing_with_verdict(&mut self, expected: &[&str], result: &str) {
         let line = |entry: &Value| ["slave", "pool", "reason"].map(|key| entry[key].as_str().unwrap_or("-")).join(" ");
         let mut found: BTreeSet<String> = self.missing_data().iter().map(line).collect();
         found.retain(|line| {
@@ -158,7 +163,6 @@ impl Site {
 
         let renewals = self.ask(&format!("GET renewals?from={FIRST_DAY}"), Value::Null);
         let verdict = &renewals["stacks"][0]["verdict"];
-        let result = if expected.iter().all(|line| line.ends_with("silent")) { "enough" } else { "unknown" };
         let mut slaves = expected.iter().filter_map(|line| line.split(' ').next());
         let names_all = slaves.all(|slave| verdict["reason"].to_string().contains(slave));
         self.expect("verdict", verdict["result"] == result && names_all, verdict);

@@ -48,6 +48,12 @@ pub struct Headroom {
     /// Present if the cluster accepts `POST /api/v1/usage/late`, which requires its upgrade to 0.6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub late_usage: Option<LateUsageTerms>,
+    /// The keys of `slaves` that have never reported, or were forgotten. Nodes before 0.9 omit this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown_slaves: Option<Vec<String>>,
+    /// True if the cluster accepts the notice that an agent's watches match no file, which requires its upgrade to 0.9.
+    #[serde(default)]
+    pub tracks_unmatched_watches: bool,
 }
 
 /// What a reporter needs to know in order to date its usage and to report it late.

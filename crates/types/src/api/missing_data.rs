@@ -8,15 +8,35 @@ use serde::{Deserialize, Serialize};
 
 use super::Date;
 
+/// The beginning of the subject of every notice about a counter.
+pub const COUNTER_SUBJECT_PREFIX: &str = "counter ";
+/// The subject of the `unreadable` notice of an agent whose watches match no file.
+pub const UNMATCHED_WATCHES_SUBJECT: &str = "its watches";
+
 string_enum! {
     /// The reason why a slave lacks data.
     pub enum MissingReason {
         /// The slave or its agent has not reported for more than a day, so data may be missing. It can still arrive.
         Silent = "silent",
-        /// The agent cannot read a counter, or a watched path that is written to. It is billed once it can be read.
+        /// The agent cannot read a counter or a watched path that is written to, or its watches match no file. The usage
+        /// is billed once it can be read.
         Unreadable = "unreadable",
         /// A part of a log or of a counter can no longer be counted.
         Gap = "gap",
+    }
+}
+
+impl MissingReason {
+    /// Returns true if data of this subject is known to be missing, and false if it only may be. A shipper that was
+    /// stopped looks like one whose counter could not be reached, and a spare host looks like one with a misspelled path.
+    #[must_use]
+    pub fn is_loss(self, subject: &str) -> bool {
+        match self {
+            MissingReason::Silent => false,
+            MissingReason::Unreadable => subject != UNMATCHED_WATCHES_SUBJECT,
+            MissingReason::Gap => !subject.starts_with(COUNTER_SUBJECT_PREFIX),
+            MissingReason::Other => true,
+        }
     }
 }
 
@@ -35,13 +55,19 @@ pub struct MissingData {
     pub from: Date,
     /// The last day.
     pub to: Date,
-    /// The first path or the counter that is affected; null for a silent slave.
+    /// The first path or the counter that is affected, or `its watches` if none matches a file; null for a silent slave.
     pub path: Option<String>,
     /// The agent's description of the problem and its remedy; null for a silent slave.
     pub detail: Option<String>,
 }
 
 impl MissingData {
+    /// Returns true if data is known to be missing, and false if it only may be.
+    #[must_use]
+    pub fn is_loss(&self) -> bool {
+        self.reason.is_loss(self.path.as_deref().unwrap_or_default())
+    }
+
     /// Describes the cause, as in `cannot read /var/log/app.log: permission denied`.
     #[must_use]
     pub fn cause(&self) -> String {
@@ -49,8 +75,10 @@ impl MissingData {
         let detail = self.detail.as_deref().unwrap_or_default();
         match self.reason {
             MissingReason::Silent => "it has stopped reporting, so data may be missing".to_owned(),
-            MissingReason::Unreadable => format!("cannot read {path}: {detail}"),
-            MissingReason::Gap => format!("a part of {path} was not counted: {detail}"),
+            MissingReason::Unreadable if self.is_loss() => format!("cannot read {path}: {detail}"),
+            MissingReason::Unreadable => format!("{detail}, so data may be missing"),
+            MissingReason::Gap if self.is_loss() => format!("a part of {path} was not counted: {detail}"),
+            MissingReason::Gap => format!("a part of {path} may be missing: {detail}"),
             MissingReason::Other => detail.to_owned(),
         }
     }

@@ -52,6 +52,8 @@ pub(crate) struct Outcome {
     pub(super) unreadable: BTreeMap<PathBuf, String>,
     /// Those of them that keep a watch from matching any file.
     pub(super) blocking: BTreeSet<PathBuf>,
+    /// The names of the watches that match no file.
+    pub(crate) unmatched: Vec<String>,
 }
 
 /// The watched logs of Splunk license masters.
@@ -85,10 +87,12 @@ impl UsageLogs {
             return Outcome::default();
         }
 
-        let Walk { files, mut problems, blocking, unmatched, .. } = walk(&self.watches);
+        let first_walk = walk(&self.watches);
+        let unmatched = first_walk.unmatched_names(&self.watches);
+        let Walk { files, mut problems, blocking, .. } = first_walk;
         let mut unreadable = problems.clone();
-        for watch in unmatched.iter().map(|index| &self.watches[*index]) {
-            problems.insert(watch.name.clone().into(), "no files match: check the path".to_owned());
+        for name in &unmatched {
+            problems.insert(name.into(), "no files match: check the path".to_owned());
         }
 
         // Walk twice, because rotation may move content that must be skipped to a name that the first walk missed. The
@@ -140,7 +144,7 @@ impl UsageLogs {
             steps.extend(keys.filter(|key| !state.scanned_watches.contains(key)).map(Step::Begun));
             steps.extend(forget_oldest(state, &present));
         }
-        Outcome { steps, more, lost, unreadable, blocking }
+        Outcome { steps, more, lost, unreadable, blocking, unmatched }
     }
 
     fn log_new_problems(&mut self, problems: BTreeMap<PathBuf, String>) {

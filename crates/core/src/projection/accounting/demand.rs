@@ -4,7 +4,7 @@
 //! module decides whether an amount would have been enough. Use alone understates demand, so the cluster also stores a
 //! `DayDemand` for each day, with facts such as reserved seats and denied users. [`Records`] holds those.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quartermaster_types::api::DayState;
@@ -84,6 +84,8 @@ pub struct PastDemand<'a> {
     pub seats: BTreeMap<&'a Name, Vec<&'a SeatDay>>,
     pub seat_time: SeatDays,
     pub missing_data: Vec<Shortfall<'a>>,
+    /// The stacks that have no usage at all, and a silent slave.
+    pub(super) silent_stacks: BTreeSet<&'a str>,
 }
 
 impl<'a> PastDemand<'a> {
@@ -93,7 +95,16 @@ impl<'a> PastDemand<'a> {
         let stacks = stacks(state, period);
         let seat_time = SeatDays::new(state, period, Unit::Seats);
         let missing_data = missing_data::in_period(state, period).collect();
-        PastDemand { state, period, records, stacks, seats: seat_days(state, period), seat_time, missing_data }
+        let seats = seat_days(state, period);
+
+        let has_usage = |stack: &str| stacks.get(stack).into_iter().flatten().any(|day| day.bytes > 0);
+        let mut silent_stacks = BTreeSet::new();
+        // This takes a pass over all slaves, which most sites do not need.
+        if !state.pools.histories.values().all(|pool| has_usage(&pool.stack)) {
+            silent_stacks = missing_data::stacks_with_silence(state, period);
+            silent_stacks.retain(|stack| !has_usage(stack));
+        }
+        PastDemand { state, period, records, stacks, seats, seat_time, missing_data, silent_stacks }
     }
 
     /// Returns pairs of a number of seats and the milliseconds for which exactly that many were held. Days that lost

@@ -1,12 +1,13 @@
 //! Lists the slaves whose usage is incomplete in a period, so that bills, renewal advice, `status` and the metrics all
 //! name the same ones.
 //!
-//! There are two causes. A *loss* is known from a [notice], in which an agent says that it could not count an input on
-//! certain days. Such a day is listed until an operator settles it for the slave's pool. *Silence* only means that data
-//! may be missing, because a slave or its agent may have been switched off on purpose. It is no longer listed once they
-//! report again.
+//! There are two sources. In a [notice], an agent says that it could not count an input on certain days. Such a day is
+//! listed until an operator settles it for the slave's pool. *Silence* is listed until the slave or its agent reports again.
 //!
-//! Every list has the losses first, and then the newest silence, so that retired hosts cannot displace a fault.
+//! Most notices prove a *loss*. The others only mean that data may be missing (see [`MissingReason::is_loss`]), and so does
+//! silence, because a host may have been switched off on purpose.
+//!
+//! Every list has the losses first, and old silence last, so that retired hosts cannot displace a fault.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,10 +48,18 @@ pub struct Shortfall<'a> {
 }
 
 impl Shortfall<'_> {
-    /// Returns true if an agent has reported that data is missing.
+    /// Returns true if data is known to be missing, and false if it only may be.
     #[must_use]
-    pub const fn is_loss(&self) -> bool {
-        self.notice.is_some()
+    pub fn is_loss(&self) -> bool {
+        self.notice.is_some_and(|notice| self.reason.is_loss(&notice.key.subject))
+    }
+
+    /// Returns true if this is a gap, and covers one of the days from start to end. The first and the last day of a notice
+    /// are only covered in part.
+    #[must_use]
+    pub fn spans_whole_day(&self) -> bool {
+        let Some(gap) = self.notice.filter(|notice| notice.kind == NoticeKind::Gap) else { return false };
+        self.days.from.max(Day(gap.from.0 + 1)) <= self.days.to.min(gap.to.back(1))
     }
 
     /// Returns the pool that lacks the usage on the last of the days.
@@ -60,21 +69,37 @@ impl Shortfall<'_> {
     }
 }
 
-/// Returns what is missing in a period: first the losses in the order of the slaves, and then the newest silence.
+/// Returns what is missing in a period: first the losses in the order of the slaves, then the other notices, and then
+/// the newest silence.
 pub fn in_period(state: &State, period: Period) -> impl Iterator<Item = Shortfall<'_>> {
     let period = Period { to: period.to.min(state.calendar.today), ..period };
     let notices = notice::all(state).filter(|stored| stored.notice.kind.is_missing_data());
-    let reported = notices.flat_map(move |stored| notice_shortfalls(stored, period));
+    let mut reported: Vec<_> = notices.flat_map(|stored| notice_shortfalls(stored, period)).collect();
+    reported.sort_by_key(|shortfall| !shortfall.is_loss());
+
     let silent = long_silences(state).into_iter();
-    reported.chain(silent.filter_map(move |(since, slave)| silence_shortfall(state, slave, since, period)))
+    reported.into_iter().chain(silent.filter_map(move |(since, slave)| silence_shortfall(state, slave, since, period)))
 }
 
-/// Returns what is missing in the [`recent_period`]: first the newest loss, and then the newest silence.
+/// Returns what is missing in the [`recent_period`]: first the newest loss, and then whatever else began last.
 #[must_use]
 pub fn recent(state: &State) -> Vec<Shortfall<'_>> {
     let mut shortfalls: Vec<_> = in_period(state, recent_period(state)).collect();
-    shortfalls.sort_by_key(|shortfall| Reverse(shortfall.notice.map(|notice| (shortfall.days.to, notice.key.since))));
+    shortfalls.sort_by_key(|shortfall| {
+        let loss = shortfall.notice.filter(|_| shortfall.is_loss());
+        let is_silence = shortfall.notice.is_none();
+        Reverse((loss.map(|notice| (shortfall.days.to, notice.key.since)), shortfall.days.from, is_silence))
+    });
     shortfalls
+}
+
+/// Returns the stacks that have a slave which fell silent by the end of a period, no matter how long before.
+pub(super) fn stacks_with_silence(state: &State, period: Period) -> BTreeSet<&str> {
+    let last_day = period.to.min(state.calendar.today);
+    let silences = long_silences(state).into_iter();
+    let silences = silences.filter(|(since, _)| state.calendar.estimated_day_of(*since) <= last_day);
+    let pools = silences.filter_map(|(_, slave)| state.pools.histories.get(&expected_pool(state, slave, last_day)?));
+    pools.map(|pool| pool.stack.as_str()).collect()
 }
 
 /// Returns the silent slaves, starting with the one that has reported last.
@@ -148,12 +173,20 @@ pub fn loss_text(shortfalls: &[Shortfall<'_>]) -> Option<String> {
     slaves_text(shortfalls.iter().filter(|shortfall| shortfall.is_loss()).map(|shortfall| shortfall.slave))
 }
 
-/// Returns the sentence that names the silent slaves, if there are any.
+/// Returns a sentence for each reason why data may be missing, which names its slaves.
 #[must_use]
-pub fn silence_note(shortfalls: &[Shortfall<'_>]) -> Option<String> {
-    let slaves =
-        slaves_text(shortfalls.iter().filter(|shortfall| !shortfall.is_loss()).map(|shortfall| shortfall.slave))?;
-    Some(format!("Data of {slaves} may be missing, because reports have stopped."))
+pub fn possible_loss_notes(shortfalls: &[Shortfall<'_>]) -> Vec<String> {
+    let causes = [
+        (MissingReason::Gap, "a counter was not read for a while"),
+        (MissingReason::Unreadable, "no watch matches a file"),
+        (MissingReason::Silent, "reports have stopped"),
+    ];
+    let note = |(reason, cause): (MissingReason, &str)| {
+        let affected = shortfalls.iter().filter(|shortfall| shortfall.reason == reason && !shortfall.is_loss());
+        let slaves = slaves_text(affected.map(|shortfall| shortfall.slave))?;
+        Some(format!("Data of {slaves} may be missing, because {cause}."))
+    };
+    causes.into_iter().filter_map(note).collect()
 }
 
 fn unsettled_days(stored: &StoredNotice, period: Period) -> Vec<Day> {

@@ -121,6 +121,9 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     if let Some(slaves) = missing_data::loss_text(&shortfalls) {
         doubts.push(format!("Data of {slaves} is missing, so demand may have been higher"));
     }
+    if shortfalls.iter().any(|shortfall| !shortfall.is_loss() && shortfall.spans_whole_day()) {
+        doubts.push("A counter's gap spans a whole day, so demand may have been higher".to_owned());
+    }
     if findings.short_days == 0 {
         doubts.extend(fixed_pools_doubt(past, stack, days, quota));
     }
@@ -128,8 +131,12 @@ pub fn of_quota(past: &PastDemand<'_>, stack: &str, quota: u64) -> Verdict {
     findings.doubt = (!doubts.is_empty()).then(|| doubts.join(". "));
     let mut verdict = findings.verdict(past);
 
-    // Silence is no doubt, because every fleet has hosts that are retired or switched off.
-    if let Some(note) = missing_data::silence_note(&shortfalls) {
+    // Silence is no doubt beside other usage, because every fleet has hosts that are retired or switched off.
+    if verdict.result == Sufficiency::Enough && past.silent_stacks.contains(stack) {
+        let reason = "No usage was reported, but a slave is silent, so the demand is unknown.";
+        verdict = Verdict::new(Sufficiency::Unknown, reason.to_owned(), verdict.observed_days);
+    }
+    for note in missing_data::possible_loss_notes(&shortfalls) {
         verdict.reason += &format!(" {note}");
     }
     verdict

@@ -11,7 +11,7 @@ use quartermaster_presentation::health::{Advice as _, item, with_name};
 
 use super::sheet::{Cell, text};
 use crate::native::handlers::attention::Scope;
-use crate::native::schema::{AttentionItem, MissingData, MissingReason, Severity, Topic};
+use crate::native::schema::{AttentionItem, COUNTER_SUBJECT_PREFIX, MissingData, MissingReason, Severity, Topic};
 use crate::native::views::pool::pool_name;
 
 /// Maximum number of entries in a response.
@@ -24,7 +24,7 @@ pub(super) fn list(state: &State, shortfalls: &[Shortfall<'_>], notes: &mut Vec<
     if let Some(slaves) = missing_data::loss_text(shortfalls) {
         notes.push(format!("Data of {slaves} is missing, so the volume may be too low."));
     }
-    notes.extend(missing_data::silence_note(shortfalls));
+    notes.extend(missing_data::possible_loss_notes(shortfalls));
     if shortfalls.len() > MAX_LISTED {
         notes.push(format!("Only {MAX_LISTED} of {} entries about missing data are listed.", shortfalls.len()));
     }
@@ -50,7 +50,7 @@ pub(super) fn name_of(state: &State, pool: Option<PoolUid>) -> Option<String> {
 /// Returns the CSV cell that lists these entries, as in `web-1 (gap), web-2 (silent)`.
 pub(super) fn cell<'a>(entries: impl IntoIterator<Item = &'a MissingData>) -> Cell {
     let mut entries: Vec<_> = entries.into_iter().collect();
-    entries.sort_by_key(|entry| entry.reason == MissingReason::Silent);
+    entries.sort_by_key(|entry| (!entry.is_loss(), entry.reason == MissingReason::Silent));
     let slaves: Vec<String> = entries.iter().map(|entry| format!("{} ({})", entry.slave, entry.reason)).collect();
 
     let (mut listed, count) = missing_data::first_names(slaves.iter().map(String::as_str), MAX_SLAVES_PER_CELL);
@@ -80,11 +80,13 @@ pub(in crate::native) fn attention(state: &State, scope: &Scope<'_>) -> Vec<Atte
 
 fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> AttentionItem {
     let entry = entry(state, shortfall);
-    let text = if shortfall.is_loss() {
-        format!("slave {} lacks data for {}: {}", entry.slave, entry.days(), one_line(&entry.cause()))
-    } else {
-        format!("slave {} may lack data for {}: it has stopped reporting", entry.slave, entry.days())
+    let verb = if shortfall.is_loss() { "lacks" } else { "may lack" };
+    let cause = match entry.reason {
+        MissingReason::Silent => "it has stopped reporting".to_owned(),
+        MissingReason::Unreadable if !shortfall.is_loss() => entry.detail.clone().unwrap_or_default(),
+        _ => entry.cause(),
     };
+    let text = format!("slave {} {verb} data for {}: {}", entry.slave, entry.days(), one_line(&cause));
 
     let item = item_for(shortfall, text);
     let item = match entry.reason {
@@ -95,10 +97,20 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
             "start its agent, or forget the slave if it is retired",
             &with_name("slave forget", &entry.slave, ""),
         ),
-        MissingReason::Unreadable if entry.path.as_ref().is_some_and(|path| path.starts_with("counter ")) => item.next(
-            "repair the counter or its settings; unless it continues from its old values, this becomes a gap",
-            statement,
-        ),
+        MissingReason::Unreadable
+            if entry.path.as_ref().is_some_and(|path| path.starts_with(COUNTER_SUBJECT_PREFIX)) =>
+        {
+            item.next(
+                "repair the counter or its settings; unless it continues from its old values, this becomes a gap",
+                statement,
+            )
+        }
+        MissingReason::Unreadable if !shortfall.is_loss() => {
+            item.next("if the host has logs, correct the paths in its agent's configuration", statement)
+        }
+        MissingReason::Gap if !shortfall.is_loss() => {
+            item.next("if logs were shipped in that time, add an estimate with `usage adjust`", statement)
+        }
         MissingReason::Unreadable => item.next("let the agent read it; its usage is then billed", statement),
         MissingReason::Gap | MissingReason::Other => {
             item.next("settle each of these days with `usage adjust`, which can add an estimate", statement)
@@ -107,7 +119,7 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
     item.about(&entry.slave)
 }
 
-/// Returns a warning for a loss, and a note for silence.
+/// Returns a warning for a loss, and a note if data only may be missing.
 fn item_for(shortfall: &Shortfall<'_>, text: String) -> AttentionItem {
     let severity = if shortfall.is_loss() { Severity::Warn } else { Severity::Info };
     item(severity, Topic::Slave, "missing_data", text)

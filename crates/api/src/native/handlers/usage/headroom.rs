@@ -9,6 +9,7 @@ use std::sync::Arc;
 use quartermaster_core::domain::event::DayUse;
 use quartermaster_core::domain::name::check_name;
 use quartermaster_core::domain::rules::Rules;
+use quartermaster_core::domain::slave::spelling::known_as;
 use quartermaster_core::domain::state::State;
 use quartermaster_core::domain::time::{MAX_LATE_DAYS, Moment};
 use quartermaster_core::projection::pool::headroom::Headroom;
@@ -55,6 +56,8 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
             PoolHeadroom { used_bytes, quota_bytes, state: QuotaState::of(used_bytes, quota_bytes), gate },
         )
     });
+    let is_unknown = |slave: &&String| !state.slaves.contains_key(&known_as(state, slave));
+    let unknown_slaves = headroom.slaves.keys().filter(is_unknown).cloned().collect();
     let slaves = headroom.slaves.into_iter().map(|(slave, pool)| (slave, pool.map(|pool| pool.name.to_string())));
 
     Response::ok(&schema::Headroom {
@@ -74,5 +77,7 @@ fn respond(state: &State, user: &str, slaves: Vec<String>, now: Moment) -> Respo
             // records.
             unsent_at: state.now.into(),
         }),
+        unknown_slaves: Some(unknown_slaves),
+        tracks_unmatched_watches: state.rules.tracks_unmatched_watches(),
     })
 }
