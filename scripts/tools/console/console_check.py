@@ -88,9 +88,9 @@ class Day:
             assert self.browser.driver.execute_script("return !location.hash || !!document.querySelector(':target')"), page
         self.browser.press("Quartermaster manual")
         self.inspect("manual")
-        command = self.browser.find('//span[@class="command"]').text
+        command = self.browser.find('//span[@class="command"][contains(., "curl")]').text
         assert command.startswith("curl ") and command.count("\n") == 1, command
-        assert self.browser.find('//td[@data-label="part"]').text == "start"
+        assert self.browser.find('//td[@data-label="part"]').text == "warp"
 
         self.open("manual/monitoring.md#noleader")
         wait_until("the old link leads on", lambda: self.browser.driver.current_url.endswith("/reference/alerts.md#noleader"))
