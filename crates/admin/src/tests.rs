@@ -249,6 +249,17 @@ fn commands_of(page: &str) -> Vec<Vec<String>> {
     lines.map(|line| words(line).into_iter().take_while(ends).collect()).collect()
 }
 
+/// Replaces a placeholder with a value of its type, as a reader would.
+fn filled_in(word: &str) -> String {
+    let value = match word {
+        "DAYS" | "ID" | "SEQ" => "1",
+        "DURATION" => "2d",
+        "SIZE" => "20GB",
+        other => other,
+    };
+    value.to_owned()
+}
+
 #[test]
 fn every_command_in_the_docs_is_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -260,9 +271,9 @@ fn every_command_in_the_docs_is_accepted() {
     let mut seen = 0;
     for path in pages.chain([root.join("README.md")]).filter(|path| path.extension().is_some_and(|end| end == "md")) {
         let page = std::fs::read_to_string(&path).expect("a page");
-        for words in commands_of(&page.replace(" SEQ\n", " 1\n").replace("$(date -u +%F)", "2026-01-31")) {
+        for words in commands_of(&page.replace("$(date -u +%F)", "2026-01-31")) {
             seen += 1;
-            let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().cloned());
+            let args = std::iter::once("quartermaster".to_owned()).chain(words.iter().map(|word| filled_in(word)));
             if let Err(error) = parse(args) {
                 assert!(!error.use_stderr(), "{}: quartermaster {}: {error}", path.display(), words.join(" "));
             }
