@@ -81,8 +81,7 @@ impl Relay {
     /// Waits for the next signal. This function is cancel safe.
     pub(super) async fn next(&mut self) -> Event {
         loop {
-            let oldest = self.pending.front().copied();
-            let due = oldest.map_or_else(Instant::now, |(_, arrived)| arrived + MERGE_WINDOW);
+            let due = self.window_end();
             tokio::select! {
                 biased;
                 signal = self.signals.next() => {
@@ -97,9 +96,9 @@ impl Relay {
                         self.pending.push_back((signal, Instant::now()));
                     }
                 }
-                () = sleep_until(due.into()), if oldest.is_some() => {
+                () = sleep_until(due.unwrap_or_else(Instant::now).into()), if due.is_some() => {
                     self.check_witness();
-                    if let Some(received) = self.pop_pending() {
+                    if self.window_end() == due && let Some(received) = self.pop_pending() {
                         return Event::Signal(received);
                     }
                 }
@@ -113,6 +112,14 @@ impl Relay {
         let mut received: Vec<ReceivedSignal> = std::iter::from_fn(|| self.pop_pending()).collect();
         received.extend(self.witnessed.iter().map(|(&signal, &at)| ReceivedSignal { signal, reached_group: Some(at) }));
         received
+    }
+
+    /// Returns the end of the oldest merge window. It restarts if the signal kills another witness, or the wrapper's copy
+    /// of that signal could just miss the window, and be forwarded. A stream of signals cannot keep it open forever.
+    fn window_end(&self) -> Option<Instant> {
+        let &(signal, arrived) = self.pending.front()?;
+        let latest = self.witnessed_at(signal).unwrap_or(arrived);
+        Some(latest.clamp(arrived, arrived + MAX_COPY_DELAY) + MERGE_WINDOW)
     }
 
     fn pop_pending(&mut self) -> Option<ReceivedSignal> {
