@@ -237,7 +237,6 @@ predicates! {
         /// The history of seats counts no cancelled job as denied, and no request that its job withdraws to ask again.
         counts_jobs_in_seat_history,
     }
-    // The versions above have been released, so new predicates belong here.
     RULES_13 {
         /// A report's levels are ignored if a later one of its epoch had levels, and lapsed levels do not return.
         ignores_outdated_levels,
@@ -249,4 +248,6 @@ predicates! {
         /// Agents are invited to report that their watches match no file. An older node would show that as lost data.
         tracks_unmatched_watches,
     }
+    // The versions above have been released, so new predicates belong here.
+    RULES_14 {}
 }

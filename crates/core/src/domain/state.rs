@@ -45,8 +45,10 @@ pub const RULES_11: u32 = 11;
 pub const RULES_12: u32 = 12;
 /// The rules introduced in version 0.9.
 pub const RULES_13: u32 = 13;
+/// The rules introduced in version 0.10.
+pub const RULES_14: u32 = 14;
 /// The latest rules that this build supports.
-pub const NEWEST_RULES: u32 = RULES_13;
+pub const NEWEST_RULES: u32 = RULES_14;
 
 /// The latest hashes of the journal's two hash chains, and the position that they reach.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
