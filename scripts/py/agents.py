@@ -1,4 +1,4 @@
-"""Agents of this machine: what scripts/demo and scripts/campaign agent share.
+"""Agents of this machine: what scripts/demo runs.
 
 Each has a user that may report for its slave alone, files that grow and turn over, and a count of the bytes that were
 written to them, kept here, independently of agent and cluster.

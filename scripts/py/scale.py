@@ -23,7 +23,6 @@ from pathlib import Path
 
 import demo
 import local
-import plot
 
 SIZES = (1_000, 100_000, 1_000_000)
 MEMORY_BYTES = 1_500_000_000
@@ -52,7 +51,6 @@ def arguments():
     parser.add_argument("--only-reports", action="store_true", help="no lists, restarts and new node: the cost of a report only")
     parser.add_argument("--days", type=int, help="license days that the last size gets behind it")
     parser.add_argument("--records", type=int, default=10_000_000, help="reports of these days (default: %(default)s)")
-    parser.add_argument("--svg", help="draw the picture into this file")
     options = parser.parse_args()
     options.sizes = [int(size) for size in options.sizes.split(",")]
     return options
@@ -320,29 +318,15 @@ def grow(options, scales):
         seen = {scale: scale.measure() for scale in turns}
         if time.monotonic() > settled:
             rounds.append([seen[scale] for scale in scales])
-    found, above = {}, []
+    above = []
     for scale, seen in zip(scales, zip(*rounds, strict=True), strict=True):
         everywhere, leader, rate = (statistics.median(one) for one in zip(*seen, strict=True))
-        found[scale.slaves] = (everywhere, leader)
         ratios = [one[0] / row[0][0] - 1 for one, row in zip(seen, rounds, strict=True)]
         above.append(statistics.median(ratios))
         say(f"{scale.slaves:,} slaves: {rate:,.0f} reports/s, CPU of a report {leader:.1f} us on the leader, {everywhere:.1f} us on "
             f"all three, {above[-1] * 100:+.0f} % [{min(ratios) * 100:+.0f}..{max(ratios) * 100:+.0f}] beside {scales[0].slaves:,} "
             f"slaves; memory {scale.memory() / 1e6:,.0f} MB")  # fmt: skip
-    if options.svg:
-        draw(found, options.svg)
     return max(above)
-
-
-def draw(found, path):
-    plot.lines(
-        path,
-        "CPU time of one usage report, by slaves in state",
-        "slaves (logarithmic)",
-        "microseconds",
-        list(found),
-        {"all three nodes": [cost for cost, _ in found.values()], "leader": [cost for _, cost in found.values()]},
-    )
 
 
 def verdict(spread, scale, restarts):

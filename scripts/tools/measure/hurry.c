@@ -1,5 +1,5 @@
-/* Preloaded into a node by age.py. For the thread that flushes, a second passes each time it reads the clock. So any
- * build flushes some hundred times a second, and writes about as many checkpoints per flush as in real time.
+/* Preloaded into a node by released/prelude.py. For the thread that flushes, a second passes each time it reads the clock.
+ * So any build flushes some hundred times a second, and writes about as many checkpoints per flush as in real time.
  */
 #define _GNU_SOURCE
 #include <string.h>

@@ -49,7 +49,6 @@ fn is_empty(dir: &Path) -> bool {
     fs::read_dir(dir).map_or(true, |mut files| files.next().is_none())
 }
 
-/// The short form of `scripts/soak idle`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn blank_entries_are_not_flushed_but_survive_a_crash_and_reach_a_snapshot() {
     let fixture = Fixture::with(FlushPolicy { keep_log_bytes: u64::MAX, ..hurried() });
@@ -73,7 +72,6 @@ async fn blank_entries_are_not_flushed_but_survive_a_crash_and_reach_a_snapshot(
     node.replica.stop().await;
 }
 
-/// The short form of `scripts/soak age`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_that_has_flushed_often_has_few_files_takes_a_node_and_is_backed_up() {
     let fixture = Fixture::with(hurried());
