@@ -70,14 +70,14 @@ groups:
           description: &losses >-
             {{ range printf "max by (kind, name) (quartermaster_license_loss{job=%q,cluster=%q,namespace=%q,service=%q,license=%q})" $labels.job $labels.cluster $labels.namespace $labels.service $labels.license | query | sortByLabel "name" | sortByLabel "kind" -}}
             {{ .Labels.kind }} {{ .Labels.name }}: {{ if eq .Labels.kind "quota_bytes" }}{{ humanize1024 .Value }}B{{ else }}{{ .Value }}{{ end }} not covered.
-            {{ end }}Install a renewal that covers it. Remove this license if its renewal has already started.
+            {{ end }}Install a renewal that covers it.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#licenseexpiressoon'
           runbook_text: |
             A license expires within 30 days, and its expiry will reduce a quota, limit or feature. Install a
             [renewal](licenses.md#renew) that starts when the license expires.
 
-            A renewal that has already started counts in addition to the old license, so it looks like extra capacity. In that
-            case, remove the old license with `license remove`, which ends the alert.
+            A renewal may also start up to 90 days early. The alert then stays only if the renewal is smaller, or if the use of
+            the last seven days fits only while both licenses count.
 
             The alert resolves as soon as a renewal fully replaces the license. If the reduction is intended, silence the alert.
             To decide how much to renew, see the [renewal view](statements.md#renewal-view).

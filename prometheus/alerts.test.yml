@@ -32,7 +32,7 @@ tests:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
             exp_annotations:
               summary: License Main 2027 expires in 30 days
-              description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it. Remove this license if its renewal has already started."
+              description: "quota_bytes enterprise: 90GiB not covered. seats review: 2 not covered. Install a renewal that covers it."
               runbook_url: docs/reference/alerts.md#licenseexpiressoon
       - { eval_time: 125m, alertname: LicenseExpiresVerySoon }
   - name: expiry ladder, the last hour
@@ -50,13 +50,13 @@ tests:
         alertname: LicenseExpiresVerySoon
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License Splunk Logs expires in 30m 0s, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
+            exp_annotations: { summary: License Splunk Logs expires in 30m 0s, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpiresverysoon }
       - { eval_time: 70m, alertname: LicenseExpiresVerySoon }
       - eval_time: 70m
         alertname: LicenseExpired
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1, license: lic-a, stack: enterprise }
-            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it. Remove this license if its renewal has already started., runbook_url: docs/reference/alerts.md#licenseexpired }
+            exp_annotations: { summary: License lic-a has expired, description: Install a renewal that covers it., runbook_url: docs/reference/alerts.md#licenseexpired }
   - name: sources
     interval: 1m
     external_labels: { manual: "https://n1/ui/manual" }
