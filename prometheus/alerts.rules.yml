@@ -322,12 +322,15 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ with or $labels.slave_name $labels.slave }}Slave {{ . }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
+          summary: "{{ with or $labels.slave_name $labels.slave }}Slave {{ . }}{{ if and $labels.slave_name (ne $labels.slave_name $labels.slave) }} (id {{ $labels.slave }}){{ end }} has{{ else }}{{ $value }} slaves have{{ end }} stopped reporting"
           description: 'Silent slaves in all pools: {{ $value | printf "%.0f" }}.'
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#slavessilent'
           runbook_text: |
             A slave has not reported for 15 minutes (configurable with `settings set --silent-after`). Check its machine and its
             credentials. `slave list --state silent` shows all silent slaves and their ids.
+
+            A script also falls silent if all its reports are duplicates, such as after its sequence numbers have restarted. That
+            usage is not billed. [Send it again](reporting.md) with a new `--epoch`.
 
             If a slave pauses on purpose, [mute it by name](../operate/monitoring.md#mute-a-host-that-pauses).
             A slave named `TEAM@HOST` only falls silent with
@@ -346,7 +349,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: Slave {{ or $labels.slave_name $labels.slave }} lacks usage data ({{ $labels.reason }})
+          summary: Slave {{ or $labels.slave_name $labels.slave }}{{ if and $labels.slave_name (ne $labels.slave_name $labels.slave) }} (id {{ $labels.slave }}){{ end }} lacks usage data ({{ $labels.reason }})
           description: Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#usagedatamissing'
           runbook_text: |
@@ -365,15 +368,16 @@ groups:
             one pool accept all remaining slaves with `--slave '*'`:
 
                 quartermaster pool edit POOL --append --slave SLAVE
+      # A change of time zone can make a day much longer than 24 hours. Nodes of 0.1 export only the start of the day.
       - alert: DayRolloverMissed
-        expr: time() - max by (job, cluster, namespace, service) (quartermaster_day_rollover_timestamp_seconds) > 25 * 3600
+        expr: time() - max by (job, cluster, namespace, service) (quartermaster_day_ends_timestamp_seconds or quartermaster_day_rollover_timestamp_seconds + 86400) > 3600
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: The license day has not rolled over for {{ $value | humanizeDuration }}
+          summary: The license day should have ended {{ $value | humanizeDuration }} ago
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#dayrollovermissed'
           runbook_text: |
-            The current license day started 25 hours ago and has not been closed. The leader is responsible for closing each day, so
+            The current license day should have ended over an hour ago. The leader is responsible for closing each day, so
             check [NoLeader](#noleader) and [ClockSkew](#clockskew). `status` shows the current day and when it should end, and
             `settings show` displays the time zone.
       # Alerts: sources
@@ -564,11 +568,11 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: At least half of the members are down ({{ $value }} up)
+          summary: At least half of the members cannot be scraped ({{ $value }} up)
           runbook_url: '{{ or $externalLabels.manual "docs" }}/reference/alerts.md#insufficientmembers'
           runbook_text: |
-            At least half of the members are down, so writes and linearizable reads return 503. Reads with `consistency=stale` still
-            work.
+            Prometheus cannot scrape at least half of the members. If they are down, writes and linearizable reads return 503. Reads
+            with `consistency=stale` still work.
 
             1. Start the stopped nodes, but never from a copy of a data directory. If one exits, look up
                [its last log line](../operate/troubleshooting.md#a-node-stays-down). On Kubernetes, look for
@@ -576,7 +580,8 @@ groups:
             2. Only if a majority of the disks are permanently lost, [rescue](../operate/recovery.md#rescue-a-cluster) the cluster, on
                Kubernetes [with a Job](../operate/kubernetes-recovery.md#rescue).
 
-            If `status` succeeds, correct the Prometheus targets, because missing targets and removed nodes count as down. If you
+            If `status` succeeds, check whether the [token of Prometheus](../operate/monitoring.md#scrape-with-a-token) has expired or
+            its account is disabled. Also check the targets, because missing targets and removed nodes count as down. If you
             have uninstalled or renamed the cluster, silence the alert for a day.
       - alert: NoFaultToleranceLeft
         expr: sum by (job, cluster, namespace, service) (quartermaster_raft_has_leader unless on (job, cluster, namespace, service, instance) quartermaster_raft_state{state="learner"} == 1) == floor((max by (job, cluster, namespace, service) (quartermaster_raft_voters and on (job, cluster, namespace, service, instance) quartermaster_raft_has_leader == 1) > 1) / 2) + 1

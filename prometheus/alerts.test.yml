@@ -488,12 +488,12 @@ tests:
       - { series: 'quartermaster_raft_has_leader{job="quartermaster",cluster="c1",instance="n2"}', values: '1x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n1",state="silent"}', values: '41x40' }
       - { series: 'quartermaster_slaves{job="quartermaster",cluster="c1",instance="n2",state="silent"}', values: '41x40' }
-      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1"}', values: '1x40' }
+      - { series: 'quartermaster_slave_silent{job="quartermaster",cluster="c1",instance="n1",pool="web",slave="web-1",slave_name="web-1"}', values: '1x40' }
     alert_rule_test:
       - eval_time: 30m
         alertname: SlavesSilent
         exp_alerts:
-          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1 }
+          - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: web-1, slave_name: web-1 }
             exp_annotations: { summary: Slave web-1 has stopped reporting, description: "Silent slaves in all pools: 41.", runbook_url: docs/reference/alerts.md#slavessilent }
   - name: a slave has one alert although only one node exports its name
     interval: 1m
@@ -510,12 +510,12 @@ tests:
         alertname: SlavesSilent
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: 4F2C, slave_name: idx-1 }
-            exp_annotations: { summary: Slave idx-1 has stopped reporting, description: "Silent slaves in all pools: 1.", runbook_url: docs/reference/alerts.md#slavessilent }
+            exp_annotations: { summary: Slave idx-1 (id 4F2C) has stopped reporting, description: "Silent slaves in all pools: 1.", runbook_url: docs/reference/alerts.md#slavessilent }
       - eval_time: 35m
         alertname: UsageDataMissing
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: c1, pool: web, slave: 4F2C, slave_name: idx-1, reason: gap }
-            exp_annotations: { summary: "Slave idx-1 lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
+            exp_annotations: { summary: "Slave idx-1 (id 4F2C) lacks usage data (gap)", description: "Its pool's bill may be too low. Run `quartermaster status` to see the days and the cause.", runbook_url: docs/reference/alerts.md#usagedatamissing }
   - name: slaves that are silent or in no pool
     interval: 1m
     input_series:
@@ -537,19 +537,27 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: quartermaster, cluster: bad }
             exp_annotations: { summary: 3 slaves do not belong to any pool, runbook_url: docs/reference/alerts.md#slavesorphaned }
-  # When clocks are set back, a day has 25 hours. A node that was cut off stays on its old day.
+  # When clocks are set back, a day has 25 hours, and after a change from UTC to New York, 29. A node that was cut off stays
+  # on its old day. The clusters `bad` and `good` run 0.1, which does not export the end of the day.
   - name: the license day
     interval: 1m
     input_series:
       - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="bad",instance="n1"}', values: '-90000x40' }
       - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="good",instance="n1"}', values: '-88200x40' }
       - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="good",instance="n2"}', values: '-900000x40' }
+      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n1"}', values: '-100800x40' }
+      - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n1"}', values: '3600x40' }
+      - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="new-york",instance="n2"}', values: '-900000x40' }
+      - { series: 'quartermaster_day_rollover_timestamp_seconds{job="quartermaster",cluster="overdue",instance="n1"}', values: '-93600x40' }
+      - { series: 'quartermaster_day_ends_timestamp_seconds{job="quartermaster",cluster="overdue",instance="n1"}', values: '-7200x40' }
     alert_rule_test:
       - eval_time: 30m
         alertname: DayRolloverMissed
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: The license day has not rolled over for 1d 1h 30m 0s, runbook_url: docs/reference/alerts.md#dayrollovermissed }
+            exp_annotations: { summary: The license day should have ended 1h 30m 0s ago, runbook_url: docs/reference/alerts.md#dayrollovermissed }
+          - exp_labels: { severity: critical, job: quartermaster, cluster: overdue }
+            exp_annotations: { summary: The license day should have ended 2h 30m 0s ago, runbook_url: docs/reference/alerts.md#dayrollovermissed }
   # A node's own labels `cluster` and `bdb` are Redis Enterprise's; Prometheus keeps them as exported_cluster and bdb.
   - name: shards in use of what the license allows
     interval: 1m
@@ -597,7 +605,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: c1 }
-            exp_annotations: { summary: "At least half of the members are down (1 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members cannot be scraped (1 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
       - eval_time: 40m
         alertname: NoLeader
         exp_alerts:
@@ -617,7 +625,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members cannot be scraped (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
       - eval_time: 20m
         alertname: MemberDown
         exp_alerts:
@@ -637,7 +645,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster }
-            exp_annotations: { summary: "At least half of the members are down (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members cannot be scraped (0 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
   - name: one of five pods is pending, and therefore not a target
     interval: 1m
     input_series:
@@ -683,7 +691,7 @@ tests:
         alertname: InsufficientMembers
         exp_alerts:
           - exp_labels: { severity: critical, job: quartermaster, cluster: bad }
-            exp_annotations: { summary: "At least half of the members are down (2 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
+            exp_annotations: { summary: "At least half of the members cannot be scraped (2 up)", runbook_url: docs/reference/alerts.md#insufficientmembers }
   # n1 ends every five minutes and is up again at the next scrape. n2 was restarted twice.
   - name: a member that restarts again and again
     interval: 1m
