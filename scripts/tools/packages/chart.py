@@ -16,7 +16,15 @@ from testkit.tool import run_main
 CHART = ROOT / "packaging/chart"
 RULES = ROOT / "prometheus/alerts.rules.yml"
 EXAMPLES = ROOT / "tests/chart"
-RELEASES = {"0.3": "7a7d9ae", "0.4": "1158ab4", "0.5": "4e5e9b6", "0.6": "2e28e24", "0.7": "824fac44", "0.8": "27685f1c"}
+RELEASES = {
+    "0.3": "7a7d9ae",
+    "0.4": "1158ab4",
+    "0.5": "4e5e9b6",
+    "0.6": "2e28e24",
+    "0.7": "824fac44",
+    "0.8": "27685f1c",
+    "0.9": "d838608e",
+}
 """The commit of each release that has a chart."""
 JOBS = ("restore", "rescue", "verify", "reset-admin", "cert", "client")
 INVALID = {
@@ -106,6 +114,7 @@ def check_templates(chart: Path) -> None:
         ("image=registry.example:5000/quartermaster:0.4.0", "OnDelete", False),
         ("image=quartermaster:0.3.0,rollout.image=quartermaster:0.5.0", "OnDelete", True),
         ("image=quartermaster:0.5.0,rollout.image=quartermaster:0.4.0", "OnDelete", True),
+        ("image=quartermaster:0.10.0", "OnDelete", True),
         ("image=quartermaster:0.30.0", "OnDelete", True),
         ("rollout.enabled=false", "RollingUpdate", False),
     ):

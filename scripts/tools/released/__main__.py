@@ -23,7 +23,7 @@ def arguments() -> argparse.Namespace:
     make.add_argument("--out", type=Path, required=True, help="the directory for the fixture")
     check = commands.add_parser("check", help="open the fixture with another build and compare")
     check.add_argument("--binary", type=Path, required=True, help="the build to check")
-    fixtures = sorted((ROOT / "tests" / "released").iterdir())
+    fixtures = list((ROOT / "tests" / "released").iterdir())
     check.add_argument("--fixtures", type=Path, nargs="+", default=fixtures, help="the fixtures (default: all releases)")
     return parser.parse_args()
 

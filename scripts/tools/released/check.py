@@ -17,7 +17,20 @@ from testkit.legacy import local
 from testkit.process import Daemon, run
 from testkit.web import Response
 
-from released import exceptions, exits, pair, questions, rules_8, rules_9, rules_10, rules_11, rules_12, surface, user_files
+from released import (
+    exceptions,
+    exits,
+    pair,
+    questions,
+    rules_8,
+    rules_9,
+    rules_10,
+    rules_11,
+    rules_12,
+    rules_13,
+    surface,
+    user_files,
+)
 from released.compare import Difference, differences, lost_lines, without_wording
 from released.corrections import correct_surface, corrected, without_missing_data
 from released.opened import RunningFixture, open_fixture, unpack
@@ -135,6 +148,8 @@ def check_additions(verdict: Verdict, binary: Path, directory: Path) -> None:
                 rules_10.check(verdict.expect, client, release)
             if release >= (0, 7):
                 rules_11.check(verdict.expect, client)
+            if release >= (0, 9):
+                rules_13.check(verdict.expect, client)
             if release >= (0, 8):
                 rules_12.check(verdict.expect, client)
 

@@ -26,6 +26,7 @@ from released import (
     rules_10,
     rules_11,
     rules_12,
+    rules_13,
     user_files,
 )
 
@@ -160,6 +161,7 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
     has_rules_10 = is_at_least(node.binary, (0, 6))
     has_rules_11 = is_at_least(node.binary, (0, 7))
     has_rules_12 = is_at_least(node.binary, (0, 8))
+    has_rules_13 = is_at_least(node.binary, (0, 9))
     agent = None
     try:
         node.start()
@@ -188,6 +190,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
                 rules_11.live(client, number)
             if has_rules_12:
                 rules_12.live(client, number)
+            if has_rules_13:
+                rules_13.live(client, number)
             if number in (2, len(history.DAYS) - 1):
                 pass_an_hour(node, clock, client)
 
@@ -196,7 +200,8 @@ def run_history(client: Client, is_first: bool, has_user_files: bool, has_rules_
         client.wait_for_field("/api/v1/slaves/AGENT-1", "used_bytes", watched_bytes(home / "agent"))
 
         # `rules_8.finish` writes the last checkpoint, which must include the state of all later rules.
-        requests = rules_12.finish(client) if has_rules_12 else []
+        requests = rules_13.finish(client) if has_rules_13 else []
+        requests += rules_12.finish(client) if has_rules_12 else []
         requests += rules_11.finish(client) if has_rules_11 else []
         requests += rules_10.finish(client) if has_rules_10 else []
         requests += rules_9.finish(client) if has_rules_9 else []

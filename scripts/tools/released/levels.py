@@ -1,12 +1,13 @@
 """Levels that slaves report, whose use is shown since 0.8.
 
-`check` runs a later build, and the other functions run the release.
+The checks run a later build, and the other functions run the release.
 """
 
 from typing import Any
 
 from testkit.checks import expect_equal
 from testkit.client import Client
+from testkit.node import is_at_least
 
 from released.user_files import Expect
 
@@ -28,16 +29,24 @@ def make(client: Client) -> None:
 
 
 def finish(client: Client) -> None:
-    """Leaves a current level, and two outdated ones that count under rules 12."""
+    """Leaves a current level, and two outdated ones that only count under rules 12."""
+    has_rules_13 = is_at_least(client.node.binary, (0, 9))
     report(client, "levels-reordered", 3, flash_shards=9)
     report(client, "levels-reordered", 2, flash_shards=2)
-    expect_equal(used(client, "flash_shards"), 2, "the level after a report with a lower sequence")
+    expect_equal(used(client, "flash_shards"), 9 if has_rules_13 else 2, "the level after a report with a lower sequence")
 
     expect_equal(used(client, "nodes"), None, "a level that has lapsed")
     client.report("levels-lapsed", 2, 10)
-    expect_equal(used(client, "nodes"), 7, "a lapsed level after its slave has sent bytes")
+    expect_equal(used(client, "nodes"), None if has_rules_13 else 7, "a lapsed level after its slave has sent bytes")
 
     client.command(0, "usage", "report", "--slave", "levels-current", "--sequence", 1, "--level", "flash_shards=4")
+
+
+def check_outdated(expect: Expect, client: Client) -> None:
+    report(client, "levels-reordered", 1, flash_shards=1)
+    expect("the levels after a report that is older than the release's", 13, used(client, "flash_shards"))
+    client.report("levels-lapsed", 3, 10)
+    expect("a level that had lapsed in the release", None, used(client, "nodes"))
 
 
 def check(expect: Expect, client: Client) -> None:

@@ -4,7 +4,20 @@ from testkit.checks import expect_equal
 from testkit.client import Client
 from testkit.cluster import Cluster, Member
 
-from released import access, gates, late_usage, levels, rules_9, rules_12, shared_queue, short_leases, surveys, unused_seats
+from released import (
+    access,
+    borrowed_seats,
+    gates,
+    late_usage,
+    levels,
+    rules_9,
+    rules_12,
+    rules_13,
+    shared_queue,
+    short_leases,
+    surveys,
+    unused_seats,
+)
 
 SHARED_EPOCHS = 6
 """More epochs than a slave could have open before rules 10."""
@@ -77,6 +90,10 @@ class Workload:
             unused_seats.run_jobs(client)
             self.report_levels(client)
             self.repeat_revocations(client)
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] >= 13:
+            rules_13.replace_renewal(client, f"renewal-{self.rounds}")
+        if client.call(200, "GET", "/api/v1/cluster")["rules"] == 13:
+            borrowed_seats.end_early(client, f"portable-{self.rounds}")
         client.check()
 
         for node in self.cluster.members:

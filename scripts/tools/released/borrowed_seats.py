@@ -1,0 +1,77 @@
+"""Borrowed seats of a site-bound license, which rules 13 free before their proofs end (in the fixtures since 0.9).
+
+`check` runs a later build, and the other functions run the release.
+"""
+
+import json
+from typing import Any
+
+from testkit.checks import expect_equal
+from testkit.client import PASSWORD, Client
+
+from released import user_files
+from released.history import DAY
+from released.user_files import Expect
+
+SEAT_TYPE = "portable"
+BORROW_PROOF = f"{user_files.FOLDER}/portable.proof"
+
+
+def install(client: Client, seat_type: str) -> None:
+    site = client.command(0, "cluster", "site").strip()
+    claims = {"label": seat_type, "sites": [site], "borrow_for": "7d", "seats": [{"type": seat_type, "count": 6}]}
+    client.install(201, seat_type, claims)
+    client.call(200, "PATCH", f"/api/v1/seats/{seat_type}", {"lease_ms": DAY, "borrow_seats": 6})
+
+
+def borrow(client: Client, seat: object, days: int) -> None:
+    client.call(200, "POST", f"/api/v1/sessions/{seat}/borrow", {"for_ms": days * DAY})
+
+
+def take_and_borrow(client: Client, seat_type: str, name: str) -> Any:
+    seat = client.call(201, "POST", "/api/v1/sessions", {"type": seat_type, "client": name})["seat"]
+    borrow(client, seat, days=6)
+    return seat
+
+
+def sessions(client: Client, seat_type: str) -> Any:
+    return client.call(200, "GET", f"/api/v1/sessions?type={seat_type}")["items"]
+
+
+def end_early(client: Client, seat_type: str) -> None:
+    """Ends three borrowed seats of a new type with a return, a release and a logout, and shortens a fourth."""
+    install(client, seat_type)
+    returned = take_and_borrow(client, seat_type, "returned")
+    client.call(204, "DELETE", f"/api/v1/sessions/{returned}")
+    released = take_and_borrow(client, seat_type, "released")
+    client.call(204, "POST", f"/api/v1/sessions/{released}/release", {"even_borrowed": True})
+
+    login = {"username": "admin", "password": PASSWORD, "licenseShortName": seat_type}
+    token = client.call(201, "PUT", "/svc/authenticatedUsers/login", login, "nobody")["authToken"]
+    [session] = sessions(client, seat_type)
+    borrow(client, session["seat"], days=6)
+    client.call(200, "DELETE", "/svc/authenticatedUsers/admin", who="nobody", nuix_auth_token=token)
+    expect_equal(sessions(client, seat_type), [], "the borrowed seats that remain")
+
+    shortened = take_and_borrow(client, seat_type, "shortened")
+    [before] = sessions(client, seat_type)
+    borrow(client, shortened, days=2)
+    [after] = sessions(client, seat_type)
+    expect_equal(after["ends"] < before["ends"], True, "whether a shorter borrow ends earlier")
+
+
+def make(client: Client) -> None:
+    end_early(client, SEAT_TYPE)
+    client.call(201, "POST", "/api/v1/sessions", {"type": SEAT_TYPE, "client": "travelling"})
+    client.command(0, "seat", "borrow", "travelling", "--for", "5d", "--out", client.home / BORROW_PROOF)
+
+
+def check(expect: Expect, client: Client) -> None:
+    expect("the release's borrowed seats", ["shortened", "travelling"], [one["client"] for one in sessions(client, SEAT_TYPE)])
+    client.offline(0, "seat", "verify", client.home / BORROW_PROOF, "--ca", client.home / "operator" / "ca.pem")
+
+    proof = client.home / "travelling.proof"
+    client.command(0, "seat", "proof", "travelling", "--out", proof)
+    program = ["--issuer", client.home / "issuer" / "first.pub", "--released", "2026-03-01", "--type", SEAT_TYPE]
+    verified = json.loads(user_files.command(client, "seat", "verify", proof, *program, "--client", "travelling", "-o", "json"))
+    expect("a new proof of the release's borrowed seat", "valid", verified["verdict"])
