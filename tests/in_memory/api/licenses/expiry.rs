@@ -36,13 +36,13 @@ async fn a_lockout_is_announced_only_if_it_will_happen() {
 }
 
 #[tokio::test]
-async fn nobody_is_advised_to_remove_the_only_license_of_a_product() {
-    for (format, can_overlap) in [(Redis, false), (Elastic, false), (Native, true)] {
+async fn nobody_is_advised_to_remove_a_valid_license() {
+    for format in [Redis, Elastic, Native] {
         let site = Site::new().await;
         site.install(format, claims(format, 5, TOMORROW)).await;
         let step = site.attention("license_expiring", "next_step").await.concat();
         assert!(step.starts_with("install a renewal"), "{step}");
-        assert_eq!(step.contains("remove"), can_overlap, "{step}");
+        assert!(!step.contains("remove"), "{step}");
     }
 }
 

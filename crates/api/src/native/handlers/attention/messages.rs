@@ -3,9 +3,10 @@
 //! An item adds a next step, a command and a remedy to its message.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
 
 use quartermaster_core::domain::license::Format;
-use quartermaster_core::domain::license::in_force::product_of;
+use quartermaster_core::domain::license::warning::{self, PoolWarnings};
 use quartermaster_core::domain::name::{Map, Name, hex};
 use quartermaster_core::domain::pool;
 use quartermaster_core::domain::state::State;
@@ -28,9 +29,10 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     let categories: Vec<_> = Category::ALL.into_iter().filter(|one| *one != Category::LicenseWindow).collect();
 
     let sized_sums = LazyCell::new(|| pool::sized_sums(state));
+    let warnings = LazyCell::new(|| warnings_by_pool(state));
     let to_item = |message: &MessageView| AttentionItem {
         due_at: deadline(state, message, &sized_sums).map(Into::into),
-        ..of_message(state, message)
+        ..of_message(state, message, || warnings[&message.pool])
     };
 
     let limit = scope.per_kind;
@@ -45,11 +47,17 @@ pub(super) fn items(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
     items
 }
 
-fn of_message(state: &State, message: &MessageView) -> AttentionItem {
+fn warnings_by_pool(state: &State) -> BTreeMap<&Name, PoolWarnings> {
+    let pools: Vec<_> = state.pools.by_name.values().collect();
+    pools.iter().map(|pool| &pool.name).zip(warning::of_pools(state, &pools)).collect()
+}
+
+fn of_message(state: &State, message: &MessageView, pool_warnings: impl Fn() -> PoolWarnings) -> AttentionItem {
     let pool = option("--pool", &message.pool);
     let license_id = message.license.map(|license_id| hex(&license_id)).unwrap_or_default();
     let top_consumers = format!("usage history --top {pool}");
 
+    let violation_step;
     let (severity, topic, step, command) = match message.category {
         Category::LicenseExpired => (
             Severity::Error,
@@ -57,12 +65,13 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             "install a renewal, or remove the license",
             renewal_command(state, message),
         ),
-        Category::PoolViolatedSlaveCount => (
-            Severity::Error,
-            Topic::Pool,
-            "keep the pool within its quota until enough warnings have expired",
-            top_consumers,
-        ),
+        Category::PoolViolatedSlaveCount => {
+            violation_step = match pool_warnings().violation_end {
+                Some(day) => format!("keep the pool within its quota; without further warnings, the violation ends when {day} begins"),
+                None => "add a license, or wait until midnight; these slaves are only affected while the stack is over its quota".to_owned(),
+            };
+            (Severity::Error, Topic::Pool, violation_step.as_str(), top_consumers)
+        }
         Category::StackOverQuota => {
             let step = "see which pool used the most; adding a license before midnight avoids the warning";
             (Severity::Warn, Topic::Stack, step, "usage history --top".to_owned())
@@ -81,17 +90,15 @@ fn of_message(state: &State, message: &MessageView) -> AttentionItem {
             (Severity::Warn, Topic::License, "reduce usage, or install a larger license", "license list".to_owned())
         }
         Category::LicenseExpiring => {
-            // If a product has only one license at a time, its renewal cannot be installed beside it.
-            let product = message.license.and_then(|id| product_of(state.licensing.licenses.get(&id)?));
-            let step = match product {
-                Some(_) => "install a renewal",
-                None => "install a renewal; if its renewal has already started, remove this license",
-            };
-            (Severity::Warn, Topic::License, step, renewal_command(state, message) + " --dry-run")
+            (Severity::Warn, Topic::License, "install a renewal", renewal_command(state, message) + " --dry-run")
         }
         Category::PoolWarningCount | Category::LicenseWindow => {
             let command = with_name("pool edit", &message.pool, "--quota SIZE --replay 30d");
-            (Severity::Warn, Topic::Pool, "check those days' top consumers, or simulate a larger quota", command)
+            // Nobody can undo a past warning, so it needs no action while there is room for another.
+            let stack = state.licensing.stacks.get(&message.stack);
+            let is_near = stack.is_some_and(|stack| warning::is_near_violation(stack, pool_warnings().most));
+            let severity = if is_near { Severity::Warn } else { Severity::Info };
+            (severity, Topic::Pool, "check those days' top consumers, or simulate a larger quota", command)
         }
         Category::OrphanSlave => (
             Severity::Warn,
