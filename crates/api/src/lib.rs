@@ -25,6 +25,7 @@ pub mod native;
 pub mod nuix;
 pub mod offload;
 pub mod oidc_login;
+mod percent;
 mod pipeline;
 pub mod redis;
 pub mod rejected_writes;

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quartermaster_core::codec::sha256::sha256;
+use quartermaster_core::domain::name::hex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms};
@@ -204,5 +205,5 @@ impl ServerCertVerifier for PinVerifier {
 
 /// Returns the SHA-256 of some bytes, in hex.
 pub(crate) fn hash(bytes: &[u8]) -> String {
-    sha256(&[bytes]).map(|byte| format!("{byte:02x}")).concat()
+    hex(&sha256(&[bytes]))
 }

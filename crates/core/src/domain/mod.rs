@@ -157,8 +157,18 @@ pub fn evolve(state: &mut State, event: &Event) {
         Event::WarningsReset { stack, through } => license::stack::warnings_reset(state, stack, *through),
         Event::GroupActivated { group } => license::stack::activated(state, group),
         Event::PoolCreated { uid, name, stack, quota, members, description, fixed } => {
-            let new_pool = pool::NewPool { uid: *uid, name, stack, quota: *quota, members, description, fixed: *fixed };
-            pool::created(state, &new_pool);
+            let pool = pool::Pool {
+                uid: *uid,
+                name: name.clone(),
+                stack: stack.clone(),
+                quota: *quota,
+                members: members.clone(),
+                description: description.clone(),
+                fixed: *fixed,
+                used: license::stack::DayCounter::default(),
+                created: state.now,
+            };
+            pool::created(state, pool);
         }
         Event::PoolEdited { name, quota, members, description } => {
             pool::edited(state, name, *quota, members, description)

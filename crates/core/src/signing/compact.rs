@@ -5,84 +5,33 @@
 //! Ed25519 signature. The last two are encoded as unpadded base64url. The signature covers the format's name and the
 //! payload, so that a license key of one format is never valid in another.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use serde_json::{Map, Value};
 
-use super::keys::{PublicKey, SigningKey};
+use super::keys::SigningKey;
 use super::unwrap::{strip_mail_noise, the_only};
-use super::{LicenseError, SignError, json as strict};
-use crate::codec::sha256::sha256;
-use crate::domain::license::LicenseId;
-use crate::domain::license::issuer_key::Algorithm;
-use crate::domain::name::{MAX_NAME_CHARS, Name};
+use super::{Envelope, LicenseError, SignError};
+use crate::domain::name::MAX_NAME_CHARS;
 
-/// A parsed license key whose signature is not verified yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Envelope {
-    /// The id of the issuer's key.
-    pub key: Name,
-    /// The license key without surrounding white space.
-    pub(super) text: Arc<str>,
-    name: &'static str,
-    signature: Vec<u8>,
-    payload: Vec<u8>,
+/// Parses a license key of the format `name`; `None` when it is not of that format.
+pub(super) fn parse(name: &'static str, text: &str) -> Option<Result<Envelope, LicenseError>> {
+    let text = text.trim();
+    let rest = text.strip_prefix(name)?.strip_prefix('.')?;
+    Some(parse_parts(name, rest, text))
 }
 
-impl Envelope {
-    /// Parses a license key of the format `name`; `None` when it is not of that format.
-    ///
-    /// # Errors
-    /// Returns an error if the input has the format's prefix but is malformed.
-    pub fn parse(name: &'static str, text: &str) -> Option<Result<Envelope, LicenseError>> {
-        let text = text.trim();
-        let rest = text.strip_prefix(name)?.strip_prefix('.')?;
-        Some(Envelope::parse_parts(name, rest, text))
+fn parse_parts(name: &'static str, rest: &str, text: &str) -> Result<Envelope, LicenseError> {
+    let parts: Vec<&str> = rest.split('.').collect();
+    let [key, payload, signature] = parts.as_slice() else {
+        return Err(unreadable(format!("expected a license key of the form `{name}.KEY.PAYLOAD.SIGNATURE`")));
+    };
+    if key.is_empty() || key.chars().count() > MAX_NAME_CHARS {
+        return Err(unreadable("the issuer key id is empty or too long"));
     }
 
-    fn parse_parts(name: &'static str, rest: &str, text: &str) -> Result<Envelope, LicenseError> {
-        let parts: Vec<&str> = rest.split('.').collect();
-        let [key, payload, signature] = parts.as_slice() else {
-            return Err(unreadable(format!("expected a license key of the form `{name}.KEY.PAYLOAD.SIGNATURE`")));
-        };
-        if key.is_empty() || key.chars().count() > MAX_NAME_CHARS {
-            return Err(unreadable("the issuer key id is empty or too long"));
-        }
-
-        let payload = base64(payload)?;
-        let signature = base64(signature)?;
-        Ok(Envelope { key: (*key).into(), text: text.into(), name, signature, payload })
-    }
-
-    /// Verifies the signature with `key`.
-    ///
-    /// # Errors
-    /// Returns an error if the signature does not match, or the key is not Ed25519.
-    pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
-        match key.algorithm {
-            Algorithm::Ed25519 if key.verifies(&signed_bytes(self.name, &self.payload), &self.signature) => Ok(()),
-            Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => {
-                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
-            }
-        }
-    }
-
-    /// Returns the license's content hash.
-    pub(super) fn id(&self) -> LicenseId {
-        sha256(&[&signed_bytes(self.name, &self.payload)])
-    }
-
-    /// Returns the claims that were signed.
-    pub(super) fn claims(&self) -> Result<Map<String, Value>, LicenseError> {
-        match strict::parse(&self.payload) {
-            Ok(Value::Object(map)) => Ok(map),
-            Ok(_) => Err(unreadable("the payload is not a JSON object")),
-            Err(error) => Err(unreadable(format!("invalid JSON in the payload: {error}"))),
-        }
-    }
+    let payload = base64(payload)?;
+    let signature = base64(signature)?;
+    Ok(Envelope { key: (*key).into(), text: text.into(), prefix: signed_bytes(name, b""), signature, payload })
 }
 
 /// Characters of a signature in base64url.

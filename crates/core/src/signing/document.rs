@@ -1,8 +1,7 @@
 //! A license document of any format. This module only dispatches to the modules that implement each format.
 
-use super::compact::Envelope;
 use super::keys::PublicKey;
-use super::{LicenseError, MAX_DOCUMENT_BYTES, elastic, immuta, native, nuix, redis, splunk};
+use super::{Envelope, LicenseError, MAX_DOCUMENT_BYTES, compact, elastic, immuta, native, nuix, redis, splunk};
 use crate::domain::license::issuer_key::{Algorithm, TrustedKey};
 use crate::domain::license::{Format, License};
 use crate::domain::name::{Map, Name};
@@ -11,7 +10,7 @@ use crate::domain::name::{Map, Name};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Document {
     /// Our own armored text.
-    Native(native::Envelope),
+    Native(Envelope),
     /// Immuta's license key.
     Immuta(Envelope),
     /// Nuix's license.
@@ -21,7 +20,7 @@ pub enum Document {
     /// Elasticsearch's JSON.
     Elastic(Box<elastic::Envelope>),
     /// Redis Enterprise's text block.
-    Redis(redis::Envelope),
+    Redis(Envelope),
 }
 
 /// The key that a document names as its signer.
@@ -58,19 +57,19 @@ impl Document {
 
         let start = text.trim_start();
         if start.starts_with(native::BEGIN) {
-            return native::Envelope::parse(text).map(Document::Native);
+            return native::parse(text).map(Document::Native);
         }
         if start.starts_with('<') {
             return splunk::Envelope::parse(text).map(|envelope| Document::Splunk(Box::new(envelope)));
         }
-        if let Some(envelope) = Envelope::parse(immuta::NAME, text) {
+        if let Some(envelope) = compact::parse(immuta::NAME, text) {
             return envelope.map(Document::Immuta);
         }
-        if let Some(envelope) = Envelope::parse(nuix::NAME, text) {
+        if let Some(envelope) = compact::parse(nuix::NAME, text) {
             return envelope.map(Document::Nuix);
         }
         if start.starts_with(redis::BEGIN) {
-            return redis::Envelope::parse(text).map(Document::Redis);
+            return redis::parse(text).map(Document::Redis);
         }
         if start.starts_with('{') {
             return elastic::parse_one(text).map(|envelope| Document::Elastic(Box::new(envelope)));
@@ -94,11 +93,12 @@ impl Document {
     #[must_use]
     pub fn signer(&self) -> Signer {
         match self {
-            Document::Native(envelope) => Signer::Named(envelope.key.clone()),
-            Document::Immuta(envelope) | Document::Nuix(envelope) => Signer::Named(envelope.key.clone()),
+            Document::Native(envelope)
+            | Document::Immuta(envelope)
+            | Document::Nuix(envelope)
+            | Document::Redis(envelope) => Signer::Named(envelope.key.clone()),
             Document::Splunk(envelope) => envelope.signer(),
             Document::Elastic(envelope) => envelope.signer(),
-            Document::Redis(envelope) => envelope.signer(),
         }
     }
 
@@ -108,11 +108,12 @@ impl Document {
     /// Returns an error if the signature does not match, or the format does not allow the key's algorithm.
     pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
         match self {
-            Document::Native(envelope) => envelope.verify(key),
-            Document::Immuta(envelope) | Document::Nuix(envelope) => envelope.verify(key),
+            Document::Native(envelope)
+            | Document::Immuta(envelope)
+            | Document::Nuix(envelope)
+            | Document::Redis(envelope) => envelope.verify(key),
             Document::Splunk(envelope) => envelope.verify(key),
             Document::Elastic(envelope) => envelope.verify(key),
-            Document::Redis(envelope) => envelope.verify(key),
         }
     }
 
@@ -122,12 +123,12 @@ impl Document {
     /// Returns an error if the claims do not make a valid license.
     pub fn license(&self, key: &Name) -> Result<License, LicenseError> {
         match self {
-            Document::Native(envelope) => envelope.license(key),
+            Document::Native(envelope) => native::license(envelope, key),
             Document::Immuta(envelope) => immuta::license(envelope, key),
             Document::Nuix(envelope) => nuix::license(envelope, key),
             Document::Splunk(envelope) => envelope.license(key),
             Document::Elastic(envelope) => envelope.license(key),
-            Document::Redis(envelope) => envelope.license(key),
+            Document::Redis(envelope) => redis::license(envelope, key),
         }
     }
 

@@ -5,10 +5,9 @@
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
-use super::compact::{self, Envelope};
 use super::keys::SigningKey;
 use super::native::rfc3339;
-use super::{LicenseError, SignError};
+use super::{Envelope, LicenseError, SignError, compact};
 use crate::domain::account::license::{AccountGrant, MAX_ACCOUNT_SEATS};
 use crate::domain::license::{Format, License, Term};
 use crate::domain::name::{self, Name};

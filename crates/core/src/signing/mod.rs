@@ -11,6 +11,7 @@ mod compact;
 pub mod document;
 pub mod elastic;
 pub mod elastic_spec;
+mod envelope;
 mod immuta;
 pub mod json;
 pub mod keys;
@@ -25,6 +26,7 @@ pub mod vendor;
 
 use claims::ClaimsFile;
 pub use document::{Document, Signer};
+pub use envelope::Envelope;
 use keys::{KeyError, SigningKey};
 use vendor::VendorLicense;
 

@@ -15,18 +15,14 @@
 //! Parsing turns the claims into terms: a daily volume (`Meter`), seats or features. The `id` claim names the license's
 //! series, and the `issue` claim numbers its revisions.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
-use super::keys::{PublicKey, SigningKey};
+use super::keys::SigningKey;
 use super::pem::{self, LINE_CHARS};
-use super::{LicenseError, SignError, json as strict, program, unwrap};
-use crate::codec::sha256::sha256;
-use crate::domain::license::issuer_key::Algorithm;
+use super::{Envelope, LicenseError, SignError, program, unwrap};
 use crate::domain::license::program::ProgramTerms;
 use crate::domain::license::stack::GROUPS;
 use crate::domain::license::term::IssueOrder;
@@ -77,110 +73,75 @@ pub const FEATURES: [&str; 15] = [
     "SyslogOutputProcessor",
 ];
 
-/// A parsed document whose signature is not verified yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Envelope {
-    /// The key that the document names as its signer.
-    pub key: Name,
-    signature: Vec<u8>,
-    payload: Vec<u8>,
-    text: Arc<str>,
+/// Parses a document strictly: no other text is allowed before, between or after its parts.
+///
+/// # Errors
+/// Returns an error if the input does not follow the format.
+pub fn parse(text: &str) -> Result<Envelope, LicenseError> {
+    let trimmed = text.trim_end_matches(['\n', '\r', ' ', '\0']);
+    let mut lines = trimmed.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
+    if lines.next() != Some(BEGIN) {
+        return Err(unreadable(format!("the first line is not `{BEGIN}`")));
+    }
+
+    let key = header(lines.next(), "Key: ")?;
+    let signature = base64(header(lines.next(), "Signature: ")?)?;
+    if lines.next() != Some("") {
+        return Err(unreadable("expected an empty line after the signature"));
+    }
+
+    let body: Vec<&str> = lines.collect();
+    let [armor @ .., END] = body.as_slice() else {
+        return Err(unreadable(format!("the last line is not `{END}`")));
+    };
+    if key.chars().count() > MAX_NAME_CHARS {
+        return Err(unreadable("the key id is too long"));
+    }
+    let payload = base64(&join_armor(armor)?)?;
+    Ok(Envelope { key: key.into(), signature, payload, prefix: Vec::new(), text: text.into() })
 }
 
-impl Envelope {
-    /// Parses a document strictly: no other text is allowed before, between or after its parts.
-    ///
-    /// # Errors
-    /// Returns an error if the input does not follow the format.
-    pub fn parse(text: &str) -> Result<Envelope, LicenseError> {
-        let trimmed = text.trim_end_matches(['\n', '\r', ' ', '\0']);
-        let mut lines = trimmed.split('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
-        if lines.next() != Some(BEGIN) {
-            return Err(unreadable(format!("the first line is not `{BEGIN}`")));
-        }
+/// Returns the license that the signed claims describe. Its text is the document as received.
+///
+/// # Errors
+/// Returns an error if the claims do not make a valid license.
+pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
+    let claims = Claims::parse(envelope.claims()?)?;
 
-        let key = header(lines.next(), "Key: ")?;
-        let signature = base64(header(lines.next(), "Signature: ")?)?;
-        if lines.next() != Some("") {
-            return Err(unreadable("expected an empty line after the signature"));
-        }
+    let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
+    let meter = claims.quota_bytes.map(|quota_bytes| {
+        Term::Meter(Meter {
+            group: claims.group,
+            stack: claims.stack,
+            quota_bytes,
+            max_violations: claims.max_violations,
+            window_days: claims.window_days,
+            features: claims.features,
+            sourcetypes: claims.sourcetypes,
+        })
+    });
 
-        let body: Vec<&str> = lines.collect();
-        let [armor @ .., END] = body.as_slice() else {
-            return Err(unreadable(format!("the last line is not `{END}`")));
-        };
-        if key.chars().count() > MAX_NAME_CHARS {
-            return Err(unreadable("the key id is too long"));
-        }
-        Ok(Envelope { key: key.into(), signature, payload: base64(&join_armor(armor)?)?, text: text.into() })
-    }
+    let mut license = License {
+        id: envelope.id(),
+        format: Format::Native,
+        key: Some(key.clone()),
+        text: envelope.text.clone(),
+        label: claims.label,
+        owner: claims.owner,
+        kind: claims.kind,
+        // This field is the issuer's id for the license. The `issue` claim becomes a term below.
+        issue: claims.id,
+        created: claims.issued,
+        starts: claims.starts,
+        expires: claims.expires,
+        terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).chain(features).collect(),
+        installed: Moment(0),
+        expired: false,
+    };
 
-    /// Verifies the signature over the payload with `key`.
-    ///
-    /// # Errors
-    /// Returns an error if the signature does not match, or the key is not Ed25519.
-    pub fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
-        match key.algorithm {
-            Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
-            Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => {
-                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
-            }
-        }
-    }
-
-    /// Returns the signed claims and their signature.
-    #[must_use]
-    pub fn signed(&self) -> (&[u8], &[u8]) {
-        (&self.payload, &self.signature)
-    }
-
-    /// Returns the license that the signed claims describe. Its text is the document as received.
-    ///
-    /// # Errors
-    /// Returns an error if the claims do not make a valid license.
-    pub fn license(&self, key: &Name) -> Result<License, LicenseError> {
-        let claims = match strict::parse(&self.payload) {
-            Ok(Value::Object(map)) => Claims::parse(map)?,
-            Ok(_) => return Err(unreadable("the payload is not a JSON object")),
-            Err(error) => return Err(unreadable(format!("invalid JSON in the payload: {error}"))),
-        };
-
-        let features = claims.has_own_features().then(|| Term::Features(claims.features.clone()));
-        let meter = claims.quota_bytes.map(|quota_bytes| {
-            Term::Meter(Meter {
-                group: claims.group,
-                stack: claims.stack,
-                quota_bytes,
-                max_violations: claims.max_violations,
-                window_days: claims.window_days,
-                features: claims.features,
-                sourcetypes: claims.sourcetypes,
-            })
-        });
-
-        let mut license = License {
-            id: sha256(&[&self.payload]),
-            format: Format::Native,
-            key: Some(key.clone()),
-            text: self.text.clone(),
-            label: claims.label,
-            owner: claims.owner,
-            kind: claims.kind,
-            // This field is the issuer's id for the license. The `issue` claim becomes a term below.
-            issue: claims.id,
-            created: claims.issued,
-            starts: claims.starts,
-            expires: claims.expires,
-            terms: meter.into_iter().chain(claims.seats.into_iter().map(Term::Seats)).chain(features).collect(),
-            installed: Moment(0),
-            expired: false,
-        };
-
-        let issue = license.series().zip(claims.issue).map(|(series, number)| IssueOrder { series, number });
-        license.terms.extend(issue.map(Term::Issue).into_iter().chain(claims.program.map(Term::Program)));
-        Ok(license)
-    }
+    let issue = license.series().zip(claims.issue).map(|(series, number)| IssueOrder { series, number });
+    license.terms.extend(issue.map(Term::Issue).into_iter().chain(claims.program.map(Term::Program)));
+    Ok(license)
 }
 
 /// Reconstructs the original document from one whose line breaks or surroundings were changed.

@@ -6,10 +6,9 @@
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing};
-use super::compact::{self, Envelope};
 use super::keys::SigningKey;
 use super::native::rfc3339;
-use super::{LicenseError, SignError};
+use super::{Envelope, LicenseError, SignError, compact};
 use crate::domain::job::limits::SeatLimits;
 use crate::domain::license::{Format, License, SeatGrant, Term};
 use crate::domain::name::Name;

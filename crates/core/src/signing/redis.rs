@@ -11,16 +11,14 @@
 //! base64 text, and a literal `\n` counts as a line ending, because email, YAML and shells change line endings. The
 //! block is stored in canonical form.
 
-use std::sync::Arc;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
 use super::claims::{Bound, ClaimsFile, Fields, bad, missing, this_minute};
-use super::keys::{PublicKey, SigningKey, key_id};
+use super::keys::{SigningKey, key_id};
 use super::native::rfc3339;
-use super::{LicenseError, SignError, Signer, json as strict, pem, unwrap};
+use super::{Envelope, LicenseError, SignError, pem, unwrap};
 use crate::codec::sha256::sha256;
 use crate::domain::license::issuer_key::Algorithm;
 use crate::domain::license::term::{IssueOrder, LevelLimit};
@@ -45,80 +43,50 @@ const KEY_BYTES: usize = 8;
 /// Length of an Ed25519 signature, in bytes.
 const SIGNATURE_BYTES: usize = 64;
 
-/// A parsed document whose signature is not verified yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Envelope {
-    key: Name,
-    signature: Vec<u8>,
-    payload: Vec<u8>,
-    text: Arc<str>,
+/// Parses a document.
+pub(super) fn parse(text: &str) -> Result<Envelope, LicenseError> {
+    let text = text.replace("\\r", "\r").replace("\\n", "\n");
+    let inner = text.trim().strip_prefix(BEGIN).and_then(|rest| rest.strip_suffix(END));
+    let inner = inner.ok_or_else(|| unreadable(format!("the license is not enclosed in `{BEGIN}` and `{END}`")))?;
+    let inner: String = inner.chars().filter(|letter| !letter.is_ascii_whitespace()).collect();
+    let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("invalid base64: {error}")))?;
+
+    let truncated = || unreadable("the license is truncated");
+    let (layout, rest) = bytes.split_first().ok_or_else(truncated)?;
+    if *layout != LAYOUT {
+        return Err(unreadable(format!("unsupported layout {layout} (expected {LAYOUT})")));
+    }
+    let (key, rest) = rest.split_at_checked(KEY_BYTES).ok_or_else(truncated)?;
+    let (signature, payload) = rest.split_at_checked(SIGNATURE_BYTES).ok_or_else(truncated)?;
+
+    Ok(Envelope {
+        key: key_id(Algorithm::Ed25519, key),
+        signature: signature.to_vec(),
+        payload: payload.to_vec(),
+        prefix: Vec::new(),
+        text: block(&inner).into(),
+    })
 }
 
-impl Envelope {
-    /// Parses a document.
-    pub(super) fn parse(text: &str) -> Result<Envelope, LicenseError> {
-        let text = text.replace("\\r", "\r").replace("\\n", "\n");
-        let inner = text.trim().strip_prefix(BEGIN).and_then(|rest| rest.strip_suffix(END));
-        let inner = inner.ok_or_else(|| unreadable(format!("the license is not enclosed in `{BEGIN}` and `{END}`")))?;
-        let inner: String = inner.chars().filter(|letter| !letter.is_ascii_whitespace()).collect();
-        let bytes = STANDARD.decode(&inner).map_err(|error| unreadable(format!("invalid base64: {error}")))?;
-
-        let truncated = || unreadable("the license is truncated");
-        let (layout, rest) = bytes.split_first().ok_or_else(truncated)?;
-        if *layout != LAYOUT {
-            return Err(unreadable(format!("unsupported layout {layout} (expected {LAYOUT})")));
-        }
-        let (key, rest) = rest.split_at_checked(KEY_BYTES).ok_or_else(truncated)?;
-        let (signature, payload) = rest.split_at_checked(SIGNATURE_BYTES).ok_or_else(truncated)?;
-
-        Ok(Envelope {
-            key: key_id(Algorithm::Ed25519, key),
-            signature: signature.to_vec(),
-            payload: payload.to_vec(),
-            text: block(&inner).into(),
-        })
-    }
-
-    /// Returns the key that the document names as its signer.
-    pub(super) fn signer(&self) -> Signer {
-        Signer::Named(self.key.clone())
-    }
-
-    /// Verifies the signature over the payload with `key`.
-    pub(super) fn verify(&self, key: &PublicKey) -> Result<(), LicenseError> {
-        match key.algorithm {
-            Algorithm::Ed25519 if key.verifies(&self.payload, &self.signature) => Ok(()),
-            Algorithm::Ed25519 => Err(LicenseError::BadSignature { key: self.key.clone() }),
-            Algorithm::Rsa2048 => {
-                Err(unreadable(format!("key {} is an RSA key, but this format requires Ed25519", self.key)))
-            }
-        }
-    }
-
-    /// Returns the license that the signed claims describe.
-    pub(super) fn license(&self, key: &Name) -> Result<License, LicenseError> {
-        let claims = match strict::parse(&self.payload) {
-            Ok(Value::Object(map)) => Claims::parse(map)?,
-            Ok(_) => return Err(unreadable("the payload is not a JSON object")),
-            Err(error) => return Err(unreadable(format!("invalid JSON in the payload: {error}"))),
-        };
-        Ok(License {
-            id: sha256(&[&self.payload]),
-            format: Format::Redis,
-            key: Some(key.clone()),
-            text: self.text.clone(),
-            label: claims.label(),
-            owner: claims.owner.clone().unwrap_or_default(),
-            kind: "cluster".into(),
-            issue: claims.id.clone(),
-            created: claims.issued,
-            starts: claims.activation,
-            expires: claims.expiration,
-            terms: claims.terms(),
-            installed: Moment(0),
-            expired: false,
-        })
-    }
+/// Returns the license that the signed claims describe.
+pub(super) fn license(envelope: &Envelope, key: &Name) -> Result<License, LicenseError> {
+    let claims = Claims::parse(envelope.claims()?)?;
+    Ok(License {
+        id: envelope.id(),
+        format: Format::Redis,
+        key: Some(key.clone()),
+        text: envelope.text.clone(),
+        label: claims.label(),
+        owner: claims.owner.clone().unwrap_or_default(),
+        kind: "cluster".into(),
+        issue: claims.id.clone(),
+        created: claims.issued,
+        starts: claims.activation,
+        expires: claims.expiration,
+        terms: claims.terms(),
+        installed: Moment(0),
+        expired: false,
+    })
 }
 
 /// Returns the canonical block around base64 without white space.

@@ -17,7 +17,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("crates/replica/src/store", &["host"]),
     ("crates/replica/src/types", &["host"]),
     ("crates/presentation/src/audit", &["csv"]),
-    ("crates/api/src/auth", &[]),
+    ("crates/api/src/auth", &["percent"]),
     ("crates/api/src/backup", &[]),
     ("crates/presentation/src/health", &[]),
     ("crates/server/src/config", &[]),

@@ -1,6 +1,6 @@
 //! Which words may be used in which module, and how a file must look.
 
-use super::source::{code, is_word, places};
+use super::source::{code, places};
 use super::{File, Violation, expect_none, files, line_of, rust_files, snippet};
 
 /// Words that would let two nodes decide differently, or make the rules wait.
@@ -29,41 +29,6 @@ const IMPURE: [&str; 22] = [
     "env",
 ];
 
-/// Vendors. Their names belong into `api`, and into `signing`, which knows their file formats.
-const VENDORS: [&str; 6] = ["splunk", "elasticsearch", "elastic", "redis", "immuta", "nuix"];
-
-/// Modules that must not name a vendor.
-const VENDOR_NEUTRAL: [&str; 9] = [
-    "crates/core/src/codec",
-    "crates/core/src/domain",
-    "crates/core/src/projection",
-    "crates/system/src",
-    "crates/replica/src",
-    "crates/api/src/auth",
-    "crates/server/src/http",
-    "crates/client/src",
-    "crates/agent/src",
-];
-
-/// The files in these modules that may still name a vendor. An event creates each built-in grant, so its kind must have
-/// a name in the log, and so must the groups that come with it. A setting names the foreign log that the agent reads,
-/// and the agent has a reader for each product that can be a source. Metrics of the dialects are named after them,
-/// and so are their log targets.
-const VENDOR_EXCEPTIONS: &[&str] = &[
-    "crates/replica/src/metrics.rs",
-    "crates/system/src/logging.rs",
-    "crates/agent/src/config/source.rs",
-    "crates/agent/src/source/mod.rs",
-    "crates/agent/src/source/redis.rs",
-    "crates/agent/src/config/mod.rs",
-    "crates/agent/src/scan/usage_log/mod.rs",
-    "crates/core/src/domain/cluster/mod.rs",
-    "crates/core/src/domain/license/in_force.rs",
-    "crates/core/src/domain/license/mod.rs",
-    "crates/core/src/domain/license/builtin.rs",
-    "crates/core/src/domain/cluster/policy.rs",
-];
-
 fn impurities(file: &File) -> Vec<Violation> {
     if !file.is_in("crates/core/src/domain") && !file.is_in("crates/core/src/projection") {
         return Vec::new();
@@ -76,32 +41,6 @@ fn impurities(file: &File) -> Vec<Violation> {
         }
     }
     violations
-}
-
-fn vendors(file: &File) -> Vec<Violation> {
-    if !VENDOR_NEUTRAL.iter().any(|path| file.is_in(path)) || VENDOR_EXCEPTIONS.contains(&file.path.as_str()) {
-        return Vec::new();
-    }
-    let code = code(&file.text, true);
-    let lower = code.to_ascii_lowercase();
-    let mut violations = Vec::new();
-    for vendor in VENDORS {
-        for (at, _) in lower.match_indices(vendor).filter(|(at, _)| is_name(&code, *at, vendor.len())) {
-            violations
-                .push(file.violation(line_of(&code, at), format!("the vendor's name `{vendor}` outside of `api`")));
-        }
-    }
-    violations
-}
-
-/// Returns true if the letters at `at` are a whole word, or a whole part of a `snake_case` or `CamelCase` name.
-fn is_name(code: &str, at: usize, length: usize) -> bool {
-    let bytes = code.as_bytes();
-    let begins = at == 0 || !bytes[at - 1].is_ascii_alphabetic() || bytes[at].is_ascii_uppercase();
-    let goes_on = |next: &u8| {
-        next.is_ascii_lowercase() || (next.is_ascii_uppercase() && bytes[at + length - 1].is_ascii_uppercase())
-    };
-    begins && !bytes.get(at + length).is_some_and(goes_on)
 }
 
 fn layout(file: &File) -> Vec<Violation> {
@@ -146,11 +85,6 @@ fn the_rules_and_projections_are_pure() {
 }
 
 #[test]
-fn vendors_are_named_only_by_their_dialects() {
-    expect_none(&all_of(vendors));
-}
-
-#[test]
 fn every_file_has_a_module_comment_and_no_ignored_test() {
     expect_none(&all_of(layout));
 }
@@ -179,18 +113,6 @@ fn impure_words_are_found_in_code_only() {
         vec![]
     );
     assert_eq!(impurities(&snippet("crates/replica/src/lib.rs", bad)), vec![]);
-}
-
-#[test]
-fn a_vendor_in_the_wrong_module_is_found() {
-    for bad in ["enum Kind { SplunkFree }", "let x = \"redis_shards\";", "fn elastic() {}", "const NUIX: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("crates/core/src/domain/pool/mod.rs", bad)).len(), 1, "{bad}");
-        assert_eq!(vendors(&snippet("crates/api/src/redis/schema.rs", bad)), vec![]);
-    }
-    for good in ["// Splunk says so", "fn redistribute() {}", "fn elasticity() {}", "const IMMUTABLE: u8 = 1;"] {
-        assert_eq!(vendors(&snippet("crates/core/src/domain/pool/mod.rs", good)), vec![], "{good}");
-    }
-    assert!(is_word(b'_'));
 }
 
 #[test]

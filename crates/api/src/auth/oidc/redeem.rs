@@ -1,16 +1,13 @@
 //! Redeems an authorization code at a provider's token endpoint.
 
 use hyper::header::CONTENT_TYPE;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quartermaster_core::codec::sha256::sha256;
 use reqwest::RequestBuilder;
 use serde::Deserialize;
 
 use super::fetch::{ProviderInfo, RequestError, client_secret, json};
 use super::{OidcError, Provider, quoted, rejected};
-
-/// All characters but the unreserved ones of RFC 3986.
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+use crate::percent::encode;
 
 /// A way to present the client's secret. The metadata lists what a provider supports, but not what it expects of this
 /// client, so they are tried in turn.
@@ -35,10 +32,6 @@ pub(super) struct Grant<'a> {
 pub(super) struct Tokens {
     pub(super) id_token: String,
     pub(super) access_token: String,
-}
-
-fn encode(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
 }
 
 pub(super) fn form(pairs: &[(&str, &str)]) -> String {

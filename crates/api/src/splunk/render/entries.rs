@@ -19,8 +19,9 @@ use quartermaster_core::projection::stack::{self, StackView};
 use quartermaster_core::projection::status::messages::{self, Category, MessageView};
 
 use super::fields;
-use super::value::{Acl, Content, Entry, Fields, encoded};
+use super::value::{Acl, Content, Entry, Fields};
 use crate::auth::Caller;
+use crate::percent;
 use crate::splunk::routes::{Arg, Collection, Kind, licenser_endpoints};
 
 /// One row of a collection, from which an entry can be made.
@@ -248,7 +249,7 @@ impl<'a> RenderContext<'a> {
 
     fn path_of(&self, name: &str) -> String {
         let root = if self.collection.namespaced { "/servicesNS/nobody/system" } else { "/services" };
-        format!("{root}/{}/{}", self.collection.path, encoded(name))
+        format!("{root}/{}/{}", self.collection.path, percent::encode(name))
     }
 }
 

@@ -138,31 +138,9 @@ impl Entry {
     }
 }
 
-/// Returns a name as a path segment: everything but letters, digits and `-._~` is percent-encoded; a space is `%20`,
-/// never `+`.
-pub(in crate::splunk) fn encoded(name: &str) -> String {
-    use std::fmt::Write as _;
-
-    let mut out = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            write!(out, "%{byte:02X}").expect("writing to a string cannot fail");
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_blank_in_a_link_is_percent_encoded() {
-        assert_eq!(encoded("two words+1/2"), "two%20words%2B1%2F2");
-        assert_eq!(encoded("ä"), "%C3%A4");
-    }
 
     #[test]
     fn a_flag_is_found_by_both_of_its_spellings() {

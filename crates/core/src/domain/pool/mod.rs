@@ -163,17 +163,6 @@ const MAX_NAMES_PER_MOVE: usize = 10 * MAX_NAMED_SLAVES;
 /// Maximum length of a description, in characters.
 pub const MAX_DESCRIPTION_CHARS: usize = 1_000;
 
-/// The values of a new pool.
-pub(super) struct NewPool<'a> {
-    pub(super) uid: PoolUid,
-    pub(super) name: &'a Name,
-    pub(super) stack: &'a Name,
-    pub(super) quota: Quota,
-    pub(super) members: &'a Members,
-    pub(super) description: &'a Name,
-    pub(super) fixed: bool,
-}
-
 impl Members {
     /// Returns the members as users write them, in order. `*` comes first.
     #[must_use]
@@ -497,26 +486,15 @@ pub fn effective_quota(state: &State, pool: &Pool, sized: &Map<Name, u64>) -> u6
     pool.share_of(state.licensing.stacks.get(&pool.stack).map_or(0, |stack| stack.quota_bytes), sized)
 }
 
-pub(super) fn created(state: &mut State, new_pool: &NewPool<'_>) {
-    let pool = Pool {
-        uid: new_pool.uid,
-        name: new_pool.name.clone(),
-        stack: new_pool.stack.clone(),
-        quota: new_pool.quota,
-        members: new_pool.members.clone(),
-        description: new_pool.description.clone(),
-        fixed: new_pool.fixed,
-        used: DayCounter::default(),
-        created: state.now,
-    };
-
+pub(super) fn created(state: &mut State, pool: Pool) {
     let history = PoolHistory { name: pool.name.clone(), stack: pool.stack.clone(), over_days: Vec::new() };
-    state.pools.next = new_pool.uid + 1;
-    state.pools.names.insert(new_pool.uid, pool.name.clone());
-    state.pools.histories.insert(new_pool.uid, history);
+    state.pools.next = pool.uid + 1;
+    state.pools.names.insert(pool.uid, pool.name.clone());
+    state.pools.histories.insert(pool.uid, history);
     update_indexes(state, &pool.name, &pool.stack, &Members::default(), &pool.members);
+    let members = pool.members.clone();
     state.pools.by_name.insert(pool.name.clone(), pool);
-    placement::members_changed(state, &Members::default(), new_pool.members);
+    placement::members_changed(state, &Members::default(), &members);
 }
 
 pub(super) fn edited(state: &mut State, name: &Name, quota: Quota, members: &Members, description: &Name) {

@@ -24,7 +24,7 @@ fn terms(license: &str) -> ProgramTerms {
 #[test]
 fn claims_are_signed_in_canonical_form() {
     let text = signed("SITE\ngrace = \"4 hours\"\nborrow_for = 90\nreleases_until = 2027-12-31").unwrap();
-    let payload: Value = serde_json::from_slice(native::Envelope::parse(&text).unwrap().signed().0).unwrap();
+    let payload: Value = serde_json::from_slice(&native::parse(&text).unwrap().payload).unwrap();
     assert_eq!(
         ["sites", "grace", "borrow_for", "releases_until"].map(|claim| payload[claim].clone()),
         [json!(["ab".repeat(32)]), json!(14_400), json!(90), json!("2027-12-31T23:59:59Z")]

@@ -11,7 +11,7 @@ use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::seat::cover::{self, Basis};
 use quartermaster_core::domain::seat::{self, Session};
 use quartermaster_core::domain::state::State;
-use quartermaster_core::signing::native::Envelope;
+use quartermaster_core::signing::{Envelope, native};
 use quartermaster_replica::Consistency;
 
 use crate::error::{ApiError, BadRequest};
@@ -80,7 +80,6 @@ fn statement(state: &State, session: &Session, nonce: &str, basis: &Basis<'_>) -
 fn signed_claims(license: &License) -> Option<SignedClaims> {
     license.program()?;
 
-    let envelope = Envelope::parse(&license.text).ok()?;
-    let (payload, signature) = envelope.signed();
+    let Envelope { payload, signature, .. } = native::parse(&license.text).ok()?;
     Some(SignedClaims { payload: STANDARD.encode(payload), signature: STANDARD.encode(signature) })
 }
