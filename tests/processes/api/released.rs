@@ -10,6 +10,8 @@ mod first;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
 #[path = "../../released/0.4/client.rs"]
 mod fourth;
+#[path = "../../released/0.9/client.rs"]
+mod ninth;
 #[path = "../../released/0.2/client.rs"]
 mod second;
 #[expect(clippy::field_reassign_with_default, reason = "outside this workspace, the types are non-exhaustive")]
@@ -42,10 +44,14 @@ fn the_programs_of_all_releases_run() {
     runtime.block_on(sixth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
     runtime.block_on(seventh::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
 
-    let shards = serde_json::json!({
+    let mut shards = serde_json::json!({
         "owner": "the tests", "ram_shards_limit": 24, "flash_shards_limit": 0,
         "activation_date": "2026-01-01T00:00:00Z", "expiration_date": "2099-01-01T00:00:00Z",
     });
     cluster.install(cluster.signed_as("redis", &shards).as_bytes());
     runtime.block_on(eighth::run(nodes(), ADMIN, PASSWORD)).expect("it works as it did");
+
+    shards["ram_shards_limit"] = 48.into();
+    let renewal = cluster.signed_as("redis", &shards);
+    runtime.block_on(ninth::run(nodes(), ADMIN, PASSWORD, renewal)).expect("it works as it did");
 }
