@@ -13,7 +13,8 @@ from typing import Any
 
 from testkit.checks import say
 from testkit.client import Client
-from testkit.node import is_first_release, version
+from testkit.node import is_first_release
+from testkit.process import run
 from testkit.web import Response, request
 
 from released import exits, history, questions, surface
@@ -24,7 +25,6 @@ RUN_DELAYS = (0, 45, 0)
 """For each run, the number of seconds after the fixture's clock at which it starts."""
 LOCAL_FIELDS = re.compile(r"disk_(free|total)_bytes|clocks?_ahead_ms|newest_rules")
 """The fields that depend on the machine or the build."""
-REVISION = re.compile(r"[0-9a-f]{40}")
 LIST_OF_CHOICES = re.compile(r", expected one of |this path (knows|supports)")
 """Matches the errors that list all valid choices, to which a later build may add."""
 
@@ -35,13 +35,13 @@ def parse_body(response: Response) -> Any:
     return response.text.splitlines() if value is None else value
 
 
-def mask_build_details(value: Any, release: str) -> Any:
-    """Replaces the values that depend on the build or the machine with `VARIES`. `release` is the build's version."""
+def mask_build_details(value: Any, build: set[str]) -> Any:
+    """Replaces the values that depend on the build or the machine with `VARIES`. `build` has its version and revision."""
     if isinstance(value, dict):
-        return {key: VARIES if LOCAL_FIELDS.fullmatch(key) else mask_build_details(item, release) for key, item in value.items()}
+        return {key: VARIES if LOCAL_FIELDS.fullmatch(key) else mask_build_details(item, build) for key, item in value.items()}
     if isinstance(value, list):
-        return [mask_build_details(item, release) for item in value]
-    if isinstance(value, str) and (value == release or REVISION.fullmatch(value) or LIST_OF_CHOICES.search(value)):
+        return [mask_build_details(item, build) for item in value]
+    if isinstance(value, str) and (value in build or LIST_OF_CHOICES.search(value)):
         return VARIES
     return value
 
@@ -104,7 +104,8 @@ def write_surface(fixture: RunningFixture, out: Path) -> None:
 
 
 def write_responses(binary: Path, out: Path, requests: list[questions.Question], runs: list[list[Response]]) -> None:
-    release = version(binary)
+    about = json.loads(run(binary, "version", "-o", "json").stdout)
+    build = {about["version"], about["revision"]} - {"unknown"}
     is_first = is_first_release(binary)
 
     entries = []
@@ -113,7 +114,7 @@ def write_responses(binary: Path, out: Path, requests: list[questions.Question],
         for repetition in repetitions:
             body = merged(body, parse_body(repetition))
 
-        body = mask_build_details(body, release)
+        body = mask_build_details(body, build)
         if is_first:
             mask_squashed_sources(question["path"], body)
         entries.append({**question, "status": response.status, "kind": response.content_type, "answer": body})
