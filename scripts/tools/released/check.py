@@ -104,7 +104,7 @@ def check(verdict: Verdict, binary: Path, directory: Path) -> None:
         if FLUSH_METRIC in promised["metrics"]:
             # An optimized build gets here before its first flush, which creates the metric.
             wait_until("the first flush of the journal", lambda: FLUSH_METRIC in scraped_metrics(fixture))
-        check_surface(verdict, promised, read_surface(fixture), release)
+        check_surface(verdict, promised, read_surface(fixture))
 
         check_writes(verdict, fixture)
         check_finalizing(verdict, fixture)
@@ -198,25 +198,17 @@ def response_differences(recorded: questions.Question, response: Response, relea
     yield from lost_lines(old, new) if is_text else differences(old, new)
 
 
-def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any], release: Version) -> None:
-    if release in exceptions.OWN_CLIENT_OPTIONS:
-        # Some commands listed a client option as their own. Every command still accepts those options.
-        common = new["commands"]["quartermaster"][surface.CLIENT]
-        for details in new["commands"].values():
-            details["Options"] = {**common, **details.get("Options", {})}
+def check_surface(verdict: Verdict, old: dict[str, Any], new: dict[str, Any]) -> None:
+    # Only the latest release keeps its commands, settings and OpenAPI document, which contain those of the earlier ones.
     for part in ("commands", "settings", "metrics"):
-        for name, details in old[part].items():
+        for name, details in old.get(part, {}).items():
             verdict.judge(f"{part}: {name}", surface.lost({name: details}, new[part]))
+    if "openapi" not in old:
+        return
 
     before, after = old["openapi"], new["openapi"]
-    if release in exceptions.ONE_OF:
-        before, after = surface.loosened(before), surface.loosened(after)
-    if release in exceptions.PARAMETER_TYPES:
-        surface.correct_parameter_types(before)
-    if release in exceptions.UNNAMED_VARIANTS:
-        after = surface.inlined(after, before)
     verdict.judge("openapi: requests need no more than before", surface.new_requirements(before, after))
-    verdict.judge("openapi: schemas", surface.lost_schemas(before, after, release))
+    verdict.judge("openapi: schemas", surface.lost_schemas(before, after))
     for path, methods in before["paths"].items():
         verdict.judge(f"openapi: {path}", surface.lost({path: methods}, after["paths"]))
 

@@ -58,9 +58,6 @@ UNTRUSTED_LICENSES = {
 
 MISSING_DATA = re.compile(r" ?Data of slaves? [^.]+ may be missing, because reports have stopped\.")
 
-PROSE_HEADINGS = ("Examples", "Claims of the native format, in TOML or JSON", "The file has the names and units of the flags")
-"""Parts of released help texts with lines that only look like flags."""
-
 REWORDED_ERRORS = {
     r"There is no stack (\w+): see": r"Stack \1 not found. Install a license for it first, or see",
     r"\(the right (\w+)\)": r"(requires the `\1` right)",
@@ -118,13 +115,8 @@ def corrected(recorded: Question, release: Version) -> Question:
 
 def correct_surface(promised: dict[str, Any], release: Version) -> None:
     """Removes what a release's recorded surface no longer promises."""
-    correct_defaults(promised["commands"], release)
     if release in exceptions.RENEWED_LICENSE_METRIC:
         correct_metrics(promised["metrics"])
-    if release in exceptions.PROSE_AS_FLAGS:
-        for details in promised["commands"].values():
-            for heading in PROSE_HEADINGS:
-                details.pop(heading, None)
 
 
 def mask_unknown_revision(recorded: Question) -> None:
@@ -207,20 +199,6 @@ def correct_metrics(metrics: dict[str, Any]) -> None:
     labels = metrics.get("quartermaster_source_license_expiry_timestamp_seconds", {}).get("labels", {})
     if "This year" in labels.get("label", []):
         labels["label"].remove("This year")
-
-
-def correct_defaults(commands: dict[str, Any], release: Version) -> None:
-    """Removes the defaults that are no longer one fixed value."""
-    # These billed old logs on the current day, and stopped jobs that the vendor's server still licensed.
-    if release in exceptions.EXISTING_DEFAULT:
-        commands.get("quartermaster agent", {}).get("Agent settings", {}).get("--existing", {}).pop("default", None)
-    if release in exceptions.ON_LOSS_DEFAULT:
-        commands.get("quartermaster seat run", {}).get("Options", {}).get("--on-loss", {}).pop("default", None)
-
-    # The connection limits now follow the limit on open files.
-    if release in exceptions.CONNECTION_DEFAULTS:
-        for flag in ("--connections", "--connections-per-address"):
-            commands["quartermaster serve"]["Node settings"][flag].pop("default", None)
 
 
 def correct_accounting(recorded: Question) -> None:

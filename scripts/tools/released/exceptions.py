@@ -44,16 +44,5 @@ MISSING_DATA = Releases((0, 4), (0, 6))
 ATTENTION_ORDER = Releases((0, 4), (0, 6))
 APPENDED_COLUMNS = Releases((0, 4), (0, 6))
 
-# Commands and metrics.
-EXISTING_DEFAULT = Releases((0, 2), (0, 5))
-ON_LOSS_DEFAULT = Releases((0, 3), (0, 5))
-CONNECTION_DEFAULTS = Releases((0, 1), (0, 4))
-OWN_CLIENT_OPTIONS = Releases((0, 1), (0, 1))
-PROSE_AS_FLAGS = Releases((0, 1), (0, 3))
+# Metrics.
 RENEWED_LICENSE_METRIC = Releases((0, 3), (0, 3))
-
-# The OpenAPI document.
-ONE_OF = Releases((0, 1), (0, 1))
-PARAMETER_TYPES = Releases((0, 1), (0, 4))
-UNNAMED_VARIANTS = Releases((0, 1), (0, 4))
-USAGE_REQUEST_SCHEMA = Releases((0, 1), (0, 1))

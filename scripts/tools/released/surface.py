@@ -1,6 +1,5 @@
 """Extracts and compares a build's *surface*: the commands, settings, metrics and OpenAPI document that programs use."""
 
-import json
 import re
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -10,9 +9,7 @@ from typing import Any
 from testkit.checks import Problem
 from testkit.process import run
 
-from released import exceptions
 from released.compare import ABSENT, Difference, is_same
-from released.versions import Version
 
 ENTRY = re.compile(r" {2,6}(-|<|\[)")
 CLIENT = "Client options"
@@ -127,41 +124,6 @@ def metrics(text: str) -> dict[str, Any]:
     return dict(sorted(found.items()))
 
 
-def loosened(document: dict[str, Any]) -> dict[str, Any]:
-    """Replaces `oneOf` with `anyOf`, because both tell a client that a value has one of several forms."""
-    return dict(json.loads(json.dumps(document).replace('"oneOf":', '"anyOf":')))
-
-
-def inlined(new: dict[str, Any], old: dict[str, Any]) -> dict[str, Any]:
-    """Returns `new` with the definitions of the variants in place of their names, if `old` does not have these names."""
-    schemas = new["components"]["schemas"]
-
-    def resolve(variant: dict[str, Any]) -> Any:
-        name = variant.get("$ref", "").rpartition("/")[2]
-        return schemas[name] if name and name not in old["components"]["schemas"] else variant
-
-    enums = {
-        name: {**schema, "anyOf": list(map(resolve, schema["anyOf"]))} for name, schema in schemas.items() if "anyOf" in schema
-    }
-    return {**new, "components": {**new["components"], "schemas": schemas | enums}}
-
-
-MISTYPED = {
-    r"/(tokens|sessions|cluster/members)/\S+ id|/cluster/tickets/\S+ node|/journal/{seq} seq": "integer",
-    r"/journal(/checksums)? after": "integer",
-    r"/slaves name|/reports/true-up person": "array",
-}
-"""The real types of the parameters that releases up to 0.4 described as strings. The requests are the same."""
-
-
-def correct_parameter_types(document: dict[str, Any]) -> None:
-    for path, methods in document["paths"].items():
-        for parameter in (item for route in methods.values() for item in route.get("parameters", [])):
-            for pattern, kind in MISTYPED.items():
-                if re.fullmatch(pattern, f"{path.removeprefix('/api/v1')} {parameter['name']}"):
-                    parameter["schema"]["type"] = kind
-
-
 def lost(old: Any, new: Any, path: str = "") -> Iterator[Difference]:
     """Yields everything that the old surface has and the new one lacks. The order of lists is ignored."""
     if isinstance(old, dict) and isinstance(new, dict):
@@ -213,12 +175,9 @@ def request_schemas(document: dict[str, Any]) -> set[str]:
     return found
 
 
-def lost_schemas(old: dict[str, Any], new: dict[str, Any], release: Version) -> Iterator[Difference]:
+def lost_schemas(old: dict[str, Any], new: dict[str, Any]) -> Iterator[Difference]:
     """Yields what the schemas have lost. A required field may become optional in a request, but not in a response."""
     requests = request_schemas(old)
     for name, schema in old["components"]["schemas"].items():
-        if name == "UsageRequest" and release in exceptions.USAGE_REQUEST_SCHEMA:
-            # The release itself rejected the requests that followed this schema.
-            continue
         kept = {key: value for key, value in schema.items() if key != "required" or name not in requests}
         yield from lost({name: kept}, new["components"]["schemas"])
