@@ -13,8 +13,13 @@ const UNKNOWN: &str = "not a license file of Splunk or Elasticsearch, or a respo
 const ERROR_RESPONSE: &str = "this is an error response; check the URL and the credentials of the request";
 const OPAQUE_REDIS: &str = "only Redis Enterprise can read this key; pass its response to GET /v1/license instead";
 
-/// Returns the licenses in a document, which may be an empty list.
-pub(super) fn licenses(text: &str) -> Result<Vec<VendorLicense>, String> {
+pub(super) struct Document {
+    pub(super) licenses: Vec<VendorLicense>,
+    /// The server's format, if these are all of its licenses. A license file says nothing about other licenses.
+    pub(super) lists_all: Option<Format>,
+}
+
+pub(super) fn parse(text: &str) -> Result<Document, String> {
     let text = text.trim_end_matches(|letter: char| letter == '\0' || letter.is_whitespace()).trim_start();
     match text.chars().next() {
         None => Err("the input is empty; if it comes from a request, that request has failed".to_owned()),
@@ -30,7 +35,7 @@ pub(super) fn licenses(text: &str) -> Result<Vec<VendorLicense>, String> {
     }
 }
 
-fn from_xml(text: &str) -> Result<Vec<VendorLicense>, String> {
+fn from_xml(text: &str) -> Result<Document, String> {
     let lowercase = text.to_ascii_lowercase();
     if ["<html", "<!doctype html"].iter().any(|tag| lowercase.contains(tag)) {
         return Err("this is a web page, such as an error or login page; check the URL and the credentials".to_owned());
@@ -40,19 +45,32 @@ fn from_xml(text: &str) -> Result<Vec<VendorLicense>, String> {
     match document.root_element().tag_name().name() {
         "feed" => from_splunk_list(&atom::to_json(document.root_element())),
         "response" => Err(ERROR_RESPONSE.to_owned()),
-        _ => Ok(vec![VendorLicense::from_splunk_file(&document).ok_or(UNKNOWN)?]),
+        _ => {
+            let license = VendorLicense::from_splunk_file(&document).ok_or(UNKNOWN)?;
+            Ok(Document { licenses: vec![license], lists_all: None })
+        }
     }
 }
 
-fn from_json(value: &Value) -> Result<Vec<VendorLicense>, String> {
+fn from_json(value: &Value) -> Result<Document, String> {
     if value["entry"].is_array() {
         return from_splunk_list(value);
     }
 
-    if let Some(items) = value.as_array().or_else(|| value["licenses"].as_array()) {
-        return items.iter().map(from_object).collect();
-    }
-    Ok(vec![from_object(if value["license"].is_object() { &value["license"] } else { value })?])
+    let list = value.as_array().or_else(|| value["licenses"].as_array());
+    let licenses = match list {
+        Some(items) => items.iter().map(from_object).collect::<Result<_, _>>()?,
+        None => vec![from_object(if value["license"].is_object() { &value["license"] } else { value })?],
+    };
+
+    // Redis Enterprise and Elasticsearch have one license, so their response is complete without being a list.
+    let is_complete = |license: &&VendorLicense| match license.format {
+        Format::Redis => true,
+        Format::Elastic => license.fields.contains_key("status"),
+        _ => list.is_some(),
+    };
+    let lists_all = licenses.first().filter(is_complete).map(|license| license.format);
+    Ok(Document { licenses, lists_all })
 }
 
 /// Recognizes the vendor by a field that the others do not have.
@@ -80,7 +98,7 @@ fn from_object(value: &Value) -> Result<VendorLicense, String> {
     Ok(VendorLicense { format, fields: fields.clone() })
 }
 
-fn from_splunk_list(list: &Value) -> Result<Vec<VendorLicense>, String> {
+fn from_splunk_list(list: &Value) -> Result<Document, String> {
     let entries = list["entry"].as_array().map_or(&[][..], Vec::as_slice);
     if list["messages"].as_array().into_iter().flatten().any(|message| message["type"] == "ERROR") {
         return Err(ERROR_RESPONSE.to_owned());
@@ -103,5 +121,5 @@ fn from_splunk_list(list: &Value) -> Result<Vec<VendorLicense>, String> {
     {
         return Err(format!("this page has only {} of {total} licenses; request all with count=0", entries.len()));
     }
-    Ok(licenses)
+    Ok(Document { licenses, lists_all: Some(Format::Splunk) })
 }

@@ -14,14 +14,14 @@ mod terms;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use document::Document;
 use original::Original;
-use plan::{Plan, Step, name_and_id};
+use plan::{Plan, Step, name_and_id, short_id};
 use quartermaster_client::types::{License, LicenseState, PlannedLicense};
 use quartermaster_client::{Client, ClientError, Request};
 use quartermaster_core::domain::license::{Format, MAX_LICENSES};
 use quartermaster_core::domain::time::Moment;
 use quartermaster_core::signing::format_name;
-use quartermaster_core::signing::vendor::VendorLicense;
 use serde_json::{Value, json};
 use terms::Terms;
 
@@ -54,7 +54,7 @@ pub(super) struct Import {
 
 impl Import {
     pub(super) async fn run(self, context: &Context, keys: Vec<PathBuf>) -> Result<(), Failure> {
-        let inputs = self.from.iter().map(|path| read(path)).collect::<Result<Vec<_>, Failure>>()?;
+        let mut inputs = self.from.iter().map(|path| read(path)).collect::<Result<Vec<_>, Failure>>()?;
         let client = context.client.connect()?;
         let _lock = if keys.is_empty() && !context.client.is_dry_run() { Some(lock_config_dir().await?) } else { None };
         let cluster = client.cluster().await?;
@@ -62,7 +62,7 @@ impl Import {
 
         let mut items = Vec::new();
         let now = Moment(cluster.time.millis());
-        let files = inputs.iter().map(|(file, licenses)| originals(file, licenses, now, &mut items));
+        let files = inputs.iter_mut().map(|(file, document)| originals(file, document, now, &mut items));
         let mut plan = Plan::new(files.collect::<Result<_, Failure>>()?, &installed)?;
         let named = self.replace_named(&mut plan, &installed)?;
         fail_with(plan.check(&self, &named, &installed, cluster.rules))?;
@@ -77,6 +77,7 @@ impl Import {
             items.push(carry_out(context, &mut batch, step, &issuers).await?);
         }
         drop(batch);
+        warn_of_leftovers(&plan, &inputs);
         if plan.changes().next().is_some() {
             say("note: the vendors' signatures are not checked, and a copy licenses none of the vendors' products");
         }
@@ -102,31 +103,31 @@ impl Import {
 }
 
 /// Returns the name of an input, and its licenses.
-fn read(path: &Path) -> Result<(String, Vec<VendorLicense>), Failure> {
+fn read(path: &Path) -> Result<(String, Document), Failure> {
     let file = if path == Path::new("-") { "standard input".to_owned() } else { path.display().to_string() };
-    let licenses = document::licenses(&files::read_text(path, MAX_INPUT_BYTES)?).map_err(|cause| {
+    let document = document::parse(&files::read_text(path, MAX_INPUT_BYTES)?).map_err(|cause| {
         Failure::usage(format!("{file}: {cause}"))
             .hint("quartermaster license issue --help lists each vendor's request")
     })?;
 
-    if licenses.len() > MAX_LICENSES {
+    if document.licenses.len() > MAX_LICENSES {
         return Err(Failure::usage(format!("{file}: more than {MAX_LICENSES} licenses")));
     }
-    if licenses.is_empty() {
+    if document.licenses.is_empty() {
         warnings::warn(&format!("{file} lists no licenses"));
     }
-    Ok((file, licenses))
+    Ok((file, document))
 }
 
 /// Returns the licenses of an input that can be copied, and adds an item to `skipped` for each of the others.
 fn originals(
     file: &str,
-    licenses: &[VendorLicense],
+    document: &mut Document,
     now: Moment,
     skipped: &mut Vec<Value>,
 ) -> Result<Vec<Original>, Failure> {
     let mut originals = Vec::new();
-    for license in licenses {
+    for license in &document.licenses {
         let terms = Terms::read(license, now)
             .map_err(|error| Failure::usage(format!("{} in {file}: {error}", terms::name(license))))?;
         if let Some(reason) = terms.skip {
@@ -138,6 +139,8 @@ fn originals(
         if original.is_exclusive() && original.license.state == LicenseState::NotYetValid {
             let reason = format!("it has not begun; run this again from {}", times::minutes(original.license.starts));
             skipped.push(skip(file, &original.terms, &reason));
+            // The installed copy is still needed until this license replaces it.
+            document.lists_all = None;
         } else {
             originals.push(original);
         }
@@ -245,6 +248,20 @@ fn report(step: &Step<'_>, is_dry_run: bool) {
     }
     for note in &terms.notes {
         say(&plain(&format!("note: {}: {note}", terms.name)));
+    }
+}
+
+/// Warns of the licenses that a server's list lacks. They are not removed, because they may belong to another server.
+fn warn_of_leftovers(plan: &Plan<'_>, inputs: &[(String, Document)]) {
+    let formats: Vec<&str> = inputs.iter().filter_map(|(_, document)| document.lists_all).map(format_name).collect();
+    for license in plan.leftovers().filter(|license| formats.contains(&license.format.as_str())) {
+        warnings::warn(&format!(
+            "{} is not among the server's current licenses, but still adds {}; run `quartermaster license remove {}`, \
+             or add its file to this command",
+            name_and_id(license),
+            summary(license),
+            short_id(license)
+        ));
     }
 }
 

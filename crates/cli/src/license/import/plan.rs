@@ -69,6 +69,14 @@ impl<'a> Plan<'a> {
         self.steps.iter().filter(|step| step.new.is_some())
     }
 
+    /// Returns the valid licenses that no input has or replaces.
+    pub(super) fn leftovers(&self) -> impl Iterator<Item = &License> {
+        let replaced: BTreeSet<&String> =
+            self.steps.iter().flat_map(|step| &step.replaced).map(|old| &old.id).collect();
+        let valid = self.unmatched.iter().copied().filter(|license| license.state == LicenseState::Valid);
+        valid.filter(move |license| !replaced.contains(&license.id))
+    }
+
     /// Lets the most similar new copy replace a license that `--instead-of` names.
     pub(super) fn replace(&mut self, id: &str) -> Result<(), Failure> {
         let Some(index) = self.unmatched.iter().position(|license| license.id == id) else { return Ok(()) };
@@ -255,7 +263,7 @@ fn leaves_gap(new: &License, old: &License) -> bool {
     new.state == LicenseState::NotYetValid && old.state == LicenseState::Valid
 }
 
-fn short_id(license: &License) -> String {
+pub(super) fn short_id(license: &License) -> String {
     format_cell(&license.id, Kind::Short)
 }
 
