@@ -3,6 +3,7 @@
 
 mod adjustments;
 mod attention;
+mod attention_levels;
 mod changes;
 mod conditions;
 mod console;

@@ -21,7 +21,7 @@ fn refusal(status: u16) -> Reaction {
 }
 
 /// Runs the check against a mock, because a real node also warns about the disk of the machine that runs the test.
-fn check_mock(attention: Reaction) -> Output {
+fn check_mock(attention: Reaction, options: &str) -> Output {
     let ok = |body: Value| Reaction::respond(200, body.to_string());
     let node = MockServer::scripted([
         ok(json!(types::Cluster { leader: Some(1), ..types::Cluster::default() })),
@@ -32,7 +32,7 @@ fn check_mock(attention: Reaction) -> Output {
     ]);
     let folder = Cluster::empty();
     std::fs::write(folder.path("token"), "qm_test").expect("a writable folder");
-    folder.anonymous(&format!("status --check --token-file token --addr {}", node.url)).run()
+    folder.anonymous(&format!("status --check --token-file token --addr {} {options}", node.url)).run()
 }
 
 #[test]
@@ -44,10 +44,38 @@ fn the_worst_item_decides_and_its_text_stays_on_the_summary_line() {
     ] {
         let item = json!({"severity": severity, "kind": "new", "topic": "pool", "text": "a|b=1\nc", "next_step": "|"});
         let attention = Reaction::respond(200, json!({"items": [item]}).to_string());
-        assert_eq!(summary(&check_mock(attention), code), expected);
+        assert_eq!(summary(&check_mock(attention, ""), code), expected);
     }
-    summary(&check_mock(refusal(404)), 3);
-    summary(&check_mock(Reaction::respond(200, "<html>")), 3);
+    summary(&check_mock(refusal(404), ""), 3);
+    summary(&check_mock(Reaction::respond(200, "<html>"), ""), 3);
+}
+
+#[test]
+fn ignored_items_are_counted_and_hide_no_others() {
+    let item = |severity, topic, kind, name| json!({"severity": severity, "topic": topic, "kind": kind, "name": name, "text": name, "next_step": ""});
+    let items = json!({"items": [
+        item("ERROR", "license", "license_expired", "0123456789abcdef"),
+        item("ERROR", "license", "license_expired", "0fedcba987654321"),
+        item("WARN", "pool", "pool_runs_out", "team:web-2"),
+    ]});
+    let check = |options: &str| check_mock(Reaction::respond(200, items.to_string()), options);
+
+    for (selectors, code, expected) in [
+        ("license_expired:0123456789abcdef", 2, "1 problem, 1 warning, 1 ignored item, 30 silent slaves - 0fed"),
+        ("license_expired:0fedcba98765", 2, "1 problem, 1 warning, 1 ignored item, 30 silent slaves - 0123"),
+        ("license_expired:0 license_expiring pool_runs_out:team:web", 2, "2 problems, 1 warning, 30 silent"),
+        ("license_expired", 1, "1 warning, 2 ignored items"),
+        ("license_expired pool_runs_out:team:web-2", 0, "no problems or warnings, 3 ignored items"),
+        ("license_expired:", 3, "invalid value"),
+        (":web", 3, "invalid value"),
+    ] {
+        let line = summary(&check(&format!("--ignore {}", selectors.replace(' ', " --ignore "))), code);
+        assert!(line.starts_with(expected), "{selectors}: {line}");
+    }
+
+    let result = check("--ignore license_expired -o json").exits(1).json();
+    assert_eq!(result["counts"]["ignored"], 2);
+    assert_eq!(result["attention"].as_array().unwrap().len(), 1);
 }
 
 #[test]

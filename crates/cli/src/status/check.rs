@@ -8,7 +8,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use quartermaster_client::Request;
-use quartermaster_client::types::{Attention, AttentionItem, Page, Settings, Severity, Slave, Timestamp};
+use quartermaster_client::types::{Attention, AttentionItem, Page, Settings, Severity, Slave, Timestamp, Topic};
 use quartermaster_presentation::health::{self, has_leader};
 use quartermaster_types::quantity::counted;
 use serde::Serialize;
@@ -24,7 +24,34 @@ const GRACE: Duration = Duration::from_secs(3);
 /// Maximum number of items below the summary, unless `--all` is given. Monitoring systems truncate long output.
 const MAX_LISTED: usize = 20;
 /// The kinds that have both warnings and notes.
-const MIXED_KINDS: [&str; 2] = ["missing_data", "no_seat_free"];
+const MIXED_KINDS: [&str; 4] = ["missing_data", "no_seat_free", "pool_warning_count", "violation_ahead"];
+/// Minimum length of an abbreviated license id, so that it selects no other license by accident.
+const MIN_ID_CHARS: usize = 8;
+
+/// A value of `--ignore`: all items of a kind, or only those about one object.
+#[derive(Debug, Clone)]
+pub(crate) struct Selector {
+    kind: String,
+    name: Option<String>,
+}
+
+impl Selector {
+    /// Accepts unknown kinds, because the node may be newer than this client.
+    pub(super) fn parse(text: &str) -> Result<Selector, &'static str> {
+        let (kind, name) = text.split_once(':').map_or((text, None), |(kind, name)| (kind, Some(name)));
+        if kind.is_empty() || name == Some("") {
+            return Err("expected KIND or KIND:NAME, such as pool_runs_out:web");
+        }
+        Ok(Selector { kind: kind.to_owned(), name: name.map(str::to_owned) })
+    }
+
+    fn matches(&self, item: &AttentionItem) -> bool {
+        let found = item.name.as_deref().unwrap_or_default();
+        let is_short_id =
+            |name: &str| item.topic == Topic::License && name.len() >= MIN_ID_CHARS && found.starts_with(name);
+        self.kind == item.kind && self.name.as_deref().is_none_or(|name| name == found || is_short_id(name))
+    }
+}
 
 /// The result of a check, with its exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +87,7 @@ struct Counts {
     warnings: u64,
     /// Summarized items whose level is unknown. None of them is worse than those that are counted above.
     others: u64,
+    ignored: u64,
     silent_slaves: Option<u64>,
 }
 
@@ -77,14 +105,17 @@ pub(crate) fn reject(error: &clap::Error) -> ExitCode {
     report_failure(Output::new(Format::Table), &Failure::usage(message).hint("see quartermaster status --help"))
 }
 
-pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool) -> ExitCode {
-    let answer = match ask_with_deadline(options) {
+pub(crate) fn run(options: ClientOptions, out: Output, lists_all: bool, ignore: &[Selector]) -> ExitCode {
+    let mut answer = match ask_with_deadline(options) {
         Ok(answer) => answer,
         Err(failure) => return report_failure(out, &failure),
     };
 
-    let counts = Counts::of(&answer);
     let is_note = |item: &AttentionItem| !matches!(item.severity, Severity::Error | Severity::Warn);
+    let is_ignored = |item: &mut AttentionItem| !is_note(item) && ignore.iter().any(|selector| selector.matches(item));
+    let ignored = answer.items.extract_if(.., is_ignored).map(|item| item.summarizes.unwrap_or(1)).sum();
+
+    let counts = Counts { ignored, ..Counts::of(&answer) };
     let mut summary = counts.text();
     if let Some(worst) = answer.items.iter().find(|item| !is_note(item)) {
         summary += &format!(" - {}", times::in_text(&worst.text));
@@ -217,6 +248,7 @@ impl Counts {
             (self.urgent, "urgent warning"),
             (self.warnings, "warning"),
             (self.others, "other item"),
+            (self.ignored, "ignored item"),
             (self.silent_slaves.unwrap_or(0), "silent slave"),
         ];
         let parts = counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(count, noun));
@@ -227,7 +259,6 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
-    use quartermaster_client::types::Topic;
     use quartermaster_presentation::health::Advice as _;
 
     use super::*;

@@ -29,6 +29,7 @@ Examples:
   quartermaster status
   quartermaster status --all
   quartermaster status --check
+  quartermaster status --check --ignore pool_runs_out:web
   quartermaster status -o json
 
 Exits with 0 if the cluster is healthy, and with 5 otherwise.
@@ -45,6 +46,9 @@ pub(super) struct Status {
     /// Print a summary line and what needs attention, with the exit codes of a Nagios or Icinga plugin
     #[arg(long)]
     pub(super) check: bool,
+    /// Leave items out of the check, by the kind and name that -o json prints. Can be repeated
+    #[arg(long, value_name = "KIND[:NAME]", requires = "check", value_parser = check::Selector::parse)]
+    pub(super) ignore: Vec<check::Selector>,
 }
 
 /// Maximum number of messages to request, most severe first.

@@ -15,7 +15,7 @@ use super::{
 /// always in flight.
 const MAX_LAG: u64 = 10_000;
 
-/// The last verified backup is too old after this many days.
+/// Without a schedule, the last verified backup is too old after this many days.
 const MAX_BACKUP_AGE_DAYS: u64 = 7;
 
 const WAIT_FOR_TRANSFER: &str = "wait for the transfer to finish; a restart of the node or the leader starts it again";

@@ -90,6 +90,27 @@ pub fn is_violation(stack: &Stack, warnings: usize) -> bool {
     stack.max_violations > 0 && warnings as u64 >= u64::from(stack.max_violations)
 }
 
+/// Returns true if one more warning would be a violation in this stack.
+pub fn is_near_violation(stack: &Stack, warnings: usize) -> bool {
+    is_violation(stack, warnings + 1)
+}
+
+/// Returns the first day on which too few of these warnings count for a violation, or `None` if they are too few now.
+fn violation_end(state: &State, stack: &Stack, warnings: &[(Day, PoolUid)]) -> Option<Day> {
+    if !is_violation(stack, warnings.len()) {
+        return None;
+    }
+
+    // A slave that has moved can have warnings from stacks with different windows.
+    let window = |pool| Some(state.licensing.stacks.get(&state.pools.histories.get(pool)?.stack)?.window_days);
+    let mut expiries = Vec::new();
+    for (day, pool) in warnings {
+        expiries.push(Day((day.0 + 1).saturating_add(window(pool).unwrap_or(WINDOW_WITHOUT_STACK))));
+    }
+    expiries.sort_unstable();
+    Some(expiries[warnings.len() - stack.max_violations as usize])
+}
+
 /// Returns true if a violation affects all slaves of a stack: one of its pools is in violation, and the whole stack
 /// exceeds its quota today. While the stack is within its quota, only the pools in violation are affected.
 #[must_use]
@@ -253,15 +274,18 @@ pub struct PoolWarnings {
     pub most: usize,
     /// Number of those slaves that are in violation.
     pub violating: u64,
+    /// The first day on which none of those slaves has too many warnings, unless more are added. `None` if none has now.
+    pub violation_end: Option<Day>,
 }
 
 impl PoolWarnings {
     /// Adds the slaves with this history. `is_stack_affected` is the result of [`affects_all`].
     fn add(&mut self, state: &State, history: &Placement, stack: &Stack, is_stack_affected: bool) {
-        let warnings = if state.pools.has_warnings { of_placement(state, history).len() } else { 0 };
+        let warnings = if state.pools.has_warnings { of_placement(state, history) } else { Vec::new() };
         self.slaves += history.slaves;
-        self.most = self.most.max(warnings);
-        if is_stack_affected || is_violation(stack, warnings) {
+        self.most = self.most.max(warnings.len());
+        self.violation_end = self.violation_end.max(violation_end(state, stack, &warnings));
+        if is_stack_affected || is_violation(stack, warnings.len()) {
             self.violating += history.slaves;
         }
     }

@@ -13,6 +13,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quartermaster_types::api::MissingReason;
+use quartermaster_types::duration::DAY_MS;
 
 use super::statement::Period;
 use crate::domain::accounting::notice::{self, Notice, NoticeKind, StoredNotice};
@@ -109,6 +110,22 @@ pub fn silent_slaves(state: &State) -> Vec<&Slave> {
         state.slaves.values().map(AsRef::as_ref).filter(|slave| is_silent(state, slave)).collect();
     silent.sort_by_cached_key(|slave| Reverse(slave.last_report));
     silent
+}
+
+/// Returns the time of the newest report if all slaves that send volume, transient or not, have long stopped reporting.
+pub fn all_silent_since(state: &State) -> Option<Moment> {
+    // A report that appears to be in the future was received before cluster time was corrected.
+    let slaves =
+        || state.slaves.values().filter(|slave| slave.last_report <= state.now && !sends_only_levels(state, slave));
+    let allowed_ms = MIN_SILENCE_MS.max(state.settings.silent_after_ms);
+    if slaves().any(|slave| slave.last_report.plus_ms(allowed_ms) >= state.now) {
+        return None;
+    }
+
+    // A site whose reports all came within one day has only tried out metering.
+    let first = slaves().map(|slave| slave.first_report).min()?;
+    let newest = slaves().map(|slave| slave.last_report).max()?;
+    (newest.0.abs_diff(first.0) > DAY_MS).then_some(newest)
 }
 
 /// Returns the agents that have problems: first the failing ones, and then the newest silence.

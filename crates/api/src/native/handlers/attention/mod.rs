@@ -3,6 +3,7 @@
 //! `status` and the console show this list. In the builder of an item, `next` sets the advice and the suggested
 //! command, `about` names the affected object, and `offer` sets the remedy.
 
+mod backups;
 mod messages;
 mod outlook;
 mod scope;
@@ -14,11 +15,13 @@ use quartermaster_core::domain::fair_use;
 use quartermaster_core::domain::license::{Format, LicenseStatus};
 use quartermaster_core::domain::name::hex;
 use quartermaster_core::domain::state::State;
+use quartermaster_core::domain::time::Moment;
 use quartermaster_core::projection;
 use quartermaster_core::projection::license::name::name_and_id;
 use quartermaster_presentation::health;
 use quartermaster_presentation::health::{Advice as _, item, option};
 use quartermaster_system::zone::Zone;
+use quartermaster_types::duration;
 use quartermaster_types::quantity::counted;
 
 pub(in crate::native) use self::scope::Scope;
@@ -51,11 +54,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
         items = health::attention(&cluster, |time| zone.format(time, "%F %R"));
         items.extend(shortlist::of_each_kind(super::account::oidc::attention(call).collect(), scope));
         items.extend(shortlist::of_each_kind(super::account::oidc::broad_rule_attention(call).collect(), scope));
-        if let Some(item) = no_backup_folder(call, state) {
-            // Drop the items that advise scheduling backups, because there already is a schedule.
-            items.retain(|item| !matches!(&*item.kind, "no_backup" | "backup_old"));
-            items.push(item);
-        }
+        backups::apply_schedule(&mut items, call, Moment(cluster.time.millis()));
     }
 
     items.extend(no_license(state));
@@ -70,6 +69,7 @@ pub(in crate::native) fn get(call: &Call) -> Result {
     // Without a leader no reports arrive, so forecasts and silent slaves would be misleading.
     if has_leader {
         outlook::add(&mut items, state, usage, scope);
+        items.extend(all_slaves_silent(state));
         items.extend(silent_slaves(state, scope));
         items.extend(missing_data::attention(state, scope));
         items.extend(agent::attention(state, scope));
@@ -99,22 +99,6 @@ fn replace_impossible_remedies(items: &mut [AttentionItem], state: &State) {
             item.target = None;
         }
     }
-}
-
-/// Returns a warning if backups are scheduled but no node can make them. A node that is down or runs an older release
-/// is assumed to have a folder.
-fn no_backup_folder(call: &Call, state: &State) -> Option<AttentionItem> {
-    if state.backups.every_ms == 0 {
-        return None;
-    }
-    let members = call.cx.replica.status().members;
-    if members.is_empty() || members.iter().any(|member| !member.report.lacks_backup_folder) {
-        return None;
-    }
-
-    let text = "backups are scheduled, but no node has a backup_folder";
-    let step = "set backup_folder in the configuration of at least one node, and restart that node";
-    Some(item(Severity::Warn, Topic::Cluster, "no_backup_folder", text).next(step, ""))
 }
 
 /// Returns a warning if the only valid licenses are built-in ones, and none of them belongs to the active license
@@ -179,6 +163,14 @@ fn limited_accounts(state: &State, scope: &Scope<'_>) -> Vec<AttentionItem> {
         );
     }
     items
+}
+
+/// Returns a warning if metering has stopped altogether, which also prevents all warnings about quotas.
+fn all_slaves_silent(state: &State) -> Option<AttentionItem> {
+    let since = projection::accounting::missing_data::all_silent_since(state)?;
+    let text = format!("no slave has reported usage for {}", duration::rough(state.now.seconds() - since.seconds()));
+    let step = "check the slaves' network and credentials; if all of them are retired, remove them with `slave forget`";
+    Some(item(Severity::Warn, Topic::Slave, "all_slaves_silent", text).next(step, "slave list"))
 }
 
 fn silent_slaves(state: &State, scope: &Scope<'_>) -> Option<AttentionItem> {

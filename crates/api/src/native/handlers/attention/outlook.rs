@@ -1,13 +1,14 @@
 //! Attention items for the quotas and seats that have run out, or are forecast to.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use quartermaster_core::domain::state::State;
 use quartermaster_core::projection::status::forecast::{Basis, Item, by_kind};
-use quartermaster_core::projection::status::messages::Category;
+use quartermaster_core::projection::status::messages::{Category, URGENT_DAYS};
 use quartermaster_core::projection::usage::UsageHistory;
 use quartermaster_presentation::health::{Advice as _, item, option};
+use quartermaster_types::duration::DAY_MS;
 
 use super::{Scope, shortlist};
 use crate::native::handlers::seat::{binding, idle, sharing};
@@ -16,18 +17,23 @@ use crate::native::schema::{AttentionItem, Remedy, Severity, Topic};
 
 /// Adds the items of the forecast and of bound seat types. Expiring licenses already have messages.
 pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHistory, scope: &Scope<'_>) {
-    let [stacks, pools, violations, seats, _licenses] = by_kind(state, usage).map(|mut predictions| {
+    let [stacks, pools, mut violations, seats, _licenses] = by_kind(state, usage).map(|mut predictions| {
         predictions.retain(|prediction| scope.includes(prediction.name));
         predictions
     });
     let to_item = |prediction: &Item<'_>| of_forecast(state, prediction);
 
-    // The item about a pool's coming violation includes its warning count, so the separate item with that count is
-    // removed.
+    violations.sort_by_key(|violation| !is_near(state, violation));
     let violations = shortlist::of_one_kind(&violations, scope, to_item);
-    let named: BTreeSet<&str> = violations.iter().filter_map(|violation| violation.name.as_deref()).collect();
+
+    // The item about a pool's coming violation includes its warning count, so the separate item with that count is
+    // removed. It stays if it is more severe, because slaves have brought warnings from another pool.
+    let named: BTreeMap<&str, Severity> =
+        violations.iter().filter_map(|violation| Some((violation.name.as_deref()?, violation.severity))).collect();
     let is_superseded = |item: &AttentionItem| {
-        item.kind == Category::PoolWarningCount.name() && item.name.as_deref().is_some_and(|name| named.contains(name))
+        let Some(severity) = item.name.as_deref().and_then(|name| named.get(name)) else { return false };
+        item.kind == Category::PoolWarningCount.name()
+            && (*severity == Severity::Warn || item.severity == Severity::Info)
     };
     items.retain(|item| !is_superseded(item));
 
@@ -41,6 +47,12 @@ pub(super) fn add(items: &mut Vec<AttentionItem>, state: &State, usage: &UsageHi
         sharing::attention(state).chain(seats.iter().map(to_item)).chain(binding::attention(state)).collect();
     seats.sort_by_cached_key(|item| (item.due_at.map(|at| at.millis()), Reverse(waiting_jobs(state, item))));
     items.extend(shortlist::of_each_kind(seats, scope));
+}
+
+/// Returns true if a coming violation is urgent, or only one warning away.
+fn is_near(state: &State, violation: &Item<'_>) -> bool {
+    violation.at <= state.now.plus_ms(URGENT_DAYS * DAY_MS)
+        || matches!(violation.basis, Basis::Warnings { count, limit, .. } if count + 1 >= limit as usize)
 }
 
 fn waiting_jobs(state: &State, item: &AttentionItem) -> u64 {
@@ -62,10 +74,13 @@ fn of_forecast(state: &State, prediction: &Item<'_>) -> AttentionItem {
         Basis::Pool(_) => new_item(Severity::Warn, Topic::Pool, "pool_runs_out")
             .next(CHECK_POOL, &top_consumers)
             .offer(Remedy::RaiseQuota, name),
-        Basis::Warnings { .. } => new_item(Severity::Warn, Topic::Pool, "violation_ahead")
-            .next(CHECK_POOL, &top_consumers)
-            .offer(Remedy::RaiseQuota, name)
-            .due(prediction.at.into()),
+        Basis::Warnings { .. } => {
+            let severity = if is_near(state, prediction) { Severity::Warn } else { Severity::Info };
+            new_item(severity, Topic::Pool, "violation_ahead")
+                .next(CHECK_POOL, &top_consumers)
+                .offer(Remedy::RaiseQuota, name)
+                .due(prediction.at.into())
+        }
         Basis::NoSeats { waiting, idle, .. } => {
             let severity = if waiting > 0 { Severity::Warn } else { Severity::Info };
             let item = new_item(severity, Topic::Seats, "no_seat_free");

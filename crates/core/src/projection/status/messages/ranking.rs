@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use quartermaster_types::duration::DAY_MS;
 
 use super::{Category, Cause, MessageView, causes};
+use crate::domain::license::warning::is_near_violation;
 use crate::domain::name::hex;
 use crate::domain::state::State;
 use crate::projection::license::expiry::ends_in_lockout;
@@ -119,10 +120,14 @@ impl Cause<'_> {
                 (u128::from(comes_first) << u64::BITS) + u128::from(u64::MAX - license.expires.0)
             }
             Cause::Warnings { pool, warnings } => {
-                match state.licensing.stacks.get(&pool.stack).map(|stack| stack.max_violations) {
+                match state.licensing.stacks.get(&pool.stack) {
+                    // 1 of 2 warnings is more urgent than 3 of 5.
+                    Some(stack) if stack.max_violations > 0 => {
+                        let comes_first = u128::from(is_near_violation(stack, *warnings)) << (u128::BITS - 1);
+                        comes_first | fullness(*warnings as u64, stack.max_violations.into())
+                    }
                     // A stack whose limit is 0 never enforces it.
-                    None | Some(0) => 0,
-                    Some(limit) => fullness(*warnings as u64, limit.into()),
+                    _ => 0,
                 }
             }
             Cause::Violating { slaves, .. } => (*slaves).into(),
