@@ -4,7 +4,7 @@
 //! adopted the rules that introduce it. Code tests for such a change by name, as in `state.rules.has_etags()`, and only
 //! the table in this file compares version numbers. See `docs/contributing/formats.md` for how to add a change.
 
-use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13};
+use super::state::{RULES_6, RULES_7, RULES_8, RULES_9, RULES_10, RULES_11, RULES_12, RULES_13, RULES_14};
 
 /// Defines [`Rules`] from a table of predicates, grouped by the version that introduced them.
 macro_rules! predicates {
@@ -249,5 +249,8 @@ predicates! {
         tracks_unmatched_watches,
     }
     // The versions above have been released, so new predicates belong here.
-    RULES_14 {}
+    RULES_14 {
+        /// A slave that sends only duplicates falls silent, unless it has levels.
+        needs_new_reports,
+    }
 }

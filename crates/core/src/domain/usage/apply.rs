@@ -228,8 +228,15 @@ fn update_pool(state: &mut State, slave: &str, pool: Option<PoolUid>, day: Day, 
     }
 }
 
-/// Updates the time of the slave's last report. Even a duplicate shows that the slave is alive.
+/// Updates the time of the slave's last report, if a duplicate counts as a sign of life.
 fn touch(state: &mut State, counted: &CountedReport<'_>) {
+    // A script whose numbering has restarted is billed nothing, and only its silence reveals that. However, a script may
+    // repeat one report to keep its levels from lapsing.
+    let slave = state.slaves.find(counted.slot, counted.report.slave).slave;
+    if state.rules.needs_new_reports() && slave.is_none_or(|slave| level::of_slave(state, slave).is_empty()) {
+        return;
+    }
+
     let now = state.now;
     if let Some(slave) = state.slaves.reporter_mut(counted)
         && slave.last_report != now
