@@ -4,5 +4,6 @@ mod agent;
 mod budgets;
 mod days;
 mod pools;
+mod scripts;
 mod silent_slaves;
 mod statements;

@@ -4,14 +4,14 @@ pub(super) mod headroom;
 pub(super) mod history;
 pub(super) mod report_file;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 use headroom::HeadroomArgs;
 use history::{Changes, History};
 use quartermaster_client::types::UsageHours;
-use quartermaster_client::{Report, ReportResult, Request, Row};
+use quartermaster_client::{Acknowledged, BacklogReport, Client, ClientError, Report, ReportResult, Request, Row};
 use quartermaster_core::domain::license::in_force::feature_of;
 use quartermaster_presentation::fields::pointer;
 use quartermaster_types::quantity;
@@ -78,7 +78,7 @@ pub(super) struct ReportArgs {
     /// Unique ID of the report, as an alternative to --sequence
     #[arg(long)]
     report_id: Option<String>,
-    /// Pool to charge the usage to
+    /// Pool to request; ignored unless it accepts all slaves, and no pool lists this slave or a matching pattern
     #[arg(long)]
     pool: Option<String>,
     /// Time of the usage, in RFC 3339 format; required with --report-id [default: now]
@@ -102,6 +102,9 @@ pub(super) struct ReportArgs {
     /// Index that the data was written to
     #[arg(long)]
     index: Option<String>,
+    /// Also count reports for days that are final, which changes the statements of those days
+    #[arg(long)]
+    late: bool,
 }
 
 const RESULT: [Field; 5] = [
@@ -136,10 +139,14 @@ impl UsageCommand {
 
 impl ReportArgs {
     async fn send(self, context: &Context) -> Result<(), Failure> {
-        let pool = self.pool.clone();
+        let late = self.late;
+        let pool = if self.file.is_none() { self.pool.clone() } else { None };
         let reports = match &self.file {
-            Some(path) => report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
-                .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?,
+            Some(path) => {
+                self.warn_of_ignored_options();
+                report_file::parse(&files::read_text(path, files::MAX_INPUT_BYTES)?)
+                    .map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))?
+            }
             None => vec![self.report()?],
         };
 
@@ -149,22 +156,36 @@ impl ReportArgs {
         let mut results = Vec::with_capacity(reports.len());
         let mut next_report_in_ms = 0;
         for batch in reports.chunks(MAX_REPORTS_PER_REQUEST) {
-            let response = client.report(batch).await?;
+            let response = if late { report_late(&client, batch).await? } else { client.report(batch).await? };
             results.extend(response.results);
             next_report_in_ms = response.next_report_in_ms;
             bar.inc(1);
         }
         bar.finish_and_clear();
 
-        let refused = results.iter().filter(|result| !result.is_counted()).count();
-        let count = results.len();
+        let outcome = check_results(&results, late);
         // A file may have many reports, so free their memory before the results are formatted.
         drop(reports);
         show(context.out, &Results { next_report_in_ms, results })?;
-        if refused > 0 {
-            return Err(Failure::refused(format!("{refused} of {count} reports were refused")));
+        outcome
+    }
+
+    fn warn_of_ignored_options(&self) {
+        for (option, is_given) in [
+            ("--sequence", self.sequence.is_some()),
+            ("--epoch", self.epoch.is_some()),
+            ("--report-id", self.report_id.is_some()),
+            ("--pool", self.pool.is_some()),
+            ("--time", self.time.is_some()),
+            ("--sourcetype", self.sourcetype.is_some()),
+            ("--host", self.host.is_some()),
+            ("--source", self.source.is_some()),
+            ("--index", self.index.is_some()),
+        ] {
+            if is_given {
+                warnings::warn(&format!("{option} is ignored with --file; set it in the file's reports"));
+            }
         }
-        Ok(())
     }
 
     fn report(self) -> Result<Report, Failure> {
@@ -200,6 +221,40 @@ impl ReportArgs {
             levels,
         })
     }
+}
+
+/// Sends reports that may belong to final days. Recent ones take the same route, because counting them first could close
+/// the gaps in the sequence that the older ones must fill.
+async fn report_late(client: &Client, reports: &[Report]) -> Result<Acknowledged, ClientError> {
+    // An earlier run may have sent the same reports, so there is no time at which they are known to have been unsent.
+    let backlog: Vec<_> = reports.iter().map(|report| BacklogReport::new(report.clone(), None)).collect();
+    match client.report_late(&backlog).await {
+        // An older cluster can still count the recent reports.
+        Err(error) if matches!(error.node_status(), Some(404 | 409)) => client.report(reports).await,
+        response => response,
+    }
+}
+
+/// Fails if any report was refused. The error repeats the reasons, because a cron job usually discards standard output.
+fn check_results(results: &[ReportResult], late: bool) -> Result<(), Failure> {
+    let refused: Vec<_> = results.iter().filter(|result| !result.is_counted()).collect();
+    if refused.is_empty() {
+        return Ok(());
+    }
+
+    let reasons: BTreeSet<&str> = refused.iter().filter_map(|result| result.reason.as_deref()).collect();
+    let hint = reasons.iter().find_map(|reason| match *reason {
+        "too_old" if late => Some("check the date; the cluster must have that day, and rules version 10 or later"),
+        "too_old" => Some("the day is final; if the date is right, add --late to count the usage in its statement"),
+        "time_required" => Some(
+            "a report ID needs a --time within an hour of now; for older usage that was never counted, use --sequence",
+        ),
+        _ => None,
+    });
+
+    let reasons = Vec::from_iter(reasons).join(", ");
+    let message = format!("{} of {} reports were refused: {reasons}", refused.len(), results.len());
+    Err(Failure { hint: hint.map(str::to_owned), ..Failure::refused(message) })
 }
 
 fn parse_level(text: &str) -> Result<(String, u64), &'static str> {
