@@ -209,30 +209,41 @@ impl Model {
         expiries.chain([last]).map(|at| sum(&licenses, at)).max().unwrap_or(0)
     }
 
-    /// The sums before and after a license's expiry, if that is a drop and licenses have not given as much again.
+    /// The sums before and after a license's expiry, if that is a loss, judged by the reported use.
     pub(crate) fn drop_of(&self, license: &License) -> Option<(u64, u64)> {
+        let stack = license.stack;
+        self.drop_with(license, |day| if stack == SEATS { self.days[day].peak } else { self.stack_used(day, stack) })
+    }
+
+    /// Like [`Model::drop_of`], with this use on each day. A drop is no loss if licenses have given as much again, or as
+    /// much as was bought for 90 days earlier and was used in the last week.
+    pub(crate) fn drop_with(&self, license: &License, used: impl Fn(usize) -> u64) -> Option<(u64, u64)> {
         let (all, until) = (self.installed(license.stack), license.until());
+        let signed: Vec<License> = all.iter().map(|it| License { added: 0, ..(*it).clone() }).collect();
+        let bought = sum(&Vec::from_iter(&signed), license.starts.max(license.expires - 90 * DAY));
+        let last = self.day_of(self.now.min(license.expires - 1));
+        let needed = (last.saturating_sub(7)..=last).map(used).fold(bought, u64::max);
+
         let later = all.iter().map(|it| it.from()).chain([self.now]).filter(|at| (until..=self.now).contains(at));
         let before = sum(&all, until - 1);
-        later.chain([until]).all(|at| sum(&all, at) < before).then(|| (before, sum(&all, until)))
+        later.chain([until]).all(|at| sum(&all, at) < before.min(needed)).then(|| (before, sum(&all, until)))
     }
 
     pub(crate) fn existing(&self) -> impl Iterator<Item = (usize, &Pool)> {
         self.pools.iter().enumerate().filter(|(_, pool)| !pool.deleted)
     }
 
-    /// The day on which the oldest of a stack's licenses and pools was added. Before the days that still accept late
-    /// reports, it is counted back in days of 24 hours.
+    /// The day on which the oldest of a stack's licenses and pools was added.
     pub(crate) fn creation_day(&self, stack: &str) -> Option<usize> {
         let pools = self.existing().filter(|(_, pool)| pool.stack == stack).map(|(_, pool)| pool.created);
-        let created = self.installed(stack).iter().map(|license| license.added).chain(pools).min()?;
-        let today = self.today();
-        let oldest = today.saturating_sub(3);
-        let recent = (oldest..=today).rfind(|day| self.days[*day].starts <= created);
-        Some(
-            recent
-                .unwrap_or_else(|| oldest.saturating_sub((self.days[oldest].starts - created).div_ceil(DAY) as usize)),
-        )
+        Some(self.day_of(self.installed(stack).iter().map(|license| license.added).chain(pools).min()?))
+    }
+
+    /// The day of a past time. Before the days that still accept late reports, it is counted back in days of 24 hours.
+    fn day_of(&self, at: u64) -> usize {
+        let oldest = self.today().saturating_sub(3);
+        let recent = (oldest..=self.today()).rfind(|day| self.days[*day].starts <= at);
+        recent.unwrap_or_else(|| oldest.saturating_sub((self.days[oldest].starts - at).div_ceil(DAY) as usize))
     }
 
     /// A pool's quota on a day.

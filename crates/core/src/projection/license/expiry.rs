@@ -3,11 +3,13 @@
 //! For each [`Allowance`] that a license grants, the amount of all licenses just before its end is compared with the
 //! amount at its end. For example, licenses A and B grant 10 and 5 seats, so the expiry of A is a loss from 15 to 5. If
 //! a renewal of 10 seats starts when A ends, there is no loss. If it starts a week later, the loss is shown until then.
+//! The `overlap` module describes a renewal that starts early.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 
 use super::allowance::{Allowance, stated_levels};
+use super::overlap::{before_overlap, peak_use};
 use crate::domain::account::license::locks_out;
 use crate::domain::license::stack::POOLABLE_GROUP;
 use crate::domain::license::validity::{Grant, end_of, sum_at};
@@ -67,6 +69,10 @@ pub struct Coverage<'a> {
 #[derive(Default)]
 struct Timeline {
     grants: Vec<Grant>,
+    /// The same grants with their signed start times, because a late import does not turn a purchase into a renewal.
+    signed: Vec<Grant>,
+    /// The results of [`peak_use`], which visits every pool or account.
+    peaks: RefCell<BTreeMap<Moment, Option<u64>>>,
     /// Each grant's start time that is not in the future, with the sum of all grants at that time. The sum can only
     /// increase at these times.
     starts: OnceCell<Vec<(Moment, u64)>>,
@@ -79,7 +85,9 @@ impl<'a> Coverage<'a> {
         let mut timelines: BTreeMap<_, Timeline> = BTreeMap::new();
         for license in state.licensing.licenses.values() {
             for (allowance, amount) in granted(state, license) {
-                timelines.entry(allowance).or_default().grants.push(license.grant(amount));
+                let timeline = timelines.entry(allowance).or_default();
+                timeline.grants.push(license.grant(amount));
+                timeline.signed.push(Grant { starts: license.starts, ..license.grant(amount) });
             }
         }
         Coverage { state, timelines }
@@ -98,7 +106,8 @@ impl<'a> Coverage<'a> {
             let before = self.amount_at(allowance, ends.minus_ms(1));
             let after = self.amount_at(allowance, ends);
             // A drop is no longer a loss once a later license has restored the earlier amount.
-            let is_lost = after < before && self.highest_since(allowance, ends) < before;
+            let remaining = if after < before { after.max(self.highest_since(allowance, ends)) } else { after };
+            let is_lost = remaining < before && !self.is_renewed_early(license, allowance, remaining);
             is_lost.then_some(Loss { allowance, before, after })
         });
 
@@ -117,6 +126,22 @@ impl<'a> Coverage<'a> {
         self.amount_at(allowance, end_of(license.expires))
     }
 
+    /// Returns true if what remains after an expiry is as much as before any overlap, and enough for the recent use.
+    fn is_renewed_early(&self, license: &License, allowance: Allowance<'a>, remaining: u64) -> bool {
+        let Some(timeline) = self.timelines.get(&allowance) else { return false };
+        if remaining < self.total(allowance, &timeline.signed, before_overlap(license.starts, license.expires)) {
+            return false;
+        }
+
+        // Unknown use causes no warning, because a site that only serves copies of licenses never reports any.
+        let until = self.state.now.min(license.expires.minus_ms(1));
+        let mut peaks = timeline.peaks.borrow_mut();
+        peaks
+            .entry(until)
+            .or_insert_with(|| peak_use(self.state, allowance, until))
+            .is_none_or(|peak| peak <= remaining)
+    }
+
     /// Returns the largest licensed amount at any start date between `since` and now.
     fn highest_since(&self, allowance: Allowance<'a>, since: Moment) -> u64 {
         if since > self.state.now {
@@ -131,10 +156,14 @@ impl<'a> Coverage<'a> {
         starts.iter().filter(|(at, _)| *at >= since).map(|(_, sum)| *sum).max().unwrap_or(0)
     }
 
-    /// Returns the licensed amount at a time. A feature is either 0 or 1. Quotas add up only if the license group in
-    /// use is `POOLABLE_GROUP`; in any other group, the largest license counts.
+    /// Returns the licensed amount at a time.
     fn amount_at(&self, allowance: Allowance<'a>, at: Moment) -> u64 {
-        let grants = self.timelines.get(&allowance).map_or(&[][..], |timeline| &timeline.grants);
+        self.timelines.get(&allowance).map_or(0, |timeline| self.total(allowance, &timeline.grants, at))
+    }
+
+    /// Combines the grants that are valid at a time. A feature is either 0 or 1. Quotas add up only if the license group
+    /// in use is `POOLABLE_GROUP`; in any other group, the largest license counts.
+    fn total(&self, allowance: Allowance<'a>, grants: &[Grant], at: Moment) -> u64 {
         // Summing a single grant yields its amount if it is valid at that time, and 0 otherwise.
         let mut amounts = grants.iter().map(|grant| sum_at(&[*grant], at));
         match allowance {

@@ -6,4 +6,5 @@ pub mod consequences;
 pub mod expiry;
 pub mod licensed_use;
 pub mod name;
+pub(super) mod overlap;
 pub mod timeline;

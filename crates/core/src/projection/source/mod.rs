@@ -12,16 +12,13 @@ use quartermaster_types::duration::DAY_MS;
 use crate::domain::name::Name;
 use crate::domain::source::{Meter, Series, Source, SourceLicense};
 use crate::domain::time::{Moment, NEVER};
+use crate::projection::license::overlap::{PEAK_DAYS, before_overlap};
 use crate::projection::status::messages::EXPIRY_DAYS;
 
 /// Time for which a reading is current. Agents read every minute, but skip four minutes around a source's midnight.
 pub const CURRENT_MS: u64 = 10 * 60_000;
 /// A renewal that begins within this time after an expiry leaves no gap: vendors count in whole days.
 pub const RENEWAL_MS: u64 = DAY_MS;
-/// A license that starts within this time before another one expires is taken to be its renewal.
-const EARLY_RENEWAL_MS: u64 = 90 * DAY_MS;
-/// Number of days whose usage must fit into an early renewal.
-const PEAK_DAYS: usize = 7;
 /// The percentage of its limit at which a meter is nearly full.
 pub const NEARLY_FULL: u128 = 90;
 
@@ -141,11 +138,7 @@ pub fn meter_named<'a>(source: &'a Source, name: &str) -> Option<&'a Meter> {
 /// Returns the licenses in use whose expiry lowers a limit. A license that expired long ago is included only if it was
 /// the last to expire.
 ///
-/// While a license overlaps with its early renewal, the limit is the sum of both. The end of that overlap does not
-/// count as a reduction, unless it is still ahead and recent usage would not fit afterwards.
-///
-/// For example, a license for 100 seats expires on June 30, and its renewal for 100 starts on June 1. The limit is 200
-/// in June. The expiry is only returned before June 30, and only if more than 100 seats were used recently.
+/// The end of an overlap with an early renewal only counts while it is ahead, and if recent usage would not fit afterwards.
 pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLicense> {
     let in_use =
         source.description.licenses_by_meter().into_iter().filter(|(meter, _)| meter_named(source, meter).is_some());
@@ -172,8 +165,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
         }
 
         // The limit drops. Check whether it only returns to what it was before an early renewal began.
-        let before_overlap = timeline.limit_at(license.expires.minus_ms(EARLY_RENEWAL_MS).max(license.starts));
-        let is_renewed = remaining >= before_overlap
+        let is_renewed = remaining >= timeline.limit_at(before_overlap(license.starts, license.expires))
             && (license.expires <= now || remaining >= i128::from(recent_peak(source, &license.meter)));
         !is_renewed
     })
@@ -182,7 +174,7 @@ pub fn expiries(source: &Source, now: Moment) -> impl Iterator<Item = &SourceLic
 /// Returns a meter's highest value on the last days with a reading.
 fn recent_peak(source: &Source, meter: &Name) -> u64 {
     let days = source.series.get(meter).into_iter().flat_map(|series| series.days.iter().rev());
-    days.take(PEAK_DAYS).map(|day| day.used).max().unwrap_or(0)
+    days.take(PEAK_DAYS as usize).map(|day| day.used).max().unwrap_or(0)
 }
 
 /// The combined limit of one meter's licenses over time.
