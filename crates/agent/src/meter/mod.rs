@@ -90,7 +90,7 @@ pub(crate) struct Meter {
     usage_logs: UsageLogs,
     /// The idle indexers that the cluster did not know when it last answered.
     pub(crate) forgotten_indexers: BTreeSet<String>,
-    watch_count: usize,
+    watch_names: Vec<String>,
     /// The latest scrape of each counter, by key.
     scrapes: BTreeMap<String, counters::LatestScrape>,
     /// The names of the counters' metrics.
@@ -109,7 +109,7 @@ pub(crate) struct Meter {
 
 impl Meter {
     pub(crate) fn new(spool: Spool, watches: Vec<Watch>, pool: Option<String>, spool_bytes: u64) -> Meter {
-        let watch_count = watches.len();
+        let watch_names = watches.iter().map(|watch| watch.name.clone()).collect();
         let (logs, files): (Vec<_>, Vec<_>) = watches.into_iter().partition(Watch::is_usage_log);
         let cluster = KnownCluster::open(spool.disk().clone());
         Meter {
@@ -128,7 +128,7 @@ impl Meter {
             request_bytes: MAX_REQUEST_BYTES,
             usage_logs: UsageLogs::new(logs),
             forgotten_indexers: BTreeSet::new(),
-            watch_count,
+            watch_names,
             scrapes: BTreeMap::new(),
             metrics: BTreeSet::new(),
             active_ms: BTreeMap::new(),
@@ -187,7 +187,6 @@ impl Meter {
             self.notices.add_gaps(&lost.indexers, &lost.path.to_string_lossy(), &lost.times_ms, cause);
         }
         self.note_first_scans(&scan.usage, now_ms);
-        self.note_unmatched([scan.unmatched, logs.unmatched].concat(), now_ms);
 
         // The new offsets and their rows are written together, so that each byte counts once even after a crash.
         let committed = self.spool.commit(steps);
@@ -195,6 +194,7 @@ impl Meter {
         self.has_unsaved_scan = committed.is_err();
         match committed {
             Ok(()) => {
+                self.note_unmatched([scan.unmatched, logs.unmatched].concat(), now_ms);
                 self.tailer.end_scan(self.spool.state(), scan.is_complete, now_ms);
                 if !scan.is_complete || logs.more {
                     return Ok(MeasureResult::More);

@@ -14,6 +14,7 @@ use std::ops::RangeInclusive;
 use quartermaster_client::Report;
 use quartermaster_core::domain::accounting::MAX_DAYS;
 use quartermaster_core::domain::accounting::notice::MAX_NOTICE_CHARS;
+use quartermaster_core::domain::time::MAX_LATE_DAYS;
 use quartermaster_core::projection::source::one_line;
 use quartermaster_types::api::{NoticeKind, SlaveNotice, Timestamp, UNMATCHED_WATCHES_SUBJECT};
 use quartermaster_types::duration::DAY_MS;
@@ -48,6 +49,9 @@ struct Entry {
     sent_ms: Option<u64>,
     /// For existing content, the sequence number of the last report whose bytes the notice includes.
     sequence: u64,
+    /// True if the notice outlasts its cause. Like a gap, it is then neither withdrawn nor repeated.
+    #[serde(default)]
+    is_permanent: bool,
 }
 
 /// The content of the file.
@@ -209,7 +213,7 @@ impl Notices {
 
     /// Sets the current notices of a kind, and withdraws the others.
     fn replace(&mut self, kind: NoticeKind, current: Vec<SlaveNotice>) {
-        for entry in self.stored.entries.iter_mut().filter(|entry| entry.notice.kind == kind) {
+        for entry in self.stored.entries.iter_mut().filter(|entry| entry.notice.kind == kind && !entry.is_permanent) {
             if !entry.notice.withdrawn && !current.iter().any(|notice| has_same_key(notice, &entry.notice)) {
                 entry.notice.withdrawn = true;
                 entry.sent_ms = None;
@@ -233,7 +237,7 @@ impl Notices {
     fn entry(&mut self, notice: SlaveNotice) -> &mut Entry {
         let entries = &mut self.stored.entries;
         let index = entries.iter().rposition(|entry| has_same_key(&entry.notice, &notice)).unwrap_or_else(|| {
-            entries.push(Entry { notice, sent_ms: None, sequence: 0 });
+            entries.push(Entry { notice, sent_ms: None, sequence: 0, is_permanent: false });
             entries.len() - 1
         });
         &mut entries[index]
@@ -246,8 +250,11 @@ impl Notices {
         }
 
         self.repeated_ms = Some(now_ms);
-        for Entry { notice, sent_ms, .. } in &mut self.stored.entries {
-            if !notice.withdrawn && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName) {
+        for Entry { notice, sent_ms, is_permanent, .. } in &mut self.stored.entries {
+            if !notice.withdrawn
+                && !*is_permanent
+                && matches!(notice.kind, NoticeKind::Unreadable | NoticeKind::HostName)
+            {
                 *sent_ms = None;
             }
         }
@@ -310,13 +317,40 @@ impl Meter {
             .collect()
     }
 
-    /// Records the watches for which a scan has found no file.
+    /// Records the watches for which a scan has found no file. Call this once the spool has the scan's usage.
     pub(super) fn note_unmatched(&mut self, names: Vec<String>, now_ms: u64) {
+        // A corrected watch is new, so it cannot make up for all days. They do not become a gap, because the host may
+        // have had no logs at the time.
+        if let Some(mut notice) = self.notices.unmatched_notice(&self.state().slave, now_ms)
+            && self.notices.stored.unmatched.are_corrected(&self.watch_names, &names)
+            && let Some(to_ms) = self.unbilled_until_ms(notice.from.millis(), now_ms)
+        {
+            let old_names = self.notices.unmatched_watches().join(" or ");
+            notice.detail = shortened(&format!("until its watches were changed, no file matched {old_names}"));
+            notice.to = Timestamp::from_millis(to_ms);
+            self.notices.put(notice.clone());
+            self.notices.entry(notice).is_permanent = true;
+        }
+
         let unmatched = &mut self.notices.stored.unmatched;
-        unmatched.update(names, self.watch_count + self.metrics.len(), now_ms);
+        unmatched.update(names, self.watch_names.len() + self.metrics.len(), now_ms);
         if *unmatched != self.notices.saved.unmatched {
             self.notices.save();
         }
+    }
+
+    /// Returns a time on the last day since `since_ms` that the first scan of new watches may not have billed in full.
+    fn unbilled_until_ms(&self, since_ms: u64, now_ms: u64) -> Option<u64> {
+        let previous_day_end = |at_ms: u64| day_start_ms(self.backlog.zone(), at_ms).saturating_sub(1);
+        let final_until_ms = (0..=MAX_LATE_DAYS).fold(now_ms, |at_ms, _| previous_day_end(at_ms));
+
+        // Anything before the oldest usage may have been skipped, archived or deleted.
+        let pending = self.state().slaves().flat_map(|(_, slave)| &slave.sealed);
+        let dated = pending.filter(|report| report.at_ms > 0 && report.bytes() > 0);
+        let oldest_ms = dated.map(|report| report.at_ms).min().unwrap_or(now_ms);
+
+        let lacks_first_day = since_ms <= final_until_ms.max(previous_day_end(oldest_ms));
+        lacks_first_day.then_some(final_until_ms.max(oldest_ms))
     }
 
     /// Records the age of the existing content that a scan has found. Does nothing if an older agent version created

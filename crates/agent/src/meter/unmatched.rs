@@ -26,6 +26,13 @@ impl UnmatchedWatches {
         self.names = names;
     }
 
+    /// Returns true if some of the `configured` watches match now, and all of those are new. If an old watch matches
+    /// instead, the host has merely written its first log.
+    pub(super) fn are_corrected(&self, configured: &[String], unmatched: &[String]) -> bool {
+        let mut matching = configured.iter().filter(|name| !unmatched.contains(name)).peekable();
+        matching.peek().is_some() && matching.all(|name| !self.names.contains(name))
+    }
+
     /// Returns the time since which nothing has matched, if that is long enough to tell the cluster.
     pub(super) fn overdue_since_ms(&self, now_ms: u64) -> Option<u64> {
         self.since_ms.filter(|since_ms| now_ms.saturating_sub(*since_ms) >= MIN_UNMATCHED_MS)

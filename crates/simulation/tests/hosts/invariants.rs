@@ -166,7 +166,7 @@ impl Site {
     }
 
     /// Returns the days on which the statement lists a slave's data as missing, apart from its silence.
-    fn gap_days(&self, slave: &str) -> BTreeSet<u32> {
+    pub(crate) fn gap_days(&self, slave: &str) -> BTreeSet<u32> {
         let entries = self.missing_entries(slave);
         let is_listed = |day: &u32| {
             // Dates in ISO format sort as text.

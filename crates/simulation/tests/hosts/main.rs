@@ -9,6 +9,7 @@ mod files;
 mod fleet;
 mod host;
 mod invariants;
+mod labels;
 mod layouts;
 mod lines;
 mod logs;
@@ -17,6 +18,7 @@ mod scenarios;
 mod shipper;
 mod site;
 mod styles;
+mod watches;
 
 use quartermaster_testkit::for_each_seed;
 

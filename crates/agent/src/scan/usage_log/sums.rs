@@ -116,7 +116,13 @@ impl Report<'_> {
     /// Appends the steps that seal this report, in several parts if it is too large.
     fn seal(self, indexer: &String, origin: Origin, steps: &mut Vec<Step>) {
         let at_ms = self.at_ms;
-        let mut seal_part = |rows: Vec<(Label, u64)>, weight: u64| {
+        let mut seal_part = |mut rows: Vec<(Label, u64)>, mut weight: u64| {
+            // The cluster names a slave after the host that all rows of a report share. These hosts have only sent data
+            // to the indexer, so an empty row without a host prevents that.
+            if rows.iter().all(|(label, _)| !label.host.is_empty() && label.host == rows[0].0.host) {
+                rows.push((Label::default(), 0));
+                weight += self::weight(&Label::default(), 0);
+            }
             steps.push(Step::Measured { at_ms, rows: origin.mark(rows), weight }.for_slave(Some(indexer)));
             steps.push(Step::Sealed { at_ms }.for_slave(Some(indexer)));
         };

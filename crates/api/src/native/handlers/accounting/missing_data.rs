@@ -105,9 +105,10 @@ fn advice(state: &State, shortfall: &Shortfall<'_>, statement: &str) -> Attentio
                 statement,
             )
         }
-        MissingReason::Unreadable if !shortfall.is_loss() => {
-            item.next("if the host has logs, correct the paths in its agent's configuration", statement)
-        }
+        MissingReason::Unreadable if !shortfall.is_loss() => item.next(
+            "if the host has logs, correct its agent's paths; settle any days that stay listed with `usage adjust`",
+            statement,
+        ),
         MissingReason::Gap if !shortfall.is_loss() => {
             item.next("if logs were shipped in that time, add an estimate with `usage adjust`", statement)
         }
